@@ -97,10 +97,8 @@ extension RaftGroup {
             return
         }
         leaderSession = max(leaderSession, append.session)
-        if let index = replacedIndex(by: append), settings.fault == nil {
-            let text =
-                "group \(group), replica \(replica): committed entry \(index) is another one at \(sender)"
-            return effects.append(.overruled(by: sender, text))
+        if let index = replacedIndex(by: append) {
+            return effects.append(overruled(at: index, by: sender))
         }
         let last = append.previousIndex + append.entries.count
         if last > commitIndex {
@@ -130,10 +128,25 @@ extension RaftGroup {
     private func replacedIndex(by append: RaftMessage.Append) -> LogIndex? {
         let previous = append.previousIndex
         guard previous <= commitIndex else { return nil }
-        if let term = log.term(at: previous), term != append.previousTerm { return previous }
+        if isCommittedOtherwise(previous, than: append.previousTerm) { return previous }
         return append.entries.prefix { $0.index <= commitIndex }.first { entry in
-            log.term(at: entry.index).map { $0 != entry.term } ?? false
+            isCommittedOtherwise(entry.index, than: entry.term)
         }?.index
+    }
+
+    /// Whether the committed entry at `index` can't be of this term. Terms never fall along a log, so that is known of
+    /// entries in the snapshot too, if the term is newer than the snapshot's.
+    func isCommittedOtherwise(_ index: LogIndex, than term: Term) -> Bool {
+        guard settings.fault != .committedNotCompared else { return false }
+        if let own = log.term(at: index) { return own != term }
+        return log.term(at: log.boundaryIndex).map { $0 < term } ?? false
+    }
+
+    func overruled(at index: LogIndex, by leader: Member) -> RaftEffect {
+        .overruled(
+            by: leader,
+            "group \(group), replica \(replica): committed entry \(index) is another one at \(leader)"
+        )
     }
 
     /// Appends those of `entries` that are missing, after dropping what conflicts with them.

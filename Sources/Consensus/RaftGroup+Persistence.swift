@@ -76,11 +76,15 @@ extension RaftGroup {
     ) -> Bool {
         guard role != .leader else { return false }
         guard snapshot.index > commitIndex else {
-            // The leader doesn't know that there is no need, and waits.
-            acknowledge(commitIndex, into: &effects)
+            if !isCommittedOtherwise(snapshot.index, than: snapshot.term) {
+                // The leader doesn't know that there is no need, and waits. What follows the snapshot is not compared yet.
+                acknowledge(snapshot.index, into: &effects)
+            } else if let leader, snapshot.term == term {
+                effects.append(overruled(at: snapshot.index, by: leader))
+            }
             return false
         }
-        if snapshot.term > term {
+        if snapshot.term > term, settings.fault != .snapshotTermNotSaved {
             // It has come by another connection than the leader's messages, and before them.
             becomeFollower(snapshot.term, leader: nil, now: now, into: &effects)
             persistNewTerm(into: &effects)

@@ -35,4 +35,8 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
     case jointCountsOneMajority = 4
     /// Appends are acknowledged, and the leader's own counted, before they are durable.
     case acknowledgeBeforeSync = 5
+    /// What is committed here isn't compared with what the leader has.
+    case committedNotCompared = 6
+    /// A snapshot of a newer term is taken, and that term is not saved.
+    case snapshotTermNotSaved = 7
 }

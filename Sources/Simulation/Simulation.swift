@@ -143,6 +143,7 @@ package enum Simulation {
             if world.now > limit { return world.violate(divergence) }
             world.run(until: world.now + .milliseconds(50))
         }
+        world.checkWriteBesideSilentLinks()
     }
 }
 

@@ -86,4 +86,34 @@ import Testing
         #expect(cluster.takeLines().contains { $0.hasPrefix("4 is overruled by ") })
         #expect(cluster.group(4).commitIndex == LogIndex(3))
     }
+
+    /// The voters have lost entries 3 to 6, which the learner has in its snapshot alone.
+    private static func learnerAhead() -> ScriptCluster {
+        var cluster = ScriptCluster(count: 4, voters: [1, 2, 3], learners: [4])
+        cluster.campaign(1)
+        cluster.settle()
+        for text in ["a", "b", "c", "d", "e"] { _ = cluster.propose(1, text) }
+        cluster.run(100)
+        cluster.forget(4, LogIndex(6))
+        for number in 1...3 { cluster.restart(number, losingAfter: LogIndex(2)) }
+        _ = cluster.takeLines()
+        cluster.run(2_000)
+        return cluster
+    }
+
+    @Test("It learns that too when the entry is in its snapshot")
+    func overruledInSnapshot() {
+        var cluster = Self.learnerAhead()
+        #expect(cluster.takeLines().contains { $0.hasPrefix("4 is overruled by ") })
+    }
+
+    @Test("It learns that from the leader's snapshot, and acknowledges nothing")
+    func overruledBySnapshot() throws {
+        var cluster = Self.learnerAhead()
+        _ = cluster.takeLines()
+        let isTaken = cluster.restore(4, from: try #require(cluster.leader))
+        let lines = cluster.takeLines()
+        #expect(!isTaken && lines.count == 1)
+        #expect(lines.contains { $0.hasPrefix("4 is overruled by ") })
+    }
 }

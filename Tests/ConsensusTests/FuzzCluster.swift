@@ -292,7 +292,7 @@ struct FuzzCluster {
             case .contradicted(let sender, let text):
                 preconditionFailure("\(sender) is said to break a rule: \(text)")
             case .overruled(let sender, let text):
-                preconditionFailure("\(sender) has replaced what is committed: \(text)")
+                checker.fail("\(sender) has replaced what is committed: \(text)")
             case .persistHardState, .persistEntries, .persistSnapshot, .leaderChanged,
                 .configurationChanged:
                 break

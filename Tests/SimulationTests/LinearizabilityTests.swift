@@ -192,6 +192,25 @@ private let get = Operation.get(key: 0)
         #expect(isImpossible([unknown, entry(1, 5, 6, increment, .integer(3))]))
     }
 
+    @Test("transactions under ONCE that nobody saw answered aren't tried in every order")
+    func manyUnknownOnce() {
+        let history = (0..<11).map {
+            entry($0, $0, nil, .once(number: $0, [.incrementBy(key: 0, amount: 1 << $0)]), nil)
+        }
+        #expect(judge(history + [entry(11, 50, 51, get, bulk("1365"))]) == .linearizable)
+        #expect(isImpossible(history + [entry(11, 50, 51, get, bulk("2048"))]))
+    }
+
+    @Test("a repeated transaction under ONCE counts once, from its first attempt on")
+    func repeatedOnce() {
+        let once = Operation.once(number: 1, [increment])
+        let start = [entry(0, 1, nil, once, nil), entry(1, 2, 3, get, bulk("1"))]
+        #expect(judge(start + [entry(0, 5, 6, once, .array([ok, .integer(1)]))]) == .linearizable)
+        #expect(isImpossible(start + [entry(0, 5, 6, once, .array([ok, .integer(2)]))]))
+        #expect(
+            isImpossible(start + [entry(0, 5, nil, once, nil), entry(1, 8, 9, get, bulk("2"))]))
+    }
+
     @Test("many increments of unknown outcome are judged quickly")
     func manyUnknown() {
         var history: [HistoryEntry] = []

@@ -49,7 +49,7 @@ import Testing
             let faults =
                 (bug.raftFault == nil ? 0 : 1) + (bug.journalFault == nil ? 0 : 1)
                 + (bug.nodeFault == nil ? 0 : 1)
-            #expect(faults == 1, "\(bug)")
+            #expect(faults == (bug == .leaseOfStoppedMachine ? 0 : 1), "\(bug)")
         }
     }
 

@@ -166,7 +166,8 @@ extension HomeCore {
     mutating func send(
         raftMessages: [UInt8], to node: NodeID, into effects: inout [HomeEffect]
     ) {
-        guard let link = links.first(where: { $0.node == node }) else { return }
+        guard let link = links.first(where: { $0.node == node }), settings.fault != .noRaftDatagrams
+        else { return }
         var plain: [UInt8] = []
         plain.append(littleEndian: nodeID.rawValue)
         founding.identity.starts.latest.encode(into: &plain)

@@ -77,7 +77,7 @@ extension HomeCore {
                 "an operator lets shards without a leader go on with the copies that are left"
                     + (lost.isEmpty
                         ? "" : ", without \(lost.map { label($0) }.joined(separator: ", "))")))
-        for loop in 0..<settings.loopCount {
+        for loop in 0..<settings.loopCount where settings.fault != .lostNodesAwaited {
             effects.append(.post(.goOn(without: lost, unusable: unusable), to: .loop(loop)))
         }
     }

@@ -128,4 +128,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case levelRaisedEarly
     /// The same, and a replica leaves out entries of a level that it doesn't know.
     case laterEntriesSkipped
+    /// Shards without a leader wait for nodes that an operator has given up.
+    case lostNodesAwaited
+    /// Messages of Raft take the link alone, however long it is silent.
+    case noRaftDatagrams
 }

@@ -40,7 +40,8 @@ package struct LinearizabilityChecker: Sendable {
     /// - Returns: The verdict; places in it are those of `history`.
     package func judge(_ history: [HistoryEntry], from initial: PartitionState) -> Verdict {
         let start = Search(
-            history: history, model: model, settledAt: settledAt, stepLimit: stepLimit)
+            history: history.withRepetitionsJoined(), model: model, settledAt: settledAt,
+            stepLimit: stepLimit)
         // Most histories have an order in which few attempts of unknown outcome follow each other;
         // to look for such a one first keeps the search from trying all ways to string them together.
         if start.hasUnknown {

@@ -73,6 +73,9 @@ package struct Marks: Equatable, Sendable {
     package var largeClusters = 0
     /// Lines of clients that waited for entries of a stream, and were served in their order.
     package var lines = 0
+    /// How often the disks of several nodes were damaged at once.
+    package var severalDamaged = 0
+    package var writesBesideSilentLinks = 0
 
     package init() {}
 
@@ -105,7 +108,8 @@ package struct Marks: Equatable, Sendable {
             ("rotten bytes", rottenBytes), ("misdirected writes", misdirectedWrites),
             ("lost writes", lostWrites), ("damaged snapshots", damagedSnapshots),
             ("acknowledgements kept", acknowledgementsKept), ("large clusters", largeClusters),
-            ("lines of waiting clients", lines),
+            ("lines of waiting clients", lines), ("several nodes damaged", severalDamaged),
+            ("writes beside silent links", writesBesideSilentLinks),
         ]
     }
 
@@ -192,5 +196,7 @@ package struct Marks: Equatable, Sendable {
         left.acknowledgementsKept += right.acknowledgementsKept
         left.largeClusters += right.largeClusters
         left.lines += right.lines
+        left.severalDamaged += right.severalDamaged
+        left.writesBesideSilentLinks += right.writesBesideSilentLinks
     }
 }

@@ -41,6 +41,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case oldCopyAdmitted = "old-copy-admitted"
     case levelRaisedEarly = "level-raised-early"
     case laterEntriesSkipped = "later-entries-skipped"
+    case leaseOfStoppedMachine = "lease-of-stopped-machine"
+    case committedNotCompared = "committed-not-compared"
+    case lostNodesAwaited = "lost-nodes-awaited"
+    case snapshotTermNotSaved = "snapshot-term-not-saved"
+    case noRaftDatagrams = "no-raft-datagrams"
 
     /// What the bug does, in one line.
     package var summary: String {
@@ -90,6 +95,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .stoppedComesAgain: "STREAM.EVERY with a period of 0 stops nothing"
         case .levelRaisedEarly: "nodes write what others of an earlier release can't read"
         case .laterEntriesSkipped: "a node leaves out entries that its release can't read"
+        case .leaseOfStoppedMachine: "a leader goes by its clock though its machine is paused"
+        case .committedNotCompared: "a follower acknowledges what it has committed otherwise"
+        case .lostNodesAwaited: "shards wait for nodes that an operator has given up"
+        case .snapshotTermNotSaved: "a replica takes a snapshot and not its newer term"
+        case .noRaftDatagrams: "messages of Raft wait for links that are silent"
         }
     }
 
@@ -98,6 +108,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case raft(RaftFault)
         case journal(JournalFault)
         case node(NodeFault)
+        /// ``SimulationPlan`` gives the nodes a setting that their machines don't allow.
+        case settings
     }
 
     private var place: Place {
@@ -139,6 +151,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .oldCopyAdmitted: .node(.oldCopyAdmitted)
         case .levelRaisedEarly: .node(.levelRaisedEarly)
         case .laterEntriesSkipped: .node(.laterEntriesSkipped)
+        case .leaseOfStoppedMachine: .settings
+        case .committedNotCompared: .raft(.committedNotCompared)
+        case .lostNodesAwaited: .node(.lostNodesAwaited)
+        case .snapshotTermNotSaved: .raft(.snapshotTermNotSaved)
+        case .noRaftDatagrams: .node(.noRaftDatagrams)
         }
     }
 

@@ -66,6 +66,8 @@ package struct SimulationPlan: Sendable {
     package var nanosecondsOfWork: UInt64 = 2
     /// Not empty in runs with `raft.reads = "quorum"`.
     package var machineStops: [MachineStop] = []
+    /// Whether the last write of the run has to do without the links between nodes.
+    package var endsWithSilentLinks = false
     /// Whether nodes crash while the cluster is founded.
     package var troublesFounding: Bool
     /// When a majority of the nodes loses its disks for good, counted from when the cluster is
@@ -122,6 +124,10 @@ package struct SimulationPlan: Sendable {
             wallOffsetMilliseconds.append(Int64(generator.number(in: -offset...offset)))
         }
         kinds = Array(generator.shuffle(FaultKind.allCases)[..<Self.kindCount])
+        if durability == .periodic, nodeCount > 3, generator.chance(percent: 50) {
+            // Only in these few runs can a learner keep what all voters lose.
+            kinds[0] = .powerCutOfVoters
+        }
         faults = []
         for number in 0..<Self.faultCount {
             let share = (Self.duration - .seconds(4)) / UInt64(Self.faultCount)
@@ -142,9 +148,14 @@ package struct SimulationPlan: Sendable {
             generator.chance(percent: 50) ? PartitionKind.allCases : PartitionKind.withoutStreams
         partByteCount = generator.choice(of: [20, 1 << 20])
         if generator.chance(percent: 30) { drawUpgrades(&generator) }
-        if generator.chance(percent: 20) { drawStops(&generator) }
+        if generator.chance(percent: 20) {
+            drawStops(&generator)
+            // Leaders must not go by clocks that stop.
+            if bug != .leaseOfStoppedMachine { raft.leaseMilliseconds = 0 }
+        }
         nanosecondsOfWork = generator.choice(of: [2, 2, 20, 100])
         weather.nanosecondsPerByte = generator.choice(of: [1, 10, 200, 1_000])
+        endsWithSilentLinks = generator.chance(percent: 30)
     }
 
     /// One node after the other is upgraded. Before the last one is, another may go back for a while.
@@ -165,9 +176,8 @@ package struct SimulationPlan: Sendable {
         upgrades.append(Upgrade(node: nodes[nodeCount - 1], level: ApplyLevel.newest, time: time))
     }
 
-    /// Whole machines are paused, and their clocks with them. So leaders don't go by their clocks.
+    /// Whole machines are paused, and their clocks with them.
     private mutating func drawStops(_ generator: inout SeededGenerator) {
-        raft.leaseMilliseconds = 0
         for _ in 0..<Self.faultCount / 2 {
             machineStops.append(
                 MachineStop(

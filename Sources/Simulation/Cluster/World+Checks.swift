@@ -47,8 +47,13 @@ extension World {
         if !shown.isEndOfLogKnown {
             violate("the journal of node \(node) forgets that the log of \(shown.group) was cut")
         }
-        guard shown.role == .leader else { return }
         let member = Member(replica: shown.replica, node: nodeID)
+        if let fault = commits.commits(
+            shown.group, member, through: shown.commitIndex, term: shown.term)
+        {
+            violate(fault)
+        }
+        guard shown.role == .leader else { return }
         if let fault = promises.leads(
             shown.group, member, term: shown.term, commitIndex: shown.commitIndex)
         {
@@ -91,10 +96,14 @@ extension World {
         case .append(let append):
             if let own = append.entries.first(where: { $0.term == term }) {
                 promises.appends(group, sender, ownIndex: own.index, term: term)
+                commits.appends(group, ownIndex: own.index, term: term)
             }
         case .appendAccepted(let match, _):
             majorities.acknowledges(group, sender.replica, match, term: term)
             promises.acknowledges(group, sender, through: match, term: term)
+            if let fault = commits.acknowledges(group, sender, through: match, term: term) {
+                violate(fault)
+            }
         case .appendRejected, .heartbeat, .heartbeatResponse, .timeoutNow: break
         }
         if let fault = promises.speaks(group, sender, term: term) { violate(fault) }

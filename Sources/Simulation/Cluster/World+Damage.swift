@@ -28,26 +28,42 @@ struct DamagedNode: Equatable, Sendable {
 /// it, its loss can't be told from a write that never was (docs/decisions/0002), and a replica would forget
 /// what it has acknowledged without any error.
 extension World {
-    /// Damages what some node has on its disks, as soon as nothing else is lost.
+    /// Damages what some nodes have on their disks, as soon as nothing else is lost: as many as each group can bear.
     func damageDisks(_ kind: FaultKind, remaining: Int = 30) {
         let node = someNode()
-        guard mayLose, let process = nodes[node].process, !nodes[node].isPaused,
-            directory.nodes[process.nodeID] != nil
-        else {
+        guard mayLose, damageable(node, besides: []) != nil else {
             guard remaining > 0 else { return }
             return schedule(
                 .step(.damage(kind, remaining: remaining - 1)), after: .milliseconds(200))
         }
         beginBurst(for: .milliseconds(1_200))
         if kind == .bitRot, random.chance(percent: 50), rotNextSnapshot() { return }
-        let damaged = DamagedNode(
-            machine: node, life: nodes[node].life, replicas: replicas(on: process.nodeID))
-        if random.chance(percent: 50) { crash(node) } else { cutPower(node) }
-        if let what = damage(node, kind) {
-            loss = .damage(damaged)
-            trace.record(.fault, at: now, host: node, text: what)
+        var damaged: [DamagedNode] = []
+        for machine in [node] + random.shuffle(Array(nodes.indices)) {
+            guard let next = damageable(machine, besides: damaged) else { continue }
+            if random.chance(percent: 50) { crash(machine) } else { cutPower(machine) }
+            if let what = damage(machine, kind) {
+                damaged.append(next)
+                trace.record(.fault, at: now, host: machine, text: what)
+            }
+            scheduleStart(machine, after: restartDelay())
         }
-        scheduleStart(node, after: restartDelay())
+        if !damaged.isEmpty { loss = .damage(damaged) }
+        if damaged.count > 1 { marks.severalDamaged += 1 }
+    }
+
+    /// What damage to a running node may cost; `nil` if some group can't bear that.
+    private func damageable(_ machine: Int, besides others: [DamagedNode]) -> DamagedNode? {
+        guard let process = nodes[machine].process, !nodes[machine].isPaused,
+            directory.nodes[process.nodeID] != nil
+        else { return nil }
+        let hosted = replicas(on: process.nodeID)
+        let lost = others.flatMap(\.replicas)
+        let isBearable = hosted.allSatisfy { replica in
+            lost.count { $0.group == replica.group } < spareCount(of: replica.group)
+        }
+        return isBearable
+            ? DamagedNode(machine: machine, life: nodes[machine].life, replicas: hosted) : nil
     }
 
     private func replicas(on node: NodeID) -> [HostedReplica] {
@@ -134,15 +150,12 @@ extension World {
     /// Changes a byte of a snapshot before a part of it is read for a follower, if ``rotsNextSnapshot``
     /// says so. The node is restarted later, if it isn't sooner, so that the damage is found in any case.
     func rotWhatIsRead(_ name: String, on life: NodeLife, _ disk: Int) {
-        guard rotsNextSnapshot, mayLose, let process = process(life),
-            directory.nodes[process.nodeID] != nil,
+        guard rotsNextSnapshot, mayLose, let damaged = damageable(life.node, besides: []),
             let place = nodes[life.node].disks[disk].rot(in: [name])
         else { return }
         rotsNextSnapshot = false
         marks.rottenBytes += 1
-        loss = .damage(
-            DamagedNode(
-                machine: life.node, life: life.life, replicas: replicas(on: process.nodeID)))
+        loss = .damage([damaged])
         trace.record(
             .fault, at: now, host: life.node,
             text: "disk \(disk): the byte at \(place.offset) of \(place.name) rots, in use")
@@ -152,24 +165,22 @@ extension World {
 
     /// Ends a process that has not read yet what was damaged, so that the next one does.
     func uncoverDamage() {
-        guard case .damage(let damaged)? = loss, nodes[damaged.machine].life == damaged.life
-        else { return }
-        crash(damaged.machine)
+        guard case .damage(let damaged)? = loss else { return }
+        for node in damaged where nodes[node.machine].life == node.life { crash(node.machine) }
     }
 
-    /// Checks whether all that may have been damaged is sound or was copied again.
-    func mend(_ damaged: DamagedNode) {
+    /// Whether all that may have been damaged is sound or was copied again.
+    func isMended(_ damaged: DamagedNode) -> Bool {
         guard nodes[damaged.machine].life > damaged.life,
             let process = nodes[damaged.machine].process,
             process.loops.allSatisfy({ $0.core.isJournalOpen })
-        else { return }
+        else { return false }
         let gone = damaged.replicas.filter { isGone($0.replica, from: $0.group, on: $0.node) }
         let isWhole = damaged.replicas.allSatisfy {
             gone.contains($0) || isBack($0.replica, of: $0.group, on: $0.node)
         }
-        guard isWhole else { return }
-        marks.rebuilds += gone.count
-        loss = nil
+        if isWhole { marks.rebuilds += gone.count }
+        return isWhole
     }
 
     // MARK: Checks
@@ -186,7 +197,9 @@ extension World {
             guard !quarantined.contains(replica) else { continue }
             quarantined.append(replica)
             marks.quarantines += 1
-            if case .damage(let damaged)? = loss, damaged.machine == node { continue }
+            if case .damage(let damaged)? = loss, damaged.contains(where: { $0.machine == node }) {
+                continue
+            }
             // In periodic mode a majority may have lost what this one had committed.
             if spoiltGroups.contains(found.group) || !allowedLosses.isEmpty { continue }
             violate(

@@ -14,6 +14,7 @@ extension World {
         case .oneWayCut: cutOneWay()
         case .clientCut: cutClients()
         case .linkCut: cutLinks()
+        case .silentLinks: silenceSomeLinks()
         case .crash: crashForAWhile(someNode())
         case .crashOfSeveral:
             for node in someNodes(upTo: nodes.count) { crashForAWhile(node) }
@@ -26,7 +27,7 @@ extension World {
             writeToDirectory()
             schedule(
                 .step(.powerCutOfVoters),
-                after: random.time(in: .milliseconds(5)...(.milliseconds(60))))
+                after: random.time(in: .milliseconds(5)...(.milliseconds(150))))
         case .rollingCrashes: rollCrashes()
         case .leaderHunt:
             if let group = someGroup() { perform(.hunt(group, remaining: 6)) }
@@ -34,7 +35,12 @@ extension World {
             let node = someNode()
             nodes[node].disks[random.below(nodes[node].identityDisk)].failsNextSync = true
         case .slowDisk: slowDisk(someNode())
-        case .wipedDisks: wipe(someNode())
+        case .wipedDisks: _ = wipe(someNode())
+        case .powerCutWithWipedDisks:
+            let wiped = someNode()
+            guard wipe(wiped) else { break }
+            for node in nodes.indices where node != wiped { cutPowerForAWhile(node) }
+        case .oldCopy: prepareOldCopy(someNode())
         case .fullDisk: fillDisks()
         case .hungDisk: hangDisks()
         case .clockStep: stepClocks()
@@ -277,7 +283,9 @@ extension World {
         nodes[node].stoppedAt = nil
         for event in waiting {
             var delay: UInt64 = 0
-            if case .stream = event { delay = random.time(in: 0...(.milliseconds(200))) }
+            if case .stream = event, random.chance(percent: 70) {
+                delay = random.time(in: 0...(.milliseconds(200)))
+            }
             queue.schedule(event, at: now + delay)
         }
     }

@@ -2,8 +2,8 @@ import Node
 import Primitives
 import Topology
 
-/// A permanent loss that the cluster must repair: replicas that their nodes may not use any more, those of a
-/// node whose disks are damaged, or a node whose disks are gone. There is one at a time, so that each group keeps
+/// A permanent loss that the cluster must repair: replicas that their nodes may not use any more, those of
+/// nodes whose disks are damaged, or a node whose disks are gone. There is one at a time, so that each group keeps
 /// a majority.
 enum Loss: Equatable, Sendable {
     case replicas([HostedReplica])
@@ -13,7 +13,7 @@ enum Loss: Equatable, Sendable {
     case departure(NodeID)
     /// A replica whose state was changed without its knowledge.
     case spoilt(ReplicaID, of: GroupID)
-    case damage(DamagedNode)
+    case damage([DamagedNode])
 }
 
 extension World {
@@ -59,7 +59,7 @@ extension World {
     }
 
     /// How many replicas a group can lose and go on.
-    private func spareCount(of group: GroupID) -> Int {
+    func spareCount(of group: GroupID) -> Int {
         let voterCount =
             group == .directory
             ? leaderStatuses[group]?.configuration.voters.count
@@ -94,16 +94,20 @@ extension World {
                 ?? false
     }
 
-    /// A machine comes back with empty disks, and takes the place of the node that it was. Half of the time, somebody
-    /// first tries it with an old copy of the disks.
-    func wipe(_ node: Int) {
-        guard mayLoseDisks, hasSeeds(besides: node), let id = nodes[node].lastID,
-            directory.nodes[id] != nil
-        else { return }
-        guard plan.durability == .periodic || !restoresOldCopy(node, id) else { return }
+    /// A machine comes back with empty disks, and takes the place of the node that it was.
+    ///
+    /// - Returns: Whether the cluster can bear that now; else nothing is done.
+    func wipe(_ node: Int) -> Bool {
+        guard mayLoseDisks, let id = replaceableNode(on: node) else { return false }
         loss = .node(id, machine: node)
         cutPower(node)
         emptyDisks(node, id)
+        return true
+    }
+
+    private func replaceableNode(on machine: Int) -> NodeID? {
+        guard hasSeeds(besides: machine), let id = nodes[machine].lastID else { return nil }
+        return directory.nodes[id] == nil ? nil : id
     }
 
     private func emptyDisks(_ node: Int, _ id: NodeID) {
@@ -120,7 +124,9 @@ extension World {
 
     /// Now and then, as a backup of a running machine would.
     func copyDisks(_ node: Int) {
-        guard now - nodes[node].copiedAt >= .seconds(5) else { return }
+        guard now - nodes[node].copiedAt >= .seconds(5), plan.kinds.contains(.oldCopy) else {
+            return
+        }
         nodes[node].copiedAt = now
         nodes[node].oldDisks = nodes[node].newerDisks
         nodes[node].newerDisks = nodes[node].disks
@@ -131,27 +137,24 @@ extension World {
 
     /// Begins what makes an old copy dangerous: one of the three nodes of a shard misses some writes, then the machine
     /// comes back with the copy, while the third one, which alone knows them, is cut off.
-    ///
-    /// - Returns: Whether it has begun; there may be no copy, or the seed has drawn otherwise.
-    private func restoresOldCopy(_ node: Int, _ id: NodeID) -> Bool {
+    func prepareOldCopy(_ node: Int) {
+        guard plan.durability == .sync, let id = replaceableNode(on: node) else { return }
         let shards = directory.shards.values.filter { $0.replica(on: id) != nil }
-        guard nodes[node].oldDisks.last?.read(SimulatedNode.identityFile) != nil, !shards.isEmpty,
-            random.chance(percent: 50)
-        else { return false }
+        guard nodes[node].oldDisks.last?.read(SimulatedNode.identityFile) != nil, !shards.isEmpty
+        else { return }
         let members = random.choice(of: shards).replicas.map(\.node)
         let others = nodes.indices.filter { index in
             index != node && nodes[index].lastID.map { members.contains($0) } == true
         }
-        guard others.count >= 2 else { return false }
+        guard others.count >= 2 else { return }
         isolate(others[0], for: .milliseconds(1_500))
         schedule(
             .step(.restoreCopy(node, id, cutOff: others[1])), after: .milliseconds(1_400))
-        return true
     }
 
     func restoreCopy(_ node: Int, _ id: NodeID, cutOff other: Int) {
         // The directory's membership may have changed meanwhile.
-        guard mayLose, nodes[node].lastID == id else { return }
+        guard mayLose, replaceableNode(on: node) == id else { return }
         loss = .node(id, machine: node)
         cutPower(node)
         for disk in nodes[node].disks.indices {
@@ -242,7 +245,9 @@ extension World {
                 loss = nil
             }
         case .spoilt(_, let group): if isSpoilOver(of: group) { loss = nil }
-        case .damage(let damaged): mend(damaged)
+        case .damage(let damaged):
+            let rest = damaged.filter { !isMended($0) }
+            loss = rest.isEmpty ? nil : .damage(rest)
         case nil: break
         }
     }

@@ -217,6 +217,7 @@ extension World {
         allowedLosses.append(min(start, now)...now + .seconds(1))
         marks.allowedLosses += 1
         canonical.allowRewrite()
+        commits.allowRewrite()
         stamps.allowRewrite()
         directories.allowRewrite()
         // The nodes tell again what they have.

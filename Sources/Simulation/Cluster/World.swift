@@ -44,6 +44,7 @@ final class World {
     // Checkers.
     var canonical = CanonicalHistory()
     var promises = PromiseHistory()
+    var commits = CommitHistory()
     var majorities = MajorityHistory()
     var stamps = StampHistory()
     var directories: DirectoryHistory
@@ -67,8 +68,9 @@ final class World {
     var settledAt = HistoryEntry.openEnd
     private var stormSecond: UInt64 = 0
     private var stormEventCount = 0
-    /// More events than this in a virtual second are a storm; some thousands are usual.
-    private static let stormLimit = 150_000
+    /// More events than this in a virtual second are a storm; some thousands are usual. A loop that writes snapshots in the
+    /// smallest slices has many more.
+    private var stormLimit: Int { 100_000 + 20_000 * plan.nodeCount * plan.loopCount }
 
     init(plan: SimulationPlan, bug: PlantedBug?, isJudged: Bool, traceCapacity: Int) {
         self.plan = plan
@@ -149,16 +151,17 @@ final class World {
             stormEventCount = 0
         }
         stormEventCount += 1
-        if stormEventCount == Self.stormLimit {
-            violate("\(Self.stormLimit) events in one second: nodes keep answering each other")
+        if stormEventCount == stormLimit {
+            violate("\(stormLimit) events in one second: nodes keep answering each other")
         }
     }
 
     func handle(_ event: WorldEvent) {
         if let node = node(of: event) {
             if nodes[node].isPaused {
-                // A socket's buffer holds only so much; the rest is lost.
-                if case .datagram = event, nodes[node].deferred.count > 400 { return }
+                // A socket's buffer holds only so much, and a machine that stands still fills none.
+                let isLost = nodes[node].deferred.count > 400 || nodes[node].stoppedAt != nil
+                if case .datagram = event, isLost { return }
                 nodes[node].deferred.append(event)
                 return
             }

@@ -11,6 +11,8 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     case clientCut
     /// Some connections between nodes break, while others of the same pair go on.
     case linkCut
+    /// Some of them stay open, and bring nothing for a while.
+    case silentLinks
 
     // Processes and machines.
     case crash
@@ -31,6 +33,10 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     case slowDisk
     /// A machine comes back with empty disks, as a new node that takes the old one's place.
     case wipedDisks
+    /// The same, and all other machines lose their power at that moment.
+    case powerCutWithWipedDisks
+    /// A machine comes back with an old copy of its disks, and later with empty ones.
+    case oldCopy
     /// Disks have no room for a while.
     case fullDisk
     /// Disks do nothing for a while, and then go on.

@@ -131,6 +131,11 @@ package struct Streams<Payload: Sendable>: Sendable {
         }
     }
 
+    /// What the initiator sends from now on arrives no sooner than `time`.
+    package mutating func delay(_ id: StreamID, until time: UInt64) {
+        update(id) { $0.directions.0.lastDueTime = max($0.directions.0.lastDueTime, time) }
+    }
+
     /// What has arrived at `end` by now, in order; schedules what comes next.
     ///
     /// - Parameters:

@@ -387,7 +387,9 @@ package struct Workload: Sendable {
         if milliseconds > 0, !areClientsPatient, generator.chance(percent: 12) {
             return generator.time(in: .milliseconds(1)...(.milliseconds(milliseconds)))
         }
-        return .milliseconds(2_500 + milliseconds)
+        // The requests of a pipeline may each take their time.
+        let turns = areClientsPatient ? min(clients[client].sent.count, 4) : 1
+        return .milliseconds(2_500 * turns + milliseconds)
     }
 
     /// Changes a plain connection's database where the next request is for another one.

@@ -1,0 +1,63 @@
+package import Primitives
+
+/// What each replica holds to be committed, beside the entries that leaders have made.
+///
+/// A leader has all that was committed before its term, and puts its own entries behind that (Raft paper §5.4). So nobody
+/// commits at their places while it is in an older term. Where a majority has lost entries, a replica may have done so
+/// before; it must not acknowledge the new ones as if it had them.
+package struct CommitHistory: Sendable {
+    private struct Commit {
+        var index: LogIndex
+        /// The replica's term when it came so far.
+        var term: Term
+    }
+
+    private struct Group {
+        /// The lowest index at which the leader of each term has sent an entry of its own.
+        var ownIndexes = SortedMap<Term, LogIndex>()
+        var commits = SortedMap<Member, Commit>()
+    }
+
+    private var groups = SortedMap<GroupID, Group>()
+    private var mayBeRewritten = false
+
+    package init() {}
+
+    /// A leader sends an entry of its own term.
+    package mutating func appends(_ group: GroupID, ownIndex index: LogIndex, term: Term) {
+        if let known = groups[group]?.ownIndexes[term], known <= index { return }
+        groups[group, default: Group()].ownIndexes[term] = index
+    }
+
+    /// A replica in `term` holds all up to `index` to be committed.
+    ///
+    /// - Returns: What is wrong, or `nil`.
+    package mutating func commits(
+        _ group: GroupID, _ member: Member, through index: LogIndex, term: Term
+    ) -> String? {
+        guard groups[group]?.commits[member]?.index != index else { return nil }
+        groups[group, default: Group()].commits[member] = Commit(index: index, term: term)
+        guard !mayBeRewritten, let owns = groups[group]?.ownIndexes else { return nil }
+        for (later, own) in owns where later > term && own <= index {
+            return "group \(group): replica \(member.replica) is in term \(term), and has "
+                + "committed index \(own), which is of term \(later)"
+        }
+        return nil
+    }
+
+    /// A replica tells the leader of `term` that their logs are equal up to `index`.
+    ///
+    /// - Returns: What is wrong, or `nil`.
+    package func acknowledges(
+        _ group: GroupID, _ member: Member, through index: LogIndex, term: Term
+    ) -> String? {
+        guard let commit = groups[group]?.commits[member], commit.term < term,
+            index <= commit.index, let own = groups[group]?.ownIndexes[term], own <= index
+        else { return nil }
+        return "group \(group): replica \(member.replica) acknowledges entry \(index) of term "
+            + "\(term), and has committed another one there in term \(commit.term)"
+    }
+
+    /// A majority may have lost what was committed, as the durability mode allows.
+    package mutating func allowRewrite() { mayBeRewritten = true }
+}

@@ -1,0 +1,31 @@
+import Primitives
+import Simulation
+import Testing
+
+@Suite struct CommitHistoryTests {
+    private let group = GroupID(1)
+    private let member = Member(replica: ReplicaID(4), node: NodeID(4))
+
+    @Test("a replica commits an entry in that entry's term, or later")
+    func commitInOlderTerm() {
+        var history = CommitHistory()
+        history.appends(group, ownIndex: LogIndex(5), term: Term(3))
+        #expect(history.commits(group, member, through: LogIndex(4), term: Term(2)) == nil)
+        #expect(history.commits(group, member, through: LogIndex(5), term: Term(2)) != nil)
+        #expect(history.commits(group, member, through: LogIndex(6), term: Term(3)) == nil)
+    }
+
+    @Test("after a loss, a replica doesn't acknowledge what has replaced its committed entries")
+    func acknowledgementAfterLoss() {
+        var history = CommitHistory()
+        history.allowRewrite()
+        history.appends(group, ownIndex: LogIndex(5), term: Term(3))
+        #expect(history.commits(group, member, through: LogIndex(7), term: Term(2)) == nil)
+        #expect(history.commits(group, member, through: LogIndex(7), term: Term(3)) == nil)
+        #expect(history.acknowledges(group, member, through: LogIndex(4), term: Term(3)) == nil)
+        #expect(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)) != nil)
+        // A snapshot of the leader has replaced all.
+        #expect(history.commits(group, member, through: LogIndex(9), term: Term(3)) == nil)
+        #expect(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)) == nil)
+    }
+}
