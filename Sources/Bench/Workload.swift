@@ -30,6 +30,23 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     case slidingScript = "sliding-script"
     /// Loads the scripts.
     case scripts
+    case lpush
+    /// `RPOP` and `LPUSH` on a list of a hundred.
+    case rpop
+    /// All elements of such a list.
+    case lrange
+    /// `SADD` and `SREM` on a set of a hundred.
+    case sadd
+    case sismember
+    /// `ZADD` and `ZREM` in the middle of a sorted set of a hundred.
+    case zadd
+    /// All members of such a sorted set, and ten of them.
+    case zrange
+    case zrangebyscore
+    /// A list, set or sorted set of a hundred, in place of what was there.
+    case list100
+    case set100
+    case zset100
 
     /// Which keys it works on. Each type has its own, so that one server can serve all loads.
     var keyPrefix: String {
@@ -43,6 +60,10 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .multi: "mul:"
         case .lock, .lockScript, .scripts: "lck:"
         case .rate, .windowScript, .slidingScript: "lim:"
+        case .lpush: "psh:"
+        case .rpop, .lrange, .list100: "lst:"
+        case .sadd, .sismember, .set100: "set:"
+        case .zadd, .zrange, .zrangebyscore, .zset100: "srt:"
         }
     }
 
@@ -54,7 +75,11 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .hgetall: .hset10
         case .xrange, .xreadgroup: .xadd100
         case .lockScript, .windowScript, .slidingScript: .scripts
-        case .ping, .set, .incr, .hset, .hset10, .xadd, .xadd100, .multi, .lock, .rate, .scripts:
+        case .rpop, .lrange: .list100
+        case .sadd, .sismember: .set100
+        case .zadd, .zrange, .zrangebyscore: .zset100
+        case .ping, .set, .incr, .hset, .hset10, .xadd, .xadd100, .multi, .lock, .rate, .scripts,
+            .lpush, .list100, .set100, .zset100:
             nil
         }
     }
@@ -101,7 +126,26 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .slidingScript:
             [["EVALSHA", LuaScript.slidingWindow.name, "1", key, "60000", "1000000000"]]
         case .scripts: LuaScript.allCases.map { ["SCRIPT", "LOAD", $0.text] }
+        case .lpush: [["LPUSH", key, value]]
+        case .rpop: [["RPOP", key], ["LPUSH", key, value]]
+        case .lrange: [["LRANGE", key, "0", "99"]]
+        case .sadd: [["SADD", key, "member:new"], ["SREM", key, "member:new"]]
+        case .sismember: [["SISMEMBER", key, Self.members[42]]]
+        case .zadd: [["ZADD", key, "50", "member:new"], ["ZREM", key, "member:new"]]
+        case .zrange: [["ZRANGE", key, "0", "99"]]
+        case .zrangebyscore: [["ZRANGEBYSCORE", key, "45", "54"]]
+        case .list100: Self.renewing(key, by: "RPUSH", Array(repeating: value, count: 100))
+        case .set100: Self.renewing(key, by: "SADD", Self.members)
+        case .zset100:
+            Self.renewing(key, by: "ZADD", (0..<100).flatMap { ["\($0)", Self.members[$0]] })
         }
+    }
+
+    private static let members = (100..<200).map { "member:\($0)" }
+
+    private static func renewing(_ key: String, by command: String, _ words: [String]) -> [[String]]
+    {
+        [["SET", key, ""], ["DEL", key], [command, key] + words]
     }
 
     /// As long as the random name that an owner of a lock has.
@@ -116,7 +160,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .set: "+OK\r\n"
         case .get, .hget: Self.bulk(value)
         case .hgetall: "*20\r\n" + Self.fields(value).map(Self.bulk).joined()
-        case .incr, .hset, .hset10: ":"
+        case .incr, .hset, .hset10, .lpush: ":"
         case .xadd: "$"
         case .xrange: Self.entries(100, value)
         case .xreadgroup:
@@ -129,8 +173,14 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .lock, .windowScript: ":"
         case .lockScript: "+OK\r\n:"
         case .rate: "*4\r\n:1\r\n:"
-        case .slidingScript: ":1\r\n"
+        case .slidingScript, .sismember: ":1\r\n"
         case .scripts: LuaScript.allCases.map { Self.bulk($0.name) }.joined()
+        case .rpop: Self.bulk(value) + ":100\r\n"
+        case .lrange: "*100\r\n" + String(repeating: Self.bulk(value), count: 100)
+        case .sadd, .zadd: ":1\r\n:1\r\n"
+        case .zrange: "*100\r\n" + Self.members.map(Self.bulk).joined()
+        case .zrangebyscore: "*10\r\n" + Self.members[45...54].map(Self.bulk).joined()
+        case .list100, .set100, .zset100: "+OK\r\n:1\r\n:100\r\n"
         }
     }
 
@@ -146,7 +196,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
 
     var variable: Variable? {
         switch self {
-        case .incr: .number(1...Int.max)
+        case .incr, .lpush: .number(1...Int.max)
         case .hset: .number(0...1)
         case .hset10: .number(0...10)
         case .xadd: .entryID
@@ -155,7 +205,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .windowScript: .number(1...Int.max)
         case .lockScript: .number(0...1)
         case .ping, .set, .get, .hget, .hgetall, .xrange, .xreadgroup, .xadd100, .multi,
-            .slidingScript, .scripts:
+            .slidingScript, .scripts, .rpop, .lrange, .sadd, .sismember, .zadd, .zrange,
+            .zrangebyscore, .list100, .set100, .zset100:
             nil
         }
     }

@@ -55,7 +55,7 @@ package enum BackupCommands {
         do throws(DecodingFailure) {
             isTaken = try keyspace.restore(
                 [UInt8](copying: request[4]), from: offset, isLast: isLast, of: request[2],
-                at: &place)
+                at: &place, level: context.level)
         } catch {
             throw CommandError(
                 "ERR the records have no readable \(error.what) at byte \(error.offset)")

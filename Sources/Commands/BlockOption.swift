@@ -1,6 +1,7 @@
 package import RESP
 
-/// `BLOCK milliseconds`, by which a request may wait, among the options that a command's line has.
+/// Where a request says for how long it may wait: in `BLOCK milliseconds`, among the options that a command's line has; or in
+/// seconds, as its first or last argument, `timeout:double`.
 package struct BlockOption: Sendable {
     private struct Option {
         var name: String
@@ -8,12 +9,18 @@ package struct BlockOption: Sendable {
         var valueCount: Int?
     }
 
-    /// The index of the first option.
+    /// The index of the first option. Without options, that of the seconds; -1 for the last.
     private let first: Int
     private let options: [Option]
 
     /// - Returns: `nil` for a command without the option.
     init?(of line: SyntaxLine) {
+        let seconds = line.arguments.firstIndex { $0.name == "timeout" && $0.kind == .double }
+        if let seconds {
+            first = seconds == 0 ? line.names.count : -1
+            options = []
+            return
+        }
         let start = line.arguments.firstIndex { $0.token != nil } ?? line.arguments.endIndex
         options = line.arguments[start...].compactMap { argument in
             argument.token.map { Option(name: $0, valueCount: argument.valueCount) }
@@ -22,8 +29,9 @@ package struct BlockOption: Sendable {
         first = line.names.count + start
     }
 
-    /// The index of the milliseconds; `nil` when the request doesn't ask to wait.
+    /// The index of the time; `nil` when the request doesn't ask to wait.
     package func index(in request: borrowing Request) -> Int? {
+        if options.isEmpty { return first < 0 ? request.count - 1 : first }
         var index = first
         while index + 1 < request.count {
             let word = request[index]
@@ -45,14 +53,16 @@ package struct BlockOption: Sendable {
     /// - Returns: The same request, which asks to wait for as much less; at least for a millisecond, since 0
     ///   stands for ever.
     package func shorten(_ request: borrowing Request, by elapsed: Int64) -> [UInt8] {
-        guard let index = index(in: request), let time = request[index].decimalInteger(), time > 0
+        guard let index = index(in: request),
+            let time = options.isEmpty
+                ? try? request[index].timeout() : request[index].decimalInteger(), time > 0
         else { return [UInt8](copying: request.bytes) }
         var words = Self.words(of: request)
-        words[index] = Array(String(max(time - elapsed, 1)).utf8)
+        words[index] = Array("\(max(time - elapsed, 1))\(options.isEmpty ? "e-3" : "")".utf8)
         return Self.encode(words)
     }
 
-    /// The request as one that doesn't ask to wait.
+    /// A request with `BLOCK` as one that doesn't ask to wait.
     package func remove(from request: borrowing Request) -> [UInt8] {
         var words = Self.words(of: request)
         if let index = index(in: request) { words.removeSubrange(index - 1...index) }

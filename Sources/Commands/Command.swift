@@ -130,6 +130,12 @@ package final class Command: Sendable {
     /// Whether Redis has no such command (`CL.THROTTLE` is a module's).
     package var isOwn: Bool { name.contains(".") || name == "once" }
 
+    /// The apply level that has brought it. It is refused while the cluster has a lower one.
+    package var level: UInt16 {
+        categories.isDisjoint(with: [.list, .set, .sortedSet])
+            ? ApplyLevel.first : ApplyLevel.collections
+    }
+
     /// Whether a request of `count` arguments may be for this command.
     package func acceptsCount(_ count: Int) -> Bool {
         arity >= 0 ? count == arity : count >= -arity

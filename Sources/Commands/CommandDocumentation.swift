@@ -5,6 +5,9 @@ package final class CommandDocumentation: Sendable {
         case generic
         case string
         case hash
+        case list
+        case set
+        case sortedSet = "sorted-set"
         case stream
         case connection
         case server

@@ -66,12 +66,16 @@ package struct CommandCategories: OptionSet, Sendable {
     package static let rate = CommandCategories(rawValue: 1 << 13)
     package static let cache = CommandCategories(rawValue: 1 << 14)
     package static let once = CommandCategories(rawValue: 1 << 15)
+    package static let set = CommandCategories(rawValue: 1 << 16)
+    package static let sortedSet = CommandCategories(rawValue: 1 << 17)
+    package static let list = CommandCategories(rawValue: 1 << 18)
     package static let transaction = CommandCategories(rawValue: 1 << 19)
     package static let scripting = CommandCategories(rawValue: 1 << 20)
 
     /// In the order in which Redis lists them.
     package static let names: [(category: CommandCategories, name: String)] = [
-        (.keyspace, "keyspace"), (.read, "read"), (.write, "write"), (.hash, "hash"),
+        (.keyspace, "keyspace"), (.read, "read"), (.write, "write"), (.set, "set"),
+        (.sortedSet, "sortedset"), (.list, "list"), (.hash, "hash"),
         (.string, "string"), (.stream, "stream"), (.admin, "admin"), (.fast, "fast"),
         (.slow, "slow"), (.blocking, "blocking"), (.dangerous, "dangerous"),
         (.connection, "connection"), (.transaction, "transaction"), (.scripting, "scripting"),
@@ -97,6 +101,9 @@ extension CommandDocumentation.Group {
         case .generic: .keyspace
         case .string: .string
         case .hash: .hash
+        case .list: .list
+        case .set: .set
+        case .sortedSet: .sortedSet
         case .stream: .stream
         case .connection: .connection
         case .transactions: .transaction

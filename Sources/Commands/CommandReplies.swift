@@ -69,9 +69,9 @@ package enum CommandReplies {
         reply.integer(command.arity)
         words(command.flags.names, &reply)
         let keys = command.keys.positions
-        let isFixed = keys.countIndex == 0 && keys.token == nil
+        let isFixed = keys.countIndex == 0 && keys.token == nil || keys.hasKeyBeforeCount
         reply.integer(isFixed ? keys.first : 0)
-        reply.integer(isFixed ? keys.last : 0)
+        reply.integer(keys.hasKeyBeforeCount ? keys.first : isFixed ? keys.last : 0)
         reply.integer(isFixed ? keys.step : 0)
         words(command.categories.names.map { "@\($0)" }, &reply)
         reply.set(command.documentation.tips.count)
@@ -111,13 +111,14 @@ package enum CommandReplies {
         reply.bulk("flags")
         words(flags, &reply)
         if let token = positions.token { return search(for: token, positions, &reply) }
-        let isCounted = positions.countIndex > 0
+        let isLast = index == keys.flags.count - 1
+        let isCounted = positions.countIndex > 0 && isLast
         reply.bulk("begin_search")
         reply.map(2)
         pair("type", "index", &reply)
         reply.bulk("spec")
         reply.map(1)
-        pair("index", (isCounted ? positions.countIndex : positions.first) + index, &reply)
+        pair("index", isCounted ? positions.countIndex : positions.first + index, &reply)
         reply.bulk("find_keys")
         reply.map(2)
         pair("type", isCounted ? "keynum" : "range", &reply)
@@ -126,10 +127,10 @@ package enum CommandReplies {
         // Counted from where the search begins, or from the end of the request.
         if isCounted {
             pair("keynumidx", 0, &reply)
-            pair("firstkey", positions.first - positions.countIndex, &reply)
+            pair("firstkey", 1, &reply)
             pair("keystep", positions.step, &reply)
         } else {
-            let isOneOfSome = keys.flags.count > 1
+            let isOneOfSome = keys.flags.count > 1 && !(isLast && positions.last < 0)
             let last = positions.last < 0 ? positions.last : positions.last - positions.first
             pair("lastkey", isOneOfSome ? 0 : last, &reply)
             pair("keystep", positions.step, &reply)

@@ -4,7 +4,7 @@ package struct CommandTable: Sendable {
         StringCommands.rows + KeyCommands.rows + ObjectCommands.rows + HashCommands.rows
             + StreamCommands.rows + LockCommands.rows + RateCommands.rows + CacheCommands.rows
             + SessionCommands.rows + TransactionCommands.rows + AdminCommands.rows
-            + BackupCommands.rows)
+            + BackupCommands.rows + ListCommands.rows + SetCommands.rows + SortedSetCommands.rows)
 
     /// The longest name there may be.
     private static let nameByteLimit = 24

@@ -21,7 +21,7 @@ package struct ExecutionContext: Sendable {
     package var mayWait = false
     /// The command's number in the queue, if it has waited and is run again; `nil` for a new command.
     package var waiter: UInt64?
-    /// Only for ``CommandFlags/coordinates``.
+    /// Only for ``CommandFlags/coordinates``, and for a command that has waited.
     package var shard = ShardContext()
     package var report = CommandReport()
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
@@ -81,6 +81,8 @@ package struct ExecutionContext: Sendable {
 package struct ShardContext: Sendable {
     /// How many requests have waited longer for the command's key.
     package var waitersAhead = 0
+    /// For a request that has waited: the hash of the key whose line is being served; `nil` when any key will do.
+    package var servedKey: UInt64?
     /// The last token that the shard has given out; see ``ExecutionContext/nextToken()``.
     package var lastToken: UInt64 = 0
 }
@@ -148,4 +150,12 @@ package enum KeyspaceFault: UInt8, Sendable {
     case oneMoreInPeriod = 9
     /// `STREAM.EVERY` with a period of 0 stops nothing.
     case stoppedComesAgain = 10
+    /// An element that a waiting pop is given stays where it is.
+    case servedElementStays = 11
+    /// An element that a waiting `BLMOVE` takes never reaches the other list.
+    case movedElementLost = 12
+    /// `SMOVE` leaves the member in its source too.
+    case movedMemberStays = 13
+    /// A member of a sorted set keeps its score when it is given a lower one.
+    case lowerScoreIgnored = 14
 }

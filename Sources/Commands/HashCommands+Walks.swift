@@ -6,7 +6,7 @@ extension HashCommands {
     /// How many fields may be drawn with repetition: each is written, however few the hash has.
     private static let drawLimit = 1 << 20
     /// How many fields a page of a walk passes at most, whatever it was asked for: the next one goes on.
-    private static let scanLimit = 1 << 14
+    static let scanLimit = 1 << 14
 
     static let hscan: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         guard let cursor = ScanRequest.cursorNumber(request[2]) else { throw .invalidCursor }
@@ -36,11 +36,7 @@ extension HashCommands {
             keyspace.drawFields(1, at: place, seed: context.seed) { name, _ in reply.bulk(name) }
             return
         }
-        let count = try request[2].integerArgument()
-        guard count > .min else {
-            throw CommandError(
-                "ERR value is out of range, value must between \(-Int64.max) and \(Int64.max)")
-        }
+        let count = Int64(try request[2].signedCount())
         let withValues = request.count > 3
         if withValues {
             guard request.count == 4, request[3].equalsIgnoringCase("withvalues") else {
@@ -95,8 +91,8 @@ extension HashCommands {
     }
 }
 
-/// The options of `HSCAN`.
-private struct FieldScanOptions {
+/// The options of `HSCAN`, `SSCAN` and `ZSCAN`.
+struct FieldScanOptions {
     private var pattern: GlobPattern?
     private(set) var count = 10
     private(set) var withValues = true

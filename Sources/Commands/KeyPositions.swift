@@ -31,6 +31,9 @@ package struct KeyPositions: Sendable {
         packedToken = 0
     }
 
+    /// Whether a key comes before the count of the others, as in `destination numkeys key [key ...]`.
+    var hasKeyBeforeCount: Bool { first < countIndex }
+
     init(countedAt countIndex: Int, first: Int, step: Int) {
         places = (Int16(first), 0, Int16(step), Int16(countIndex))
         packedToken = 0
@@ -57,7 +60,7 @@ package struct KeyPositions: Sendable {
         let range = range(in: request, after: 0) ?? first..<first + 1
         guard !range.isEmpty else { return .none }
         let slot = SlotID(key: request[range.lowerBound])
-        var index = range.lowerBound + step
+        var index = range.lowerBound + (hasKeyBeforeCount ? 2 : step)
         while index < range.upperBound {
             guard SlotID(key: request[index]) == slot else { return .crossSlot }
             index += step
@@ -74,7 +77,9 @@ package struct KeyPositions: Sendable {
     package func indices(in request: borrowing Request, after start: Int = 0) -> [Int]? {
         guard first > 0 else { return [] }
         guard let range = range(in: request, after: start), !range.isEmpty else { return nil }
-        return Array(stride(from: range.lowerBound, to: range.upperBound, by: step))
+        var indices = Array(stride(from: range.lowerBound, to: range.upperBound, by: step))
+        if hasKeyBeforeCount { indices.remove(at: 1) }
+        return indices
     }
 
     /// From the first key to the last, with what is between them; `nil` when the request doesn't say where they
@@ -91,7 +96,7 @@ package struct KeyPositions: Sendable {
         guard countIndex < request.count, let keyCount = request[countIndex].decimalInteger(),
             1...Int64(Int32.max) ~= keyCount
         else { return nil }
-        let last = first + (Int(keyCount) - 1) * step
+        let last = countIndex + 1 + (Int(keyCount) - 1) * step
         return last < request.count ? first..<last + 1 : nil
     }
 

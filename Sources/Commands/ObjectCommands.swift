@@ -22,6 +22,11 @@ enum ObjectCommands {
             let short = value.count <= embeddedByteLimit ? "embstr" : "raw"
             reply.bulk(value.decimalInteger() == nil ? short : "int")
         case .hash: reply.bulk(keyspace.isCompact(at: place) ? "listpack" : "hashtable")
+        case .list: reply.bulk(keyspace.isCompact(at: place) ? "listpack" : "quicklist")
+        case .set:
+            let compact = keyspace.elements(at: place).areIntegers ? "intset" : "listpack"
+            reply.bulk(keyspace.isCompact(at: place) ? compact : "hashtable")
+        case .sortedSet: reply.bulk(keyspace.isCompact(at: place) ? "listpack" : "skiplist")
         case .stream, .sharding: reply.bulk("stream")
         case .lock, .rate, .once: reply.bulk("raw")
         }
@@ -80,7 +85,8 @@ enum ObjectCommands {
                     differs: "A string's goes by its value alone, whichever commands have made it."
                         + " A hash's is that of the replica that answers, which may change with"
                         + " the leader; with deadlines of fields it is `hashtable`, where Redis"
-                        + " 7.4 has `listpackex`.",
+                        + " 7.4 has `listpackex`. Small lists and sets are `listpack`, as from Redis 7.2"
+                        + " on; one that has grown keeps its encoding when it shrinks.",
                     body: .read(encoding)),
                 Command(
                     "OBJECT FREQ key",

@@ -58,6 +58,9 @@ struct SyntaxLine {
         if index > 0, arguments[index - 1].name == "numkeys" {
             return KeyPositions(countedAt: first - 1, first: first, step: step)
         }
+        if index + 1 < arguments.count, arguments[index + 1].name == "numkeys" {
+            return KeyPositions(countedAt: first + 1, first: first, step: step)
+        }
         let end = arguments[index...].firstIndex { !$0.isKey } ?? arguments.endIndex
         guard arguments[index..<end].contains(where: { $0.flags.contains(.multiple) }) else {
             return KeyPositions(first: first, last: first + end - index - 1, step: step)

@@ -34,6 +34,7 @@ extension Keyspace {
             entry.deallocate(hasLinks: false)
         }
         link(renamed, deadline: deadline, at: &target)
+        sweepLater(renamed)
     }
 
     /// How many bytes ``rename(_:to:at:)`` copies of a key that is present; those of a small hash are not
@@ -47,7 +48,7 @@ extension Keyspace {
     package func copiedByteCount(at place: borrowing Place) -> Int {
         let entry = presentEntry(place)
         let size = entry.size
-        return size.byteCount + size.elementCount * entry.copiedElementByteCount
+        return size.byteCount + size.elementCount * entry.type.copiedElementByteCount
     }
 
     /// Copies the value of a key that is present, with its deadline, to another key.

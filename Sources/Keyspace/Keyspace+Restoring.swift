@@ -28,6 +28,7 @@ extension Keyspace {
     ///   - isLast: Whether nothing more follows.
     ///   - key: The key that `place` was looked up for.
     ///   - place: Where the key is or belongs.
+    ///   - level: The shard's apply level.
     /// - Returns: `false` when the parts before aren't there: they were lost, or the value is complete already. Nothing
     ///   has changed then.
     /// - Throws: What is wrong with the records; nothing has changed then.
@@ -35,7 +36,7 @@ extension Keyspace {
     @discardableResult
     package mutating func restore(
         _ records: [UInt8], from offset: Int = 0, isLast: Bool = true, of key: Span<UInt8>,
-        at place: inout Place
+        at place: inout Place, level: UInt16 = ApplyLevel.newest
     ) throws(DecodingFailure) -> Bool {
         check(place)
         if offset > 0 {
@@ -45,7 +46,9 @@ extension Keyspace {
             guard byteCount == offset else { return false }
         }
         let value =
-            offset == 0 ? PartlyRestored(for: self) : try takePartlyRestored(of: key, at: place)
+            offset == 0
+            ? PartlyRestored(for: self) : try takePartlyRestored(of: key, at: place, level: level)
+        value.decoder.level = level
         try value.decoder.decode(records, in: 0..<records.count)
         if isLast {
             try finish(value, of: key, at: &place, byteCount: offset + records.count)
@@ -111,7 +114,7 @@ extension Keyspace {
     /// What has been made of the parts that a key holds. It is made again if it isn't here: after a restart, or when
     /// another large value has come between.
     private mutating func takePartlyRestored(
-        of key: Span<UInt8>, at place: borrowing Place
+        of key: Span<UInt8>, at place: borrowing Place, level: UInt16
     ) throws(DecodingFailure) -> PartlyRestored {
         if let value = partlyRestored, value.version == presentEntry(place).version,
             value.key == [UInt8](copying: key)
@@ -121,6 +124,7 @@ extension Keyspace {
         }
         let parts = [UInt8](copying: string(at: place))
         let value = PartlyRestored(for: self)
+        value.decoder.level = level
         try value.decoder.decode(parts, in: Self.partsMark.count..<parts.count)
         return value
     }

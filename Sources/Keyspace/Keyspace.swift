@@ -35,7 +35,7 @@ package struct Keyspace: ~Copyable {
     package var deadlineCount: Int { expiries.count - leaseCount }
     /// About when those expire, on average; `nil` where there are none.
     package var meanDeadline: Double? { expiries.meanDeadline }
-    /// Hashes are kept compact up to these; one that exceeds them when it is changed is spread out
+    /// Hashes and collections are kept compact up to these; one that exceeds them when it is changed is spread out
     /// then, and stays so.
     package var compactLimits = CompactLimits()
 
@@ -50,6 +50,8 @@ package struct Keyspace: ~Copyable {
     /// The tables that ``removeAll()`` took away while a snapshot still needed them, by slot; else empty.
     var detached: [EntryTable] = []
     private var graveyard = Graveyard()
+    /// Keys that may have a sorted set with stale rows (``MemberIndex``).
+    var unsweptKeys: [[UInt8]] = []
     /// Memory for the next large string; else empty.
     package var spare = SpareBlock()
     /// See ``restore(_:from:isLast:of:at:)``.
@@ -250,12 +252,15 @@ package struct Keyspace: ~Copyable {
     // MARK: Freeing
 
     /// Whether ``freeSome(limit:)`` has something to do.
-    package var hasGarbage: Bool { !graveyard.isEmpty }
+    package var hasGarbage: Bool { !graveyard.isEmpty || !unsweptKeys.isEmpty }
 
     /// Frees what was removed and was too much to be freed at once.
     ///
     /// - Parameter limit: About how many keys and fields to free.
-    package mutating func freeSome(limit: Int) { graveyard.free(limit: limit) }
+    package mutating func freeSome(limit: Int) {
+        // To check a row takes about as long as to free four keys.
+        if graveyard.isEmpty { sweep(limit: limit / 4 + 1) } else { graveyard.free(limit: limit) }
+    }
 
     /// Takes over what `other` holds, and its secret. What was here goes the way of ``removeAll()``, and
     /// a snapshot under way ends.

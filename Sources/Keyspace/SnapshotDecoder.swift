@@ -24,6 +24,9 @@ package struct SnapshotDecoder: ~Copyable {
     private var parts: [UInt8] = []
     var begunField: (name: [UInt8], deadline: Int64)?
     var begunStream: BegunStream?
+    var begunCollection = BegunCollection()
+    /// Types of a higher apply level are refused, as an earlier release does.
+    var level = ApplyLevel.newest
     /// Whether the last record has come.
     package private(set) var isComplete = false
 
@@ -96,8 +99,17 @@ package struct SnapshotDecoder: ~Copyable {
         case .begunField: try beginField(&reader, bytes, isTimed: false, at: start)
         case .timedBegunField: try beginField(&reader, bytes, isTimed: true, at: start)
         case .stream: try decodeStream(&reader, bytes)
-        case .elements: try decodeElements(&reader, bytes, at: start)
-        case .begunElement: try beginElement(&reader, at: start)
+        case .collection: try decodeCollection(&reader, bytes)
+        case .elements:
+            guard let key = currentLarge, key.type.isCollection else {
+                return try decodeElements(&reader, bytes, at: start)
+            }
+            try decodeElements(of: key, &reader, bytes)
+        case .begunElement:
+            guard let key = currentLarge, key.type.isCollection else {
+                return try beginElement(&reader, at: start)
+            }
+            try beginElement(of: key, &reader)
         case .valueEnd: try endValue(at: start)
         case .end:
             let count = try reader.read(UInt64.self, "count of keys")
@@ -119,6 +131,11 @@ package struct SnapshotDecoder: ~Copyable {
         guard let type = ValueType(rawValue: tag & ~SnapshotRecord.keyBits),
             expected == nil || expected == type
         else { throw DecodingFailure(what: "type", offset: start) }
+        guard !type.isCollection || level >= ApplyLevel.collections else {
+            throw DecodingFailure(
+                what: "type (a \(type.name) needs a cluster of level \(ApplyLevel.collections))",
+                offset: start)
+        }
         let name = try range(&reader, "key")
         var deadline = Keyspace.noDeadline
         if tag & SnapshotRecord.deadlineBit != 0 {

@@ -63,6 +63,9 @@ package struct SnapshotDigest: Sendable {
             let key = try hashKey(&reader, bytes)
             let head = try hash(of: "head of a stream", from: key, &reader, bytes)
             sum &+= mixed(try hashElements(from: head, &reader, bytes))
+        case .collection:
+            let key = try hashKey(&reader, bytes)
+            sum &+= mixed(try hashElements(from: key, &reader, bytes))
         case .elements:
             let place = try currentLarge(start)
             large[place] = try hashElements(from: large[place], &reader, bytes)

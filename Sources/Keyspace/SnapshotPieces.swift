@@ -57,7 +57,7 @@ package struct SnapshotPieces: Sendable {
             let record = SnapshotRecord(rawValue: try reader.read(UInt8.self, "record"))
         else { throw DecodingFailure(what: "record", offset: start) }
         switch record {
-        case .string, .hash, .timedHash, .stream, .largeValue:
+        case .string, .hash, .timedHash, .stream, .collection, .largeValue:
             let (type, key) = try readKey(&reader, bytes)
             keyCount += 1
             guard record != .largeValue else {
@@ -132,7 +132,7 @@ package struct SnapshotPieces: Sendable {
         case .stream:
             _ = try skipCounted(&reader, "head of a stream")
             try skipElements(&reader)
-        case .elements: try skipElements(&reader)
+        case .elements, .collection: try skipElements(&reader)
         case .begunElement:
             _ = try ShortNumber.read(&reader, "key of an element")
             _ = try ShortNumber.read(&reader, "key of an element")

@@ -19,6 +19,8 @@ import Primitives
 ///                 one before in the record, the second number, and a byte count, each short (see
 ///                 ``ShortNumber``); and bytes
 /// 14 begun element  both numbers of a key, short; its bytes follow in parts
+/// 15 collection   key, and elements as in 13, whose keys are their ``ElementOrder`` and 0. A large list, set or sorted
+///                 set has parts 13 and 14, and no head. From ``ApplyLevel/collections`` on
 /// ```
 ///
 /// A record is its kind in one byte and the above. A key is `UInt8` type, plus 0x80 if it has a
@@ -39,6 +41,7 @@ enum SnapshotRecord: UInt8 {
     case stream = 12
     case elements = 13
     case begunElement = 14
+    case collection = 15
 
     static let deadlineBit: UInt8 = 0x80
     static let versionBit: UInt8 = 0x40

@@ -184,8 +184,13 @@ package struct ReplyWriter: ~Copyable, Sendable {
     }
 
     /// A number that RESP2 writes as a bulk string; `text` is its shortest exact form.
-    package mutating func double(_ text: String) {
-        if version == .two { bulk(text) } else { line(",", text) }
+    package mutating func double(_ text: String) { double([UInt8](text.utf8).span) }
+
+    package mutating func double(_ text: Span<UInt8>) {
+        if version == .two || isDiscarding { return bulk(text) }
+        bytes.append(UInt8(ascii: ","))
+        bytes.append(copying: text)
+        endLine()
     }
 
     package mutating func boolean(_ value: Bool) {

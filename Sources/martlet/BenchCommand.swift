@@ -46,7 +46,9 @@ struct BenchCommand: ParsableCommand {
             help: ArgumentHelp(
                 """
                 ping, set, get, incr, hset, hget, hgetall, hset10 (ten fields), xadd, xrange (100 \
-                entries), xreadgroup (10, with XACK), xadd100 (a stream of 100) or multi (four SETs).
+                entries), xreadgroup (10, with XACK), xadd100 (a stream of 100), multi (four SETs), \
+                lpush; on values of 100 elements rpop (with LPUSH), lrange, sadd (with SREM), \
+                sismember, zadd (with ZREM), zrange or zrangebyscore (10).
                 """))
         var command = Workload.set
 

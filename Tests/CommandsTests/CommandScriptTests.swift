@@ -15,7 +15,7 @@ import Testing
 
     private static func lines(_ path: String) throws -> [String] {
         try String(contentsOf: folder.appending(path: path), encoding: .utf8)
-            .split(separator: "\n").map(String.init).filter { !$0.hasPrefix("#") }
+            .split(separator: "\n").map(String.init).filter { !$0.hasPrefix("#") && $0 != "!both" }
     }
 
     /// The replies are compared with redis-server's elsewhere; here peeks must agree with writes,

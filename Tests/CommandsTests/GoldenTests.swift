@@ -4,7 +4,7 @@ import Primitives
 import RESP
 import Testing
 
-/// What apply level 1 does, for ever: a command's reply and effect must not change within a level,
+/// What an apply level does, for ever: a command's reply and effect must not change within a level,
 /// or replicas of two versions would part.
 @Suite("Golden corpus") struct GoldenTests {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
@@ -65,8 +65,8 @@ import Testing
         return String(decoding: reply.bytes, as: UTF8.self)
     }
 
-    @Test("level 1 does what it always did") func level1() throws {
-        let file = Self.folder.appending(path: "Golden/level1.txt")
+    @Test("a level does what it always did", arguments: [1, 3]) func level(number: Int) throws {
+        let file = Self.folder.appending(path: "Golden/level\(number).txt")
         let recorded = try String(contentsOf: file, encoding: .utf8)
         let replayed = Self.replay(recorded)
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {

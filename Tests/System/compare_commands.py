@@ -11,6 +11,7 @@ A script has one command a line, quoted as in redis-cli. Beside it:
   ~ COMMAND       only the kinds of the two replies are compared
   sleep MS        waits
   !resp3, !resp2  says HELLO; that reply isn't compared
+  !both           the whole script runs again, in RESP3 and with an empty keyspace
   = REPLY         what the command before it must answer, with \\r\\n escaped. Such commands are newer
                   than the redis-server at hand and run against Martlet only (folder newer/).
 
@@ -31,6 +32,8 @@ NAMES = ROOT / "Tests/CommandsTests/Reference/redis-7.0.15-commands.txt"
 ESCAPES = {"n": 10, "r": 13, "t": 9, "b": 8, "a": 7}
 # The commands whose replies depend on the time of their execution: how far they may differ.
 TIME_TOLERANCE = {b"ttl": 1, b"pttl": 1500, b"expiretime": 1, b"pexpiretime": 1500}
+# The commands that answer members of a set, in each server's own order.
+UNORDERED = {b"smembers", b"sunion", b"sinter", b"sdiff", b"spop", b"srandmember"}
 
 
 def split(line):
@@ -98,12 +101,15 @@ class Step:
 def steps(path):
     """The script's commands, and what stands between them: ("sleep", ms), ("hello", version)."""
     last = None
-    for number, line in enumerate(path.read_text().splitlines(), 1):
+    lines = list(enumerate(path.read_text().splitlines(), 1))
+    if any(line == "!both" for _, line in lines):
+        lines += [(0, "FLUSHALL"), (0, "!resp3"), *lines]
+    for number, line in lines:
         expected = re.match(r"#?= (.*)", line)
         if expected:
             assert last is not None, f"{path.name}:{number}: a reply without a command"
             last.expected = unescape(expected[1])
-        elif line.startswith("#") or not line.strip():
+        elif line.startswith("#") or line == "!both" or not line.strip():
             continue
         elif line.startswith("sleep "):
             yield "sleep", int(line.split()[1])
@@ -118,7 +124,9 @@ def comparable(step, reply, other):
     """The reply in a form in which it can be compared with the other server's.
 
     TTL and its family: equal to the other's when both are times and close, since the two servers
-    execute the command a moment apart."""
+    execute the command a moment apart. Members of a set: equal when only their order differs."""
+    if step.name in UNORDERED and sorted(reply.split(b"$")) == sorted(other.split(b"$")):
+        return other
     tolerance = TIME_TOLERANCE.get(step.name)
     if tolerance and re.fullmatch(rb":\d+\r\n", reply) and re.fullmatch(rb":\d+\r\n", other):
         if abs(int(reply[1:]) - int(other[1:])) <= tolerance:

@@ -14,6 +14,7 @@ suite = Suite("redis_suite")
 
 # protocol is the first, since some of the others leave limits as they changed them.
 UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
+         "type/list", "type/list-3", "type/set", "type/zset",
          "expire", "keyspace", "scan", "multi", "info-command", "quit"]
 
 

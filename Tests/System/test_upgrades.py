@@ -133,6 +133,13 @@ class Consumer(threading.Thread):
                 time.sleep(0.05)
 
 
+def push(nodes):
+    """The reply to a command that the released program doesn't know."""
+    with harness.RawClient("127.0.0.1", nodes.nodes[0]["plain_port"]) as client:
+        client.run("SELECT", "9")
+        return client.run("RPUSH", "list", "a")
+
+
 @suite.test
 def node_by_node(old):
     """a cluster of it is upgraded under load, back and again, and loses nothing; then its level rises"""
@@ -166,14 +173,16 @@ def node_by_node(old):
             install(nodes, MARTLET, number)
         feed()
         time.sleep(3)
-        assert levels(nodes) == {"cluster": 1, "nodes": {2}, "shards": {1}}, levels(nodes)
+        assert levels(nodes) == {"cluster": 1, "nodes": {3}, "shards": {1}}, levels(nodes)
         install(nodes, old, 2)
         feed()
+        assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
         install(nodes, MARTLET, 2)
         with client_of(nodes, 2) as client:
             client.config_set("hold-level", "no")
-        wait_until(lambda: levels(nodes) == {"cluster": 2, "nodes": {2}, "shards": {2}}, 20,
+        wait_until(lambda: levels(nodes) == {"cluster": 3, "nodes": {3}, "shards": {3}}, 20,
                    lambda: f"the levels rise: {levels(nodes)}")
+        assert push(nodes) == b":1\r\n"
         feed()
         for thread in (*loads, consumer):
             thread.stop.set()
@@ -194,7 +203,7 @@ def too_late(old):
     harness.MARTLET = MARTLET
     with cluster(3) as nodes:
         nodes.wait_ready()
-        wait_until(lambda: levels(nodes)["cluster"] == 2, 20, "the level rises")
+        wait_until(lambda: levels(nodes)["cluster"] == 3, 20, "the level rises")
         nodes.kill(2)
         harness.MARTLET = old
         nodes.restart(2)

@@ -13,6 +13,18 @@ uint32_t martlet_crc32c_portable(uint32_t crc, const void *bytes, size_t byteCou
 /// Where `wanted` first occurs in `bytes`, counted from their start; -1 when it doesn't. Takes time linear in both.
 ptrdiff_t martlet_find(const void *wanted, size_t wantedByteCount, const void *bytes, size_t byteCount);
 
+typedef struct {
+  double value;
+  ptrdiff_t byteCount;
+  int isOutOfRange;
+} martlet_double_read;
+
+/// What `strtod` makes of `text`, which ends with a zero, and how many bytes it has read.
+martlet_double_read martlet_read_double(const uint8_t *text);
+
+/// Writes `value` as by `%.17g`, which Swift can't call, and returns how many bytes that are.
+int martlet_write_double(double value, uint8_t *text, size_t capacity);
+
 /// Asks the processor to load the cache line at `address`; never faults.
 static inline void martlet_prefetch(const void *address) { __builtin_prefetch(address, 0, 3); }
 

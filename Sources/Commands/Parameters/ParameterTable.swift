@@ -90,13 +90,28 @@ package enum ParameterTable {
             "hash-max-listpack-value", alias: "hash-max-ziplist-value", .memory(bytes), "64",
             .works,
             note: "Bytes of a name or value that such a hash may have; at most 4096."),
-        Parameter("set-max-intset-entries", .integer(size), "512"),
         Parameter(
-            "zset-max-listpack-entries", alias: "zset-max-ziplist-entries", .integer(size), "128"),
-        Parameter("zset-max-listpack-value", alias: "zset-max-ziplist-value", .memory(bytes), "64"),
+            "set-max-intset-entries", .integer(size), "512", .works,
+            note: "Up to so many members a set of integers is kept in one block; at most 1024."),
+        Parameter(
+            "set-max-listpack-entries", .integer(size), "128", .works,
+            note: "The same for other sets; at most 1024, and 32 KiB in all. From Redis 7.2."),
+        Parameter(
+            "set-max-listpack-value", .memory(bytes), "64", .works,
+            note: "Bytes of a member that such a set may have; at most 4096. From Redis 7.2."),
+        Parameter(
+            "zset-max-listpack-entries", alias: "zset-max-ziplist-entries", .integer(size), "128",
+            .works,
+            note: "Up to so many members a sorted set is kept in one block; at most 1024, and "
+                + "32 KiB in all."),
+        Parameter(
+            "zset-max-listpack-value", alias: "zset-max-ziplist-value", .memory(bytes), "64",
+            .works, note: "Bytes of a member that such a sorted set may have; at most 4096."),
         Parameter(
             "list-max-listpack-size", alias: "list-max-ziplist-size",
-            .integer(Int64(Int32.min)...Int64(Int32.max)), "-2"),
+            .integer(Int64(Int32.min)...Int64(Int32.max)), "-2", .works,
+            note: "Up to so many elements a list is kept in one block; -1 stands for 4 KiB, -2 for "
+                + "8 KiB and so on. At most 32 KiB."),
         Parameter("list-compress-depth", .integer(count), "0"),
         Parameter("stream-node-max-bytes", .memory(bytes), "4096"),
         Parameter("stream-node-max-entries", .integer(size), "100"),

@@ -96,28 +96,28 @@ extension BlockTree {
 
     // MARK: Remove
 
-    /// Removes an element.
-    mutating func remove(at index: Int, _ path: BlockTreePath) {
+    /// Removes elements of the leaf.
+    mutating func remove(_ range: Range<Int>, _ path: BlockTreePath, mayMerge: Bool = true) {
         let leaf = path.leaf
         let removed = BlockTreeTotals(
-            count: 1, payloadByteCount: leaf.payloadByteCount(of: index..<index + 1))
+            count: range.count, payloadByteCount: leaf.payloadByteCount(of: range))
         totals -= removed
-        guard leaf.indices.count > 1 else {
+        guard leaf.indices.count > range.count else {
             release(leaf)
-            return removeLeaf(path)
+            return removeChild(ofNodeAt: path.height - 1, path)
         }
         willChange(leaf)
-        leaf.remove(at: index)
+        leaf.remove(range)
         var difference = BlockTreeTotals()
         difference -= removed
         path.add(difference)
-        guard leaf.byteCount < fullCapacity / 4, !merge(path) else { return }
+        guard leaf.byteCount < fullCapacity / 4, !(mayMerge && merge(path)) else { return }
         if leaf.byteCount < leaf.capacity / 4, leaf.capacity > Self.smallCapacity { compact(path) }
     }
 
-    /// Removes the leaf from the nodes.
-    private mutating func removeLeaf(_ path: BlockTreePath) {
-        var depth = path.height - 1
+    /// Removes from a node on the way the child that the way leads to.
+    mutating func removeChild(ofNodeAt depth: Int, _ path: BlockTreePath) {
+        var depth = depth
         guard depth >= 0 else {
             (first, last) = (nil, nil)
             return

@@ -46,7 +46,7 @@ extension BlockTree {
         let path = BlockTreePath(to: key, root: root, first: first)
         let index = path.leaf.index(notBefore: key)
         guard path.leaf.hasKey(key, at: index) else { return false }
-        remove(at: index, path)
+        remove(index..<index + 1, path)
         return true
     }
 
@@ -72,7 +72,7 @@ extension BlockTree {
             let index = path.leaf.index(notBefore: key)
             if path.leaf.hasKey(key, at: index) {
                 if replace(index, path, key, payload) { return false }
-                remove(at: index, path)
+                remove(index..<index + 1, path)
                 isNew = false
             } else if insert(key, payload, at: index, path) {
                 break
@@ -100,7 +100,7 @@ extension BlockTree {
         if growth == 0 {
             leaf.overwrite(payload, at: index)
         } else {
-            leaf.remove(at: index)
+            leaf.remove(index..<index + 1)
             leaf.insert(key, payload, at: index)
             let difference = BlockTreeTotals(count: 0, payloadByteCount: growth)
             path.add(difference)
@@ -114,7 +114,7 @@ extension BlockTree {
     /// Inserts an element in front of the one at `index` of the leaf.
     ///
     /// - Returns: Whether it is inserted. If not, blocks were changed to make that possible.
-    private mutating func insert(
+    mutating func insert(
         _ key: BlockTreeKey, _ payload: Span<UInt8>, at index: Int, _ path: BlockTreePath
     ) -> Bool {
         let isLarge = payload.count > largestSharedByteCount

@@ -30,6 +30,7 @@ extension BlockTree {
         repeat {
             guard let block = cursor else {
                 isWalking = false
+                gatherCutOut()
                 freeFewCutOff()
                 return false
             }

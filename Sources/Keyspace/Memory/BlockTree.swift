@@ -20,7 +20,8 @@ package struct BlockTreeKey: Comparable, Sendable {
 
 /// Elements in the order of their keys, packed into blocks, with a counted tree above them.
 ///
-/// An element is a key, which no other element has, and any bytes (its payload).
+/// An element is a key, which no other element has, and any bytes (its payload). `BlockTree+Positions.swift` has
+/// another way to use it, for lists, sets and sorted sets.
 ///
 /// All blocks, with the copies that a walk needs, are in one list, in order. Those in front of the tree's first
 /// one were cut off: they wait to be freed.
@@ -45,6 +46,8 @@ package struct BlockTreeKey: Comparable, Sendable {
     var listTail: BlockTreeLeaf?
     /// Nodes cut off with all that is below them, whose nodes are still to be freed.
     var cutOffNodes: BlockTreeNode?
+    /// Runs of blocks that were cut out behind the first one. They stay where they are in the list until the walk has ended.
+    var cutOutBlocks = OwnedArray<(first: BlockTreeLeaf, last: BlockTreeLeaf)>()
     /// Freed blocks that the C library has yet to sort.
     private var unsortedCount = 0
 
@@ -124,20 +127,6 @@ package struct BlockTreeKey: Comparable, Sendable {
         totals -= BlockTreeTotals(
             count: removed.count, payloadByteCount: first.payloadByteCount(of: removed))
         return totals
-    }
-
-    /// The key of the element that has `position` others before it.
-    func key(at position: Int) -> BlockTreeKey {
-        precondition(0..<count ~= position, "element \(position) of \(count)")
-        guard var leaf = first else { preconditionFailure("no leaf for \(count) elements") }
-        var rest = position + leaf.removedCount
-        var next = root
-        while let node = next {
-            let index = node.index(atPosition: &rest)
-            next = node.level > 1 ? node.node(at: index) : nil
-            if next == nil { leaf = node.leaf(at: index) }
-        }
-        return leaf.key(at: rest)
     }
 
     /// Calls `visit` with the elements of `range` in their order, or from the last to the first, until it

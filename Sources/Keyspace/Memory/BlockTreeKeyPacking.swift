@@ -2,20 +2,20 @@
 /// word, of which only the low bytes are kept.
 ///
 /// These words have the order of their keys. Keys that lie too far apart for that are stored whole.
-struct BlockTreeKeyPacking {
+struct BlockTreeKeyPacking: Equatable {
     /// The width of keys that are stored whole.
     static let wholeWidth = 16
 
     /// Both of its numbers are at most those of any key.
     var base: BlockTreeKey
-    /// How many bytes a key takes: 1 to 7, or ``wholeWidth``.
+    /// How many bytes a key takes: 1 to 7, or ``wholeWidth``; none where all keys are 0.
     var width: Int
     /// How many bits of the word, the lowest ones, hold the second number: 0 to 56.
     var lowBitCount: Int
 
     var isWhole: Bool { width == Self.wholeWidth }
     /// The bits of a word that are kept.
-    var mask: UInt64 { .max &>> UInt64(truncatingIfNeeded: 64 &- width &* 8) }
+    var mask: UInt64 { ~(.max &<< UInt64(truncatingIfNeeded: width &* 8)) }
     private var greatestHigh: UInt64 { mask &>> UInt64(truncatingIfNeeded: lowBitCount) }
 
     init(base: BlockTreeKey, width: Int, lowBitCount: Int) {
@@ -31,8 +31,8 @@ struct BlockTreeKeyPacking {
         let highBitCount = 64 - (bounds.greatest.high - bounds.least.high).leadingZeroBitCount
         let lowBitCount = 64 - (bounds.greatest.low - bounds.least.low).leadingZeroBitCount
         let bitCount = highBitCount + lowBitCount
-        guard bitCount <= 56 else {
-            self.init(base: .first, width: Self.wholeWidth, lowBitCount: 0)
+        guard bitCount <= 56, bounds.greatest != .first else {
+            self.init(base: .first, width: bitCount == 0 ? 0 : Self.wholeWidth, lowBitCount: 0)
             return
         }
         let width = min(max(1, (bitCount + 7) / 8) + (isRoomy ? 2 : 0), 7)

@@ -352,6 +352,10 @@ import Glibc
     }
 
     private func shiftStarts(of range: Range<Int>, by byteCount: Int) {
+        guard width > 0 else {
+            return unsafe (base + slot(range.upperBound - 1)).add(byteCount, toNumbers: range.count)
+        }
+        let stride = stride
         var slot = slot(range.lowerBound)
         for _ in range {
             set(load(at: slot) &+ UInt16(truncatingIfNeeded: byteCount), at: slot)
@@ -359,15 +363,15 @@ import Glibc
         }
     }
 
-    func remove(at index: Int) {
+    func remove(_ range: Range<Int>) {
         let (count, end) = (count, payloadByteCount)
-        let (start, next) = (start(index), self.end(index))
+        let (start, next) = (start(range.lowerBound), self.end(range.upperBound - 1))
         let payloads = unsafe base + Self.headerByteCount
         unsafe memmove(payloads + start, payloads + next, end - next)
-        shiftStarts(of: index + 1..<count, by: start - next)
+        shiftStarts(of: range.upperBound..<count, by: start - next)
         let lowest = unsafe base + slot(count - 1)
-        unsafe memmove(lowest + stride, lowest, (count - 1 - index) * stride)
-        self.count = count - 1
+        unsafe memmove(lowest + range.count * stride, lowest, (count - range.upperBound) * stride)
+        self.count = count - range.count
         payloadByteCount = end - (next - start)
     }
 
@@ -406,10 +410,17 @@ import Glibc
         let first = other.start(range.lowerBound)
         unsafe (base + Self.headerByteCount + end).copyMemory(
             from: other.base + Self.headerByteCount + first, byteCount: byteCount)
-        for index in range {
-            writeSlot(
-                count + index - range.lowerBound, start: other.start(index) - first + end,
-                key: other.key(at: index))
+        if packing == other.packing {
+            unsafe (base + slot(count + range.count - 1)).copyMemory(
+                from: other.base + other.slot(range.upperBound - 1),
+                byteCount: range.count * stride)
+            shiftStarts(of: count..<count + range.count, by: end - first)
+        } else {
+            for index in range {
+                writeSlot(
+                    count + index - range.lowerBound, start: other.start(index) - first + end,
+                    key: other.key(at: index))
+            }
         }
         self.count = count + range.count
         payloadByteCount = end + byteCount
@@ -421,6 +432,7 @@ import Glibc
     /// What the keys of all elements span that are not removed; there must be one.
     var bounds: BlockTreeKeyBounds {
         var bounds = BlockTreeKeyBounds(key(at: removedCount))
+        if width == 0 { return bounds }
         for index in indices.dropFirst() { bounds.include(key(at: index)) }
         return bounds
     }

@@ -101,6 +101,13 @@ import Glibc
         return sum
     }
 
+    /// How many elements are below the first children.
+    func elementCount(ofFirst count: Int) -> Int {
+        var sum = 0
+        for index in 0..<count { sum &+= totals(at: index).count }
+        return sum
+    }
+
     /// The index of the child that has `key`, if any has.
     func index(of key: BlockTreeKey) -> Int {
         var start = 0
@@ -203,9 +210,13 @@ struct BlockTreePath {
 
     /// The way to the leaf that has `key`, if any has.
     init(to key: BlockTreeKey, root: BlockTreeNode?, first: BlockTreeLeaf) {
+        self.init(root: root, first: first) { $0.index(of: key) }
+    }
+
+    /// The way that takes in each node the child at the index that `choose` answers.
+    init(root: BlockTreeNode?, first: BlockTreeLeaf, _ choose: (BlockTreeNode) -> Int) {
         leaf = first
-        guard let root else { return }
-        descend(from: root) { $0.index(of: key) }
+        if let root { descend(from: root, choose) }
     }
 
     /// The way to the leaf with the element that has `position` others before it; then that is its index.

@@ -13,7 +13,9 @@ extension Span<UInt8> {
         return order == 0 ? count - other.count : order
     }
 
-    func isSame(as other: Span<UInt8>) -> Bool { count == other.count && order(to: other) == 0 }
+    package func isSame(as other: Span<UInt8>) -> Bool {
+        count == other.count && order(to: other) == 0
+    }
 
     /// The number at `offset`, its lowest byte first.
     func littleEndianInteger(at offset: Int) -> Int64 {

@@ -54,6 +54,29 @@ extension Entry {
         return freed
     }
 
+    // MARK: Collections
+
+    /// The elements of a list, set or sorted set that is not compact.
+    var collection: SpreadCollection {
+        unsafeAddress { unsafe UnsafePointer(collectionBox) }
+        nonmutating unsafeMutableAddress { unsafe collectionBox }
+    }
+
+    private var collectionBox: UnsafeMutablePointer<SpreadCollection> {
+        let type = type
+        precondition(type.isCollection, "a \(type) taken for a collection")
+        return unsafe box(type)
+    }
+
+    /// Frees up to `limit` blocks of the collection, and the collection with the last.
+    ///
+    /// - Returns: How many were freed; fewer than `limit` when the collection is gone.
+    func freeCollection(limit: Int) -> Int {
+        let freed = collection.freeSome(limit: limit)
+        if freed < limit { unsafe freeBox(collectionBox) }
+        return freed
+    }
+
     // MARK: Streams
 
     /// A key with a stream.

@@ -47,7 +47,7 @@ extension Keyspace {
     }
 
     /// Gives a block back that is much too large for what it holds.
-    private mutating func withoutMuchSpareRoom(
+    mutating func withoutMuchSpareRoom(
         _ entry: Entry, at place: borrowing Place
     ) -> Entry {
         guard entry.valueByteCount * 2 + 64 < entry.valueCapacity else { return entry }
@@ -55,7 +55,7 @@ extension Keyspace {
     }
 
     /// Not inlined, since it is rare.
-    @inline(never) private mutating func move(
+    @inline(never) mutating func move(
         _ entry: Entry, intoRoomFor capacity: Int, at place: borrowing Place
     ) -> Entry {
         let moved = entry.allocateCopy(named: entry.key, capacity: capacity, era: era)

@@ -71,33 +71,11 @@ enum StreamValue {
     private static func writeElements(
         of value: inout SnapshotWalk.LargeValue, into output: inout [UInt8]
     ) {
-        var elements: StreamElementWriter?
-        var offset = value.offset
+        var writer = ElementPartWriter(offset: value.offset)
         let hasMore = value.entry.stream.continueWalk(
             of: value.trees.lowerBound, byteBudget: SnapshotRecord.partByteCount
-        ) { key, byteCount, part in
-            if part.count == byteCount {
-                if elements == nil {
-                    output.append(SnapshotRecord.elements)
-                    elements = StreamElementWriter(&output)
-                }
-                elements?.append(key, part, into: &output)
-                return
-            }
-            elements?.end(&output)
-            elements = nil
-            if offset == 0 {
-                output.append(SnapshotRecord.begunElement)
-                output.append(short: key.high)
-                output.append(short: key.low)
-            }
-            output.append(SnapshotRecord.bytes)
-            output.append(counted: part)
-            offset += part.count
-            if offset == byteCount { offset = 0 }
-        }
-        elements?.end(&output)
-        value.offset = offset
+        ) { writer.append($0, byteCount: $1, part: $2, into: &output) }
+        value.offset = writer.end(&output)
         if !hasMore { value.trees.removeFirst() }
     }
 }

@@ -10,6 +10,9 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
     case once = 6
     /// A ``StreamSharding``.
     case sharding = 7
+    case list = 8
+    case set = 9
+    case sortedSet = 10
 
     /// The word that `TYPE` answers.
     package var name: String {
@@ -20,6 +23,9 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
         case .lock: "lock"
         case .rate: "rate"
         case .once: "once"
+        case .list: "list"
+        case .set: "set"
+        case .sortedSet: "zset"
         // Clients see it as the stream that it stands for.
         case .sharding: "stream"
         }
@@ -29,14 +35,34 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
     var isBytes: Bool {
         switch self {
         case .string, .lock, .rate, .once, .sharding: true
-        case .hash, .stream: false
+        case .hash, .stream, .list, .set, .sortedSet: false
+        }
+    }
+
+    /// Whether the value is a row of ``Elements``.
+    package var isCollection: Bool {
+        switch self {
+        case .list, .set, .sortedSet: true
+        case .string, .hash, .stream, .lock, .rate, .once, .sharding: false
+        }
+    }
+
+    /// What it takes to copy an element beside its bytes, as so many more of them.
+    package var copiedElementByteCount: Int {
+        switch self {
+        case .string, .lock, .rate, .once, .sharding: 0
+        case .hash: 512
+        case .stream: 64
+        case .list: 128
+        case .set: 384
+        case .sortedSet: 1536
         }
     }
 
     /// Whether a snapshot may write the value in parts.
     var mayBeLarge: Bool {
         switch self {
-        case .string, .hash, .stream: true
+        case .string, .hash, .stream, .list, .set, .sortedSet: true
         case .lock, .rate, .once, .sharding: false
         }
     }
@@ -44,7 +70,7 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
     /// See ``Entry/isListed``.
     var mayBeListed: Bool {
         switch self {
-        case .string, .hash, .rate, .once: false
+        case .string, .hash, .rate, .once, .list, .set, .sortedSet: false
         case .stream, .lock, .sharding: true
         }
     }
@@ -53,7 +79,7 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
     func mayHold(_ value: Span<UInt8>) -> Bool {
         switch self {
         case .string: true
-        case .hash, .stream: false
+        case .hash, .stream, .list, .set, .sortedSet: false
         case .lock: LockValue.isValid(value)
         case .rate: RateValue.isValid(value)
         case .once: value.count >= Self.onceHeaderByteCount
@@ -71,7 +97,7 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
         case .string: mark?.token ?? 0
         case .lock: LockValue.greatestToken(in: value)
         case .sharding: StreamSharding(value)?.incarnation ?? 0
-        case .hash, .stream, .rate, .once: 0
+        case .hash, .stream, .rate, .once, .list, .set, .sortedSet: 0
         }
     }
 }
@@ -80,7 +106,7 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
 // types is in this file. A new type takes a case above, for which the compiler then asks in each
 // `switch`, and a file beside this one with the functions that they call.
 //
-// Elements are the fields of a hash, the entries of a stream or the holders of a lock; others have none. For "compact" and "spread" see ``Entry``.
+// Elements are those of a collection, the fields of a hash, the entries of a stream or the holders of a lock; others have none. For "compact" and "spread" see ``Entry``.
 
 // MARK: Measure
 
@@ -94,16 +120,19 @@ struct ValueSize {
 extension Entry {
     /// - Complexity: O(1), of a compact value O(elements).
     var size: ValueSize {
-        guard isCompact else { return spreadSize }
+        guard isCompact || type.isCollection else { return spreadSize }
         switch type {
         case .string, .lock, .rate, .once, .sharding:
             return ValueSize(elementCount: 0, byteCount: valueByteCount)
         case .hash: return HashValue.size(compact: self)
         case .stream: preconditionFailure("a compact stream")
+        case .list, .set, .sortedSet:
+            let elements = Elements(self)
+            return ValueSize(elementCount: elements.count, byteCount: elements.byteCount)
         }
     }
 
-    /// The size of a value that is not compact.
+    /// The size of a value that is not compact. That of a collection says what it takes on this replica.
     var spreadSize: ValueSize {
         switch type {
         case .string, .lock, .rate, .once, .sharding: ValueSize(elementCount: 0, byteCount: 0)
@@ -111,6 +140,9 @@ extension Entry {
         case .stream:
             ValueSize(
                 elementCount: stream.count + stream.scheduledCount, byteCount: stream.byteCount)
+        case .list, .set, .sortedSet:
+            ValueSize(
+                elementCount: collection.elements.count, byteCount: collection.byteCount(as: type))
         }
     }
 
@@ -119,16 +151,7 @@ extension Entry {
     var renamedByteCount: Int {
         switch type {
         case .string, .lock, .rate, .once, .sharding: valueByteCount
-        case .hash, .stream: 0
-        }
-    }
-
-    /// What it takes to copy an element beside its bytes, as so many more of them.
-    var copiedElementByteCount: Int {
-        switch type {
-        case .string, .lock, .rate, .once, .sharding: 0
-        case .hash: 512
-        case .stream: 64
+        case .hash, .stream, .list, .set, .sortedSet: 0
         }
     }
 
@@ -139,6 +162,7 @@ extension Entry {
         case .string, .lock, .rate, .once, .sharding: 0
         case .hash: fields.memoryByteCount(samples: samples)
         case .stream: stream.memoryByteCount
+        case .list, .set, .sortedSet: collection.memoryByteCount
         }
     }
 
@@ -169,7 +193,8 @@ extension Entry {
     var end: Int64 {
         if isCompact { return deadline }
         switch type {
-        case .string, .stream, .lock, .rate, .once, .sharding: return deadline
+        case .string, .stream, .lock, .rate, .once, .sharding, .list, .set, .sortedSet:
+            return deadline
         case .hash: return fields.isTimed ? min(deadline, fields.end) : deadline
         }
     }
@@ -181,7 +206,7 @@ extension Entry {
             return type == .lock ? LockValue.earliestEnd(of: value) : deadline
         }
         switch type {
-        case .string, .lock, .rate, .once, .sharding: return deadline
+        case .string, .lock, .rate, .once, .sharding, .list, .set, .sortedSet: return deadline
         case .hash: return min(deadline, fields.earliestDeadline)
         case .stream: return min(deadline, stream.due)
         }
@@ -192,7 +217,7 @@ extension Entry {
     /// Whether the key is in the list of those that an operator wants to know about: see ``Keyspace/forEachListed(from:budget:now:_:)``.
     var isListed: Bool {
         switch type {
-        case .string, .hash, .rate, .once: false
+        case .string, .hash, .rate, .once, .list, .set, .sortedSet: false
         case .stream: stream.groupCount > 0
         case .lock, .sharding: true
         }
@@ -213,7 +238,7 @@ extension Keyspace {
     /// Does what is due with the element of `entry` whose time comes first.
     mutating func takeEarliestElement(of entry: Entry, now: Int64) -> DueElement {
         switch entry.type {
-        case .string, .rate, .once, .sharding:
+        case .string, .rate, .once, .sharding, .list, .set, .sortedSet:
             preconditionFailure("a \(entry.type) has no elements that end")
         case .hash: .removed(isLast: removeEarliestField(of: entry))
         case .lock: .removed(isLast: removeEarliestHolder(of: entry))
@@ -239,6 +264,7 @@ extension Entry {
         case .string, .lock, .rate, .once, .sharding: Entry.hash(of: value, secret: hash)
         case .hash: HashValue.hash(of: self, from: hash)
         case .stream: StreamValue.hash(of: stream, from: hash)
+        case .list, .set, .sortedSet: CollectionValue.hash(of: self, from: hash)
         }
     }
 
@@ -250,6 +276,8 @@ extension Entry {
             preconditionFailure("a \(type) that is not compact")
         case .hash: return HashValue.copy(spread: self, named: key, secret: secret, era: era)
         case .stream: return StreamValue.copy(self, named: key, era: era)
+        case .list, .set, .sortedSet:
+            return CollectionValue.spreadCopy(of: self, named: key, secret: secret, era: era)
         }
     }
 
@@ -272,6 +300,7 @@ extension Entry {
             case .string, .lock, .rate, .once, .sharding: 0
             case .hash: freeFields(limit: limit)
             case .stream: freeStream(limit: limit)
+            case .list, .set, .sortedSet: freeCollection(limit: limit)
             }
         if freed < limit { deallocate(hasLinks: false) }
         return freed
@@ -292,6 +321,7 @@ extension SnapshotWalk {
         case .string, .lock, .rate, .once, .sharding: StringValue.write(entry, into: &output)
         case .hash: HashValue.write(entry, era: era, into: &output)
         case .stream: StreamValue.write(entry, into: &output)
+        case .list, .set, .sortedSet: CollectionValue.write(entry, into: &output)
         }
     }
 
@@ -304,6 +334,7 @@ extension SnapshotWalk {
             StringValue.writePart(of: &value, into: &output)
         case .hash: HashValue.writePart(of: &value, era: era, into: &output)
         case .stream: StreamValue.writePart(of: &value, into: &output)
+        case .list, .set, .sortedSet: CollectionValue.writePart(of: &value, into: &output)
         }
     }
 }
@@ -314,6 +345,7 @@ extension Keyspace {
         switch entry.type {
         case .string, .hash, .lock, .rate, .once, .sharding: break
         case .stream: buryLooseParts(of: entry)
+        case .list, .set, .sortedSet: buryCutOff(of: entry)
         }
     }
 }
@@ -325,6 +357,7 @@ extension SnapshotDecoder {
         case .string, .lock, .rate, .once, .sharding: true
         case .hash: begunField != nil
         case .stream: begunStream == nil || begunStream?.element != nil
+        case .list, .set, .sortedSet: begunCollection.element != nil
         }
     }
 
@@ -334,6 +367,7 @@ extension SnapshotDecoder {
         case .string, .lock, .rate, .once, .sharding: try endString(of: key, at: offset)
         case .hash: try endHash(at: offset)
         case .stream: try endStream(at: offset)
+        case .list, .set, .sortedSet: try endCollection(of: key, at: offset)
         }
     }
 }

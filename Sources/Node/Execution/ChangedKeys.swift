@@ -37,12 +37,13 @@ struct ChangedKeys {
         if changes.haveRemovedAll { emptied = database }
     }
 
-    mutating func append(_ others: ChangedKeys) {
+    /// Adds those that aren't among these from `start` on.
+    mutating func append(_ others: ChangedKeys, from start: Int = 0) {
         guard others.hashes.count < 16 else {
-            hashes = Self.distinct(hashes + others.hashes)
+            hashes = hashes[..<start] + Self.distinct(hashes[start...] + others.hashes)
             return
         }
-        for hash in others.hashes where !hashes.contains(hash) { hashes.append(hash) }
+        for hash in others.hashes where !hashes[start...].contains(hash) { hashes.append(hash) }
     }
 
     /// The same hashes without those that have come before.

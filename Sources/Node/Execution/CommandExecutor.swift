@@ -45,6 +45,10 @@ struct CommandExecutor: ~Copyable {
             case .partitionsNotRaised: .partitionsNotRaised
             case .oneMoreInPeriod: .oneMoreInPeriod
             case .stoppedComesAgain: .stoppedComesAgain
+            case .servedElementStays: .servedElementStays
+            case .movedElementLost: .movedElementLost
+            case .movedMemberStays: .movedMemberStays
+            case .lowerScoreIgnored: .lowerScoreIgnored
             default: nil
             }
         calls.adopt(LoopParameters())
@@ -226,6 +230,21 @@ struct CommandExecutor: ~Copyable {
         return nil
     }
 
+    /// The apply level that an entry with the request must have; for a transaction, the highest of its commands.
+    func level(of row: Int, _ request: borrowing Request) -> UInt16 {
+        var level = table.rows[row].level
+        guard table.isTransaction(row) else { return level }
+        var frame = RequestFrame()
+        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
+            let word = request[position]
+            guard case .command? = TransactionRequest.Queued(word),
+                let row = parseKept(word.extracting(1..<word.count), into: &frame)
+            else { continue }
+            level = max(level, table.rows[row].level)
+        }
+        return level
+    }
+
     /// Whether it is a transaction whose replies may be kept since it was done before.
     func beginsWithOnce(_ row: Int, _ request: borrowing Request) -> Bool {
         guard table.isTransaction(row),
@@ -263,6 +282,12 @@ struct CommandExecutor: ~Copyable {
             return true
         }
         return false
+    }
+
+    /// What stands in a ``WaiterQueue`` for the keys that a request waits for: not for the list that it moves an element to.
+    func awaitedKeys(of request: borrowing Request, row: Int, in database: DatabaseID) -> [UInt64] {
+        let keys = keyHashes(of: request, row: row, in: database) ?? []
+        return table.commands[row].keys.flags.count > 1 ? Array(keys.prefix(1)) : keys
     }
 
     /// What stands in a ``WaiterQueue`` for the keys of a request, or of a transaction's commands; `nil` for a write

@@ -36,6 +36,8 @@ struct DispatchTable: Sendable {
         /// Whether a small one takes so little that several share a reading of the clock.
         var isBrief: Bool
         var arity: Int16
+        /// See ``Command/level``.
+        var level: UInt16
         var keys: KeyPositions
         /// Whether it may ask to wait until it can be served.
         var isBlocking: Bool
@@ -205,7 +207,7 @@ struct DispatchTable: Sendable {
                 isBrief: bodies.weigh == nil
                     && (command.flags.contains(.fast)
                         || command.documentation.complexity == "O(1)"),
-                arity: Int16(command.arity),
+                arity: Int16(command.arity), level: command.level,
                 keys: command.keys.positions,
                 isBlocking: command.flags.contains(.blocking),
                 coordinates: command.flags.contains(.coordinates),

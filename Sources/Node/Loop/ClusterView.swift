@@ -37,6 +37,12 @@ struct ClusterView: Sendable {
         node == nodeID || applyLevels[node] ?? 0 >= level
     }
 
+    /// Whether nothing is known that keeps the cluster below a level.
+    func mayRise(to level: UInt16) -> Bool {
+        directory.parameters["hold-level"] != "yes"
+            && directory.nodes.keys.allSatisfy { applyLevels[$0] ?? level >= level }
+    }
+
     /// Takes over a state of the directory, unless it is older than the present one.
     ///
     /// - Returns: Whether it did.

@@ -51,6 +51,9 @@ extension LoopCore {
             return services.refuse(
                 requester, services.cluster.standing == .yields ? .otherCluster : .askingSeeds)
         }
+        if command.level > services.cluster.directory.level {
+            return waitForLevel(of: found, for: requester, now: now)
+        }
         if requester.sequence == nil, !services.connections[index].carriesSubrequests {
             services.statistics.commands += 1
         }
@@ -405,6 +408,28 @@ extension LoopCore {
         // The directory is waited for only while there are no shards.
         let isKnown = group != .directory && services.cluster.hasHadLeader(group)
         return services.refuse(requester, isKnown ? .clusterDown : replicas.startError)
+    }
+
+    /// Refuses a command that some node may not know, unless the cluster is just getting its level.
+    private mutating func waitForLevel(
+        of row: Int, for requester: Requester, now: Moment
+    ) -> Disposition {
+        // Another node has seen the level already, or this one knows no cluster yet.
+        guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
+        else { return waitForLeader(.directory, for: requester, now: now) }
+        let command = services.executor.table.commands[row]
+        let waited = services.connections.waitedMilliseconds(
+            requester.session, for: .leader(.directory), now: now)
+        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: command.level)
+        {
+            return .wait(.leader(.directory))
+        }
+        return services.refuse(
+            requester,
+            CommandError(
+                "ERR level \(command.level) is needed for '\(command.fullName)', and the cluster has "
+                    + "level \(services.cluster.directory.level): it rises once every server runs this release "
+                    + "and hold-level is off (see martlet cluster status)"))
     }
 
     /// Refuses a request that came over a channel: its client's node sends it again.

@@ -124,6 +124,14 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case oneMoreInPeriod
     /// `STREAM.EVERY` with a period of 0 stops nothing.
     case stoppedComesAgain
+    /// An element that a waiting pop is given stays where it is.
+    case servedElementStays
+    /// An element that a waiting `BLMOVE` takes never reaches the other list.
+    case movedElementLost
+    /// `SMOVE` leaves the member in its source too.
+    case movedMemberStays
+    /// A member of a sorted set keeps its score when it is given a lower one.
+    case lowerScoreIgnored
     /// The cluster's apply level rises though some nodes don't know the next one.
     case levelRaisedEarly
     /// The same, and a replica leaves out entries of a level that it doesn't know.

@@ -194,14 +194,22 @@ extension LoopCore {
         }
         services.connections.requestLimits.bulkByteCount = number("proto-max-bulk-len")
         services.connections.queryBufferByteCount = number("client-query-buffer-limit")
+        var limits = CompactLimits(
+            fieldCount: number("hash-max-listpack-entries"),
+            itemByteCount: number("hash-max-listpack-value"))
+        limits.listSize = number("list-max-listpack-size")
+        limits.integerCount = number("set-max-intset-entries")
+        limits.set = CompactLimits.Members(
+            count: number("set-max-listpack-entries"), byteCount: number("set-max-listpack-value"))
+        limits.sortedSet = CompactLimits.Members(
+            count: number("zset-max-listpack-entries"), byteCount: number("zset-max-listpack-value")
+        )
         administration.parameters = LoopParameters(
             idleSeconds: number("timeout"), slowMicroseconds: number("slowlog-log-slower-than"),
             slowLogCount: min(number("slowlog-max-len"), slowLogLimit),
             latencyMilliseconds: number("latency-monitor-threshold"),
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
-            compactLimits: CompactLimits(
-                fieldCount: number("hash-max-listpack-entries"),
-                itemByteCount: number("hash-max-listpack-value")))
+            compactLimits: limits)
         replicas.adopt(administration.parameters.compactLimits)
         replicas.memory.limit = number("maxmemory")
         replicas.watchMemory(using: &services)

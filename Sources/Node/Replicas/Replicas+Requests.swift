@@ -19,6 +19,7 @@ extension Replicas {
                 isTransferring: standing.isTransferring, isHalted: shards[shard].isHalted,
                 lacksRoom: standing.lacksRoom, memoryLeft: standing.memoryLeft,
                 hasLongRequest: shards[shard].longRequest != nil,
+                level: shards[shard].machine.level,
                 readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
             shards[shard].viewTurn = turn
         }
@@ -57,6 +58,10 @@ extension Replicas {
         let group = shards[shard].group
         let view = shards[shard].view
         if view.isTransferring { return nil }
+        // The cluster has the level already, and the shard is about to get it.
+        if view.level < ApplyLevel.newest, view.level < services.executor.level(of: row, request) {
+            return nil
+        }
         let isLong = isSentInParts(request.bytes.count, to: shard, using: services)
         if view.hasLongRequest,
             mustWaitForLongRequest(requester.session, isLong: isLong, on: shard)

@@ -33,7 +33,7 @@ extension Replicas {
         now: Moment, using services: inout LoopServices
     ) {
         let machine = shards[shard].machine
-        let keys = services.executor.keyHashes(of: request, row: row, in: location.database) ?? []
+        let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
         let waiter = WaiterQueue.Waiter(
             database: location.database, slot: location.slot, line: wait.line,
             request: wait.request ?? [UInt8](copying: request.bytes))
@@ -111,10 +111,12 @@ extension Replicas {
                     }
                     guard
                         let served = retry(
-                            number, on: shard, mayWait: true, context: &context, now: now,
-                            using: &services)
+                            number, on: shard, mayWait: true, for: changed.hashes[position],
+                            context: &context, now: now, using: &services)
                     else { break }
-                    changed.append(served)
+                    // An element may move to a list whose line has had its turn.
+                    changed.append(
+                        served, from: machine.level < ApplyLevel.collections ? 0 : position)
                     last = number
                     servedCount += 1
                 }
@@ -223,8 +225,10 @@ extension Replicas {
     ) {
         let machine = shards[shard].machine
         for number in machine.waiters.numbers where machine.waiters[number]?.database == database {
-            _ = retry(
+            let served = retry(
                 number, on: shard, mayWait: true, context: &context, now: now, using: &services)
+            guard let served, machine.level >= ApplyLevel.collections else { continue }
+            serveWaiters(for: served, on: shard, context: &context, now: now, using: &services)
         }
         for number in machine.waitingReads.numbers
         where machine.waitingReads[number]?.database == database {
@@ -236,8 +240,8 @@ extension Replicas {
     ///
     /// - Returns: What it has changed; `nil` when it still waits.
     private mutating func retry(
-        _ number: UInt64, on shard: ShardIndex, mayWait: Bool, context: inout ExecutionContext,
-        now: Moment, using services: inout LoopServices
+        _ number: UInt64, on shard: ShardIndex, mayWait: Bool, for key: UInt64? = nil,
+        context: inout ExecutionContext, now: Moment, using services: inout LoopServices
     ) -> ChangedKeys? {
         let machine = shards[shard].machine
         guard let waiter = machine.waiters[number] else { return ChangedKeys() }
@@ -246,6 +250,7 @@ extension Replicas {
             in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
         context.mayWait = mayWait
         context.waiter = number
+        context.shard.servedKey = key
         var frame = RequestFrame()
         let bytes = waiter.request.span
         let reply = services.connections.beginReply(ticket)
@@ -412,10 +417,11 @@ extension Replicas {
             )
         }
         let machine = shards[shard].machine
-        let keys = keysHeldUp(by: number, on: machine, using: &services)
+        var keys = keysHeldUp(by: number, on: machine, using: &services)
         if ending == .timeOut {
-            _ = retry(
+            let served = retry(
                 number, on: shard, mayWait: false, context: &context, now: now, using: &services)
+            if let served, machine.level >= ApplyLevel.collections { keys.append(served) }
             return serveWaiters(
                 for: keys, on: shard, context: &context, now: now, using: &services)
         }

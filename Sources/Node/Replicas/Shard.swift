@@ -104,6 +104,8 @@ struct RaftView: Sendable {
     var memoryLeft = Int.max
     /// Whether ``Shard/longRequest`` is there.
     var hasLongRequest = false
+    /// The shard's apply level.
+    var level = ApplyLevel.first
     /// For a read that has come before, applied state is new enough.
     var readableUntil = Instant.zero
     /// The shard clock when the view was made.

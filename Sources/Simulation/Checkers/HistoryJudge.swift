@@ -44,7 +44,7 @@ package struct HistoryJudge: Sendable {
         // What counts is whether the replicas agree.
         case .anything: fault = nil
         case .register, .counter, .hash, .expiring, .several, .transactions, .stream, .group,
-            .cache, .once:
+            .cache, .once, .list, .set, .zset:
             switch checker.judge(history, from: initial) {
             case .linearizable: return .right
             case .undecided: return .undecided

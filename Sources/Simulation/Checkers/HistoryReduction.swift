@@ -75,7 +75,7 @@ struct HistoryReduction {
         case .register, .counter, .hash, .several, .transactions, .once: break
         // Replies don't show all that these keep.
         case .expiring, .stream, .group, .lock, .rate, .cache, .delayed, .queue, .sharded,
-            .anything:
+            .anything, .list, .set, .zset:
             return
         }
         for place in history.indices.reversed() {
@@ -273,7 +273,7 @@ extension Cell {
 
 extension Reply {
     /// Whether it shows such a value, perhaps as a part of a longer one.
-    fileprivate func shows(_ value: [UInt8]) -> Bool {
+    func shows(_ value: [UInt8]) -> Bool {
         switch self {
         case .bulk(let text):
             text.indices.contains { start in

@@ -30,6 +30,11 @@ package struct PartitionState: Equatable, Sendable {
                 hash.combine(end ?? 0)
             case .stream(let contents): contents.hash(into: &hash)
             case .cached(let cached): cached.hash(into: &hash)
+            case .collection(let elements):
+                for element in elements {
+                    hash.combine(element.score)
+                    hash.combine(element.bytes)
+                }
             }
         }
     }
@@ -44,18 +49,20 @@ package enum Cell: Equatable, Sendable {
     /// Lives for ever.
     case stream(StreamContents)
     case cached(CachedString)
+    /// A list; or a set or sorted set, sorted. Lives for ever.
+    case collection([CollectionElement])
 
     package var end: UInt64? {
         get {
             switch self {
-            case .missing, .stream: nil
+            case .missing, .stream, .collection: nil
             case .string(_, let end), .hash(_, let end): end
             case .cached(let cached): cached.end
             }
         }
         set {
             switch self {
-            case .missing, .stream: break
+            case .missing, .stream, .collection: break
             case .string(let value, _): self = .string(value, end: newValue)
             case .hash(let fields, _): self = .hash(fields, end: newValue)
             case .cached(let cached):

@@ -68,7 +68,7 @@ extension Cell {
         switch self {
         case .cached(let cached): cached
         case .string(let value, let end): CachedString(value: value, end: end)
-        case .missing, .hash, .stream: CachedString()
+        case .missing, .hash, .stream, .collection: CachedString()
         }
     }
 

@@ -100,6 +100,8 @@ package struct SequentialModel: Sendable {
         case .lock: preconditionFailure("what is seen of locks is judged by LockHistory")
         case .queue: preconditionFailure("work queues are judged by their times: QueueHistory")
         case .sharded: preconditionFailure("ShardedHistory judges what is seen of sharded streams")
+        case .collection(let operation):
+            .judged(isPossible: perform(operation, entry.reply, on: &state.cells))
         case .any: preconditionFailure("of \(entry) only the replicas' states are judged")
         }
     }
@@ -138,7 +140,7 @@ package struct SequentialModel: Sendable {
         case .missing: .null
         case .string(let value, _): .bulk(value)
         case .cached(let cached): cached.value.map(Reply.bulk) ?? .null
-        case .hash, .stream: Self.wrongType
+        case .hash, .stream, .collection: Self.wrongType
         }
     }
 
@@ -161,7 +163,7 @@ package struct SequentialModel: Sendable {
         case .string(let old, let end):
             state.cells[key] = .string(old + value, end: end)
             return .integer(Int64(old.count + value.count))
-        case .hash, .stream, .cached: return Self.wrongType
+        case .hash, .stream, .cached, .collection: return Self.wrongType
         }
     }
 
@@ -175,7 +177,7 @@ package struct SequentialModel: Sendable {
                 return .error(.ascii("ERR value is not an integer or out of range"))
             }
             (number, end) = (parsed, oldEnd)
-        case .hash, .stream, .cached: return Self.wrongType
+        case .hash, .stream, .cached, .collection: return Self.wrongType
         }
         number += amount
         state.cells[key] = .string(.ascii("\(number)"), end: end)
@@ -252,7 +254,7 @@ extension SequentialModel {
         switch state.cells[key] {
         case .missing: break
         case .hash(let old, let oldEnd): (fields, end) = (old, oldEnd)
-        case .string, .stream, .cached: return .exactly(Self.wrongType)
+        case .string, .stream, .cached, .collection: return .exactly(Self.wrongType)
         }
         let reply: Reply
         switch operation {
@@ -325,7 +327,8 @@ extension Operation {
         case .lock: [0]
         case .queue: [0]
         case .sharded: [0]
-        case .any: []
+        // Their keys never end.
+        case .collection, .any: []
         }
     }
 }

@@ -46,6 +46,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case lostNodesAwaited = "lost-nodes-awaited"
     case snapshotTermNotSaved = "snapshot-term-not-saved"
     case noRaftDatagrams = "no-raft-datagrams"
+    case servedElementStays = "served-element-stays"
+    case movedElementLost = "moved-element-lost"
+    case movedMemberStays = "moved-member-stays"
+    case lowerScoreIgnored = "lower-score-ignored"
 
     /// What the bug does, in one line.
     package var summary: String {
@@ -100,6 +104,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .lostNodesAwaited: "shards wait for nodes that an operator has given up"
         case .snapshotTermNotSaved: "a replica takes a snapshot and not its newer term"
         case .noRaftDatagrams: "messages of Raft wait for links that are silent"
+        case .servedElementStays: "an element that a waiting pop is given stays where it is"
+        case .movedElementLost: "an element that a waiting BLMOVE takes is lost"
+        case .movedMemberStays: "SMOVE leaves the member in its source too"
+        case .lowerScoreIgnored: "a member keeps its score when it is given a lower one"
         }
     }
 
@@ -156,6 +164,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .lostNodesAwaited: .node(.lostNodesAwaited)
         case .snapshotTermNotSaved: .raft(.snapshotTermNotSaved)
         case .noRaftDatagrams: .node(.noRaftDatagrams)
+        case .servedElementStays: .node(.servedElementStays)
+        case .movedElementLost: .node(.movedElementLost)
+        case .movedMemberStays: .node(.movedMemberStays)
+        case .lowerScoreIgnored: .node(.lowerScoreIgnored)
         }
     }
 

@@ -25,6 +25,8 @@ struct SimulatedNode {
     var busyUntil: UInt64 = 0
     /// Since when the whole machine stands still, its clocks with it.
     var stoppedAt: UInt64?
+    /// By machine, until when no datagram of this one gets there.
+    var datagramsLostUntil = SortedMap<Int, UInt64>()
     /// What came while the process was paused, oldest first.
     var deferred: [WorldEvent] = []
     /// Whether a start is scheduled.

@@ -156,6 +156,7 @@ package struct SimulationPlan: Sendable {
         nanosecondsOfWork = generator.choice(of: [2, 2, 20, 100])
         weather.nanosecondsPerByte = generator.choice(of: [1, 10, 200, 1_000])
         endsWithSilentLinks = generator.chance(percent: 30)
+        if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
     }
 
     /// One node after the other is upgraded. Before the last one is, another may go back for a while.
@@ -203,6 +204,7 @@ extension SimulationPlan: CustomStringConvertible {
             + "faults: \(names)"
             + (plainDatabaseZero.isSharded ? ", plain database 0 is sharded" : "")
             + (partitionKinds.contains(.stream) ? ", streams" : "")
+            + (partitionKinds == PartitionKind.collections ? ", collections" : "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")
             + (upgrades.isEmpty ? "" : ", \(upgrades.count) upgrades")
             + (machineStops.isEmpty ? "" : ", machines are paused")

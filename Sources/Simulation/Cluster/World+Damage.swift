@@ -37,7 +37,10 @@ extension World {
                 .step(.damage(kind, remaining: remaining - 1)), after: .milliseconds(200))
         }
         beginBurst(for: .milliseconds(1_200))
-        if kind == .bitRot, random.chance(percent: 50), rotNextSnapshot() { return }
+        if kind == .bitRot, random.chance(percent: 50), makeFollowerLag() != nil {
+            rotsNextSnapshot = true
+            return
+        }
         var damaged: [DamagedNode] = []
         for machine in [node] + random.shuffle(Array(nodes.indices)) {
             guard let next = damageable(machine, besides: damaged) else { continue }
@@ -135,16 +138,15 @@ extension World {
         }
     }
 
-    /// Makes a follower lag until it needs a snapshot, which is then damaged.
-    private func rotNextSnapshot() -> Bool {
+    /// Makes a follower lag until it needs a snapshot, and returns its machine.
+    func makeFollowerLag() -> Int? {
         guard let group = someGroup(), let leader = leaders[group],
             let follower = otherMember(of: group, than: leader.node)
-        else { return false }
-        rotsNextSnapshot = true
+        else { return nil }
         let lag = random.time(in: .seconds(1)...(.seconds(4)))
         isolate(follower, for: lag)
         beginBurst(for: lag)
-        return true
+        return follower
     }
 
     /// Changes a byte of a snapshot before a part of it is read for a follower, if ``rotsNextSnapshot``

@@ -55,6 +55,7 @@ extension World {
                 .step(.split(for: outage())), after: random.time(in: 0...(.milliseconds(60))))
         case .lagThenPowerCut: lagThenCutPower()
         case .expiryThenReboot: expireThenReboot()
+        case .lateSnapshot: receiverOfLateSnapshot = makeFollowerLag()
         case .bitRot, .misdirectedWrite, .lostWrite: damageDisks(kind)
         }
     }

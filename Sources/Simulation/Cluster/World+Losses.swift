@@ -44,6 +44,10 @@ extension World {
             }
             if let next { lost.append(next) }
         }
+        quarantine(lost)
+    }
+
+    func quarantine(_ lost: [(machine: Int, loop: Int, replica: HostedReplica)]) {
         guard !lost.isEmpty else { return }
         loss = .replicas(lost.map(\.replica))
         for (node, loop, replica) in lost {
@@ -67,12 +71,12 @@ extension World {
         return ((voterCount ?? 1) - 1) / 2
     }
 
-    /// A random replica of a random machine, with the machine and the loop: one that the directory knows, and
+    /// A random replica of this machine or a random one, with the machine and the loop: one that the directory knows, and
     /// of which `condition` holds.
     func someReplica(
-        where condition: (GroupInspection) -> Bool
+        on machine: Int? = nil, where condition: (GroupInspection) -> Bool
     ) -> (machine: Int, loop: Int, replica: HostedReplica)? {
-        let node = random.below(nodes.count)
+        let node = machine ?? random.below(nodes.count)
         guard let process = nodes[node].process else { return nil }
         var hosted: [(machine: Int, loop: Int, replica: HostedReplica)] = []
         for (loop, host) in process.loops.enumerated() {

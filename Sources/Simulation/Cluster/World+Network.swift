@@ -26,7 +26,9 @@ extension World {
     // MARK: Datagrams
 
     func sendDatagram(_ bytes: [UInt8], to address: Address, _ life: NodeLife) {
-        guard let receiver = nodes.firstIndex(where: { $0.address == address }) else { return }
+        guard let receiver = nodes.firstIndex(where: { $0.address == address }),
+            now >= nodes[life.node].datagramsLostUntil[receiver] ?? 0
+        else { return }
         for delay in paths.datagramDelays(from: life.node, to: receiver) {
             schedule(.datagram(from: life.node, to: receiver, bytes), after: delay)
         }

@@ -1,3 +1,4 @@
+import Journal
 import Node
 import Primitives
 
@@ -11,6 +12,24 @@ extension World {
         where random.chance(percent: share) {
             streams.delay(id, until: now + outage())
         }
+    }
+
+    /// Gives up the replica that a snapshot is for, and keeps all of its sender away until the node has a new one. The
+    /// connection with the snapshot recovers first.
+    func delaySnapshot(_ name: String, from sender: Int) {
+        guard let receiver = receiverOfLateSnapshot, receiver != sender, mayLose,
+            !nodes[receiver].isPaused, case .snapshot(let group, _)? = JournalFile(name: name),
+            let replica = someReplica(on: receiver, where: { $0.group == group })
+        else { return }
+        receiverOfLateSnapshot = nil
+        let arrival = now + random.time(in: .milliseconds(300)...(.seconds(2)))
+        let end = arrival + .milliseconds(500)
+        for link in nodes[sender].process?.links ?? [] where link.peerIndex == receiver {
+            guard let id = link.stream else { continue }
+            streams.delay(id, until: link.kind == .bulk ? arrival : end)
+        }
+        nodes[sender].datagramsLostUntil[receiver] = end
+        quarantine([replica])
     }
 
     /// While nothing else is wrong, a write must not wait for silent links.

@@ -40,6 +40,8 @@ final class World {
     var spoiltGroups: [GroupID] = []
     /// Whether the next snapshot that is read for a follower rots.
     var rotsNextSnapshot = false
+    /// See ``FaultKind/lateSnapshot``.
+    var receiverOfLateSnapshot: Int?
 
     // Checkers.
     var canonical = CanonicalHistory()
@@ -371,7 +373,10 @@ final class World {
                 core.identityPersisted(now: moment, into: &effects)
             }
         } else if let operation, operation.isForSnapshots {
-            if case .read(let name, _, _) = operation { rotWhatIsRead(name, on: life, disk) }
+            if case .read(let name, _, _) = operation {
+                rotWhatIsRead(name, on: life, disk)
+                delaySnapshot(name, from: life.node)
+            }
             let outcome = snapshotOutcome(of: operation, result, nodes[life.node].disks[disk])
             withLoop(life, disk) { core, moment in
                 core.snapshotCompleted(outcome, now: moment)

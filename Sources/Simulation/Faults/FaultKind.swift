@@ -57,6 +57,8 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     /// Keys expire while no disk finishes a write; then every machine reboots with a wall clock that went
     /// back, so that the shard clock goes on from the last stamps on disk.
     case expiryThenReboot
+    /// A replica is given up while a snapshot is on its way there. The new one gets that before any message of its leader.
+    case lateSnapshot
 
     // Disks that don't keep what they have confirmed.
     /// A byte of a file that was durable changes.

@@ -5,7 +5,7 @@ private let lineLength = 3
 /// Clients that wait for the entries of a stream, long after the last fault: then each must be served at once, and
 /// the consumers of a group in the order in which they came.
 extension WorkloadHost {
-    /// Has clients wait in line for one stream and for one group, if there are any.
+    /// Has clients wait in line for one stream, one group and one list, if there are any.
     ///
     /// - Returns: How many lines were judged.
     package func checkLines() -> Int {
@@ -14,7 +14,7 @@ extension WorkloadHost {
                 let partition = workload.partitions.lastIndex(where: { $0.kind == kind })
             else { return false }
             return checkLine(for: partition, isGroup: kind == .group)
-        }
+        } + (checkListLine() ? 1 : 0)
     }
 
     private func checkLine(for partition: Int, isGroup: Bool) -> Bool {

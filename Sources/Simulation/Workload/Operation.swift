@@ -50,6 +50,7 @@ package enum Operation: Codable, Equatable, Sendable {
     case lock(LockOperation)
     case queue(QueueOperation)
     case sharded(ShardedOperation)
+    case collection(CollectionOperation)
     /// The words of a request of which only the replicas' states are judged.
     case any([[UInt8]])
 
@@ -68,6 +69,7 @@ package enum Operation: Codable, Equatable, Sendable {
         case .lock(let operation): operation.isRead
         case .queue(let operation): operation.isRead
         case .sharded(let operation): operation.isRead
+        case .collection(let operation): operation.isRead
         case .any: false
         }
     }
@@ -80,7 +82,7 @@ package enum Operation: Codable, Equatable, Sendable {
         case .get, .set, .setIfMissing, .getAndDelete, .append, .increment, .incrementBy,
             .timeToLive, .persist, .delete, .exists, .setSeveral, .getSeveral, .hashSet, .hashGet,
             .hashGetAll, .hashDelete, .hashIncrement, .getWatched, .setIfUnchanged, .once,
-            .stream, .delayed, .lock, .queue, .sharded, .any:
+            .stream, .delayed, .lock, .queue, .sharded, .collection, .any:
             false
         }
     }
@@ -120,6 +122,7 @@ package enum Operation: Codable, Equatable, Sendable {
         case .lock(let operation): operation.waitMilliseconds
         case .queue(let operation): operation.waitMilliseconds
         case .sharded(let operation): operation.waitMilliseconds
+        case .collection(let operation): operation.waitMilliseconds
         case .any: 200
         default: nil
         }
@@ -172,6 +175,7 @@ package enum Operation: Codable, Equatable, Sendable {
         case .lock(let operation): operation.arguments(name: names[0])
         case .queue(let operation): operation.arguments(name: names[0])
         case .sharded(let operation): operation.arguments(name: names[0])
+        case .collection(let operation): operation.arguments(names: names)
         case .any(let words): words
         }
     }

@@ -28,10 +28,18 @@ package enum PartitionKind: UInt8, CaseIterable, Sendable {
     case sharded = 14
     /// Keys with which clients do whatever there are commands for.
     case anything = 15
+    /// Two lists, whose elements clients wait for.
+    case list = 16
+    case set = 17
+    case zset = 18
 
     /// Those of the seeds without streams.
     package static let withoutStreams: [PartitionKind] = [
         .register, .counter, .hash, .expiring, .several, .transactions,
+    ]
+    /// Those of the seeds that are mostly about collections.
+    static let collections: [PartitionKind] = [
+        .register, .list, .list, .set, .zset, .anything, .list,
     ]
 }
 
@@ -57,9 +65,9 @@ package struct Partition: Sendable {
         let count =
             switch kind {
             case .several, .transactions, .anything: 3
-            case .stream, .once: 2
+            case .stream, .once, .list, .set: 2
             case .register, .counter, .hash, .expiring, .group, .lock, .rate, .cache, .delayed,
-                .queue, .sharded:
+                .queue, .sharded, .zset:
                 1
             }
         names = (0..<count).map { .ascii("{\(prefix)\(number)}\($0)") }
@@ -99,6 +107,9 @@ package struct Partition: Sendable {
         case .sharded:
             return .sharded(nextShardedOperation(value, client: client, &generator))
         case .lock: return nextLockOperation(owner: serial, client: client, &generator)
+        case .list: return .collection(.onLists(value, &generator))
+        case .set: return .collection(.onSets(&generator))
+        case .zset: return .collection(.onSortedSet(&generator))
         case .anything:
             return .any(RequestDrawer.draw(keys: names, serial: serial, &generator))
         }
@@ -116,6 +127,9 @@ package struct Partition: Sendable {
         case .hash: [.hashGetAll(key: 0)]
         case .expiring: [.timeToLive(key: 0), .get(key: 0)]
         case .several, .transactions, .once: [.getSeveral(keys: Array(names.indices))]
+        case .list: names.indices.map { .collection(.range(key: $0)) }
+        case .set: names.indices.map { .collection(.members(key: $0)) }
+        case .zset: [.collection(.ranking)]
         case .anything: [.exists(keys: Array(names.indices))]
         case .stream: names.indices.map { .stream(.range(key: $0, isReversed: false)) }
         case .group: [.stream(.pending), .stream(.range(key: 0, isReversed: false))]

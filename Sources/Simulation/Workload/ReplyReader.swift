@@ -104,6 +104,8 @@ package enum Refusal: Equatable, Sendable {
         case "CLUSTERDOWN", "TRYAGAIN", "LOADING", "OOM", "MISCONF", "EXECABORT": self = .notDone
         // Only Redis has these.
         case "READONLY", "MASTERDOWN", "NOREPLICAS": self = .notDone
+        // A command that not all nodes know yet.
+        case "ERR" where error.starts(with: [UInt8].ascii("ERR level ")): self = .notDone
         case "UNCERTAIN": self = .uncertain
         default: return nil
         }

@@ -82,6 +82,7 @@ struct RequestDrawer {
         case .block: add(argument.arguments, &generator)
         case .key: words.append(generator.choice(of: keys))
         case .pattern: words.append(.ascii(generator.choice(of: ["*", "a*", "?"])))
+        case .double where argument.name == "timeout": words.append(.ascii("0.05"))
         case .double: words.append(.ascii(generator.choice(of: ["0.5", "2", "-1.25"])))
         case .unixTime:
             let seconds = 1_700_000_000 + generator.number(in: 0...200)
@@ -106,6 +107,7 @@ struct RequestDrawer {
         case _ where name.hasPrefix("consumer"): choices = ["c", "d"]
         case "owner", "field", "name", "producer-id", "idempotent-id": choices = ["a", "b", "n"]
         case "min-idle-time": choices = ["0", "5"]
+        case "min", "max", "stop": choices = ["-", "+", "[1", "0", "-1", "(7"]
         case "start": choices = ["-", "0", "(1-1", "2"]
         case "end": choices = ["+", "+", "3-1", "9"]
         case _ where name.hasSuffix("id") || name == "threshold":

@@ -1,0 +1,118 @@
+import Keyspace
+import Primitives
+import RESP
+
+/// What the commands on lists, sets and sorted sets have in common.
+enum CollectionCommands {
+    /// How many members may be drawn with repetition: each is written, however few there are.
+    private static let drawLimit = 1 << 20
+
+    static func count(of type: ValueType) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            let place = try context.locate(request[1], of: type, in: keyspace)
+            reply.integer(keyspace.elements(at: place).count)
+        }
+    }
+
+    /// `SREM` and `ZREM`.
+    static func removeMembers(of type: ValueType) -> WriteBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            var place = try context.locate(request[1], of: type, in: keyspace)
+            try context.willPass(request.count - 2, of: type)
+            var count = 0
+            for index in 2..<request.count where keyspace.removeMember(request[index], at: &place) {
+                count += 1
+            }
+            reply.integer(count)
+        }
+    }
+
+    /// `SSCAN` and `ZSCAN`.
+    static func scan(_ type: ValueType) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            guard let cursor = ScanRequest.cursorNumber(request[2]) else { throw .invalidCursor }
+            let place = try context.locate(request[1], of: type, in: keyspace)
+            guard place.isPresent else {
+                return ScanRequest.answer(next: 0, found: [], into: &reply)
+            }
+            let options = try FieldScanOptions(parsing: request, from: 3)
+            guard options.withValues else { throw .syntax }
+            var found: [[UInt8]] = []
+            let count = min(options.count, HashCommands.scanLimit)
+            let next = keyspace.elements(at: place).scan(from: cursor, count: count) {
+                member, score in
+                guard options.matches(member) else { return }
+                found.append([UInt8](copying: member))
+                if type == .sortedSet { found.append(DoubleText.write(score)) }
+            }
+            context.report.work += max(count, found.count) * 64
+            ScanRequest.answer(next: next, found: found, into: &reply)
+        }
+    }
+
+    /// `SRANDMEMBER` and `ZRANDMEMBER`.
+    static func draw(from type: ValueType) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            let withScores = request.count > 3
+            if withScores, type == .set { throw .syntax }
+            let count = request.count > 2 ? try request[2].signedCount() : 1
+            if withScores {
+                guard request.count == 4, request[3].equalsIgnoringCase("withscores") else {
+                    throw .syntax
+                }
+                guard count.magnitude <= Int.max / 2 else { throw .outOfRange }
+            }
+            let place = try context.locate(request[1], of: type, in: keyspace)
+            guard place.isPresent else { return request.count > 2 ? reply.array(0) : reply.null() }
+            guard count > -drawLimit else { throw .outOfRange }
+            let elements = keyspace.elements(at: place)
+            let total = elements.count
+            try context.willPass(count < 0 ? -count : min(count, total), of: .set)
+            var generator = SeededGenerator(seed: context.seed)
+            let positions =
+                count < 0
+                ? (0 ..< -count).map { _ in generator.below(total) }
+                : generator.distinct(count, below: total)
+            let layout = ScoreLayout(withScores: withScores, reply.version)
+            if request.count > 2 { reply.array(positions.count, layout) }
+            for position in positions {
+                reply.each(of: elements, at: position..<position + 1, layout)
+            }
+        }
+    }
+}
+
+extension ExecutionContext {
+    /// Counts as work that a command adds, removes or looks up so many elements one by one.
+    ///
+    /// - Throws: When they are so many that the shard's other clients would wait too long. All replicas come to the same.
+    mutating func willPass(_ count: Int, of type: ValueType) throws(CommandError) {
+        let cost = type.copiedElementByteCount
+        guard count * cost <= Self.madeByteLimit else {
+            throw CommandError(
+                "ERR the command would work on \(count) elements while all other clients wait; "
+                    + "the most is \(Self.madeByteLimit / cost). Nothing was done")
+        }
+        report.work += count * cost
+    }
+}
+
+extension SeededGenerator {
+    /// So many different numbers below `bound`, or all of them, in their order; each is as likely as the others.
+    mutating func distinct(_ count: Int, below bound: Int) -> [Int] {
+        var drawn: [Int] = []
+        guard count < bound / 8 else {
+            // Knuth, The Art of Computer Programming, 3.4.2, algorithm S.
+            for number in 0..<bound where below(bound - number) < count - drawn.count {
+                drawn.append(number)
+            }
+            return drawn
+        }
+        while drawn.count < count {
+            let all = drawn + (drawn.count..<count).map { _ in below(bound) }
+            drawn.removeAll(keepingCapacity: true)
+            for number in all.sorted() where number != drawn.last { drawn.append(number) }
+        }
+        return drawn
+    }
+}

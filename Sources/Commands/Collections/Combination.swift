@@ -1,0 +1,237 @@
+import Keyspace
+import RESP
+
+/// A union, intersection or difference of sets or sorted sets, as a request asks for it.
+struct Combination {
+    enum Operation: String {
+        case union
+        case intersection = "inter"
+        case difference = "diff"
+    }
+
+    /// What is done with the result; the end of the command's name says it.
+    enum Use: String {
+        case answer = ""
+        case store
+        case count = "card"
+    }
+
+    private enum Aggregate: String, CaseIterable { case sum, min, max, count }
+
+    private struct Source {
+        /// Of its key in the request.
+        var index: Int
+        var count: Int
+        /// See ``Elements/weight(of:)``.
+        var byteCount: Int
+        var weight = 1.0
+    }
+
+    private let operation: Operation
+    private let type: ValueType
+    private var sources: [Source] = []
+    private var aggregate = Aggregate.sum
+    private var withScores = false
+    private var limit = Int.max
+
+    // MARK: Commands
+
+    static func body(_ operation: Operation, of type: ValueType, _ use: Use) -> Command.Body {
+        guard use == .store else {
+            return .read { keyspace, request, context, reply throws(CommandError) in
+                let combination = try Self(operation, type, use, request, keyspace, &context)
+                var members = try combination.members(request, keyspace, &context)
+                if use == .count { return reply.integer(min(members.count, combination.limit)) }
+                let layout = ScoreLayout(withScores: combination.withScores, reply.version)
+                if type == .set {
+                    reply.set(members.count)
+                } else {
+                    members.sort(as: type)
+                    reply.array(members.count, layout)
+                }
+                members.forEach { reply.member($0, $1, layout) }
+            }
+        }
+        return .write(
+            { keyspace, request, context, reply throws(CommandError) in
+                let combination = try Self(operation, type, use, request, keyspace, &context)
+                var members = try combination.members(request, keyspace, &context)
+                try context.willMake(combination.byteCount)
+                var place = context.locate(request[1], in: keyspace)
+                keyspace.store(&members, as: type, of: request[1], at: &place)
+                reply.integer(members.count)
+            },
+            weigh: { keyspace, request, context in
+                (try? Self(operation, type, use, request, keyspace, &context))?.byteCount ?? 0
+            })
+    }
+
+    // MARK: Arguments
+
+    private init(
+        _ operation: Operation, _ type: ValueType, _ use: Use, _ request: borrowing Request,
+        _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
+    ) throws(CommandError) {
+        self.operation = operation
+        self.type = type
+        let keys = try keys(of: request, use)
+        // Which of two errors is answered goes by this order, as in Redis.
+        if type == .set { try parseOptions(request, from: keys.upperBound, use) }
+        for index in keys {
+            let place = context.locate(request[index], in: keyspace)
+            guard !place.isPresent || place.type == .set || place.type == type else {
+                throw .wrongType
+            }
+            let elements = keyspace.elements(at: place)
+            sources.append(
+                Source(
+                    index: index, count: elements.count,
+                    byteCount: elements.weight(of: elements.count)))
+        }
+        if type == .sortedSet { try parseOptions(request, from: keys.upperBound, use) }
+        // Scores are added in this order too, which decides how they are rounded.
+        if operation != .difference { sources.sort { $0.count < $1.count } }
+    }
+
+    private func keys(of request: borrowing Request, _ use: Use) throws(CommandError) -> Range<Int>
+    {
+        let start = use == .store ? 2 : 1
+        guard type == .sortedSet || use == .count else { return start..<request.count }
+        let count =
+            type == .set
+            ? try request[start].integer(from: 1, else: .noKeyCount)
+            : Int(try request[start].integerArgument())
+        guard count > 0 else {
+            throw CommandError(
+                "ERR at least 1 input key is needed for 'z\(operation.rawValue)\(use.rawValue)' command"
+            )
+        }
+        guard count < request.count - start else {
+            throw type == .set
+                ? CommandError("ERR Number of keys can't be greater than number of args") : .syntax
+        }
+        return start + 1..<start + 1 + count
+    }
+
+    private mutating func parseOptions(
+        _ request: borrowing Request, from start: Int, _ use: Use
+    ) throws(CommandError) {
+        let combinesScores = operation != .difference && use != .count
+        var index = start
+        while index < request.count {
+            let word = request[index]
+            index += 1
+            let rest = request.count - index
+            if combinesScores, rest >= sources.count, word.equalsIgnoringCase("weights") {
+                for source in sources.indices {
+                    sources[source].weight = try request[index + source].score(
+                        else: CommandError("ERR weight value is not a float"))
+                }
+                index += sources.count
+            } else if combinesScores, rest > 0, word.equalsIgnoringCase("aggregate") {
+                let name = request[index]
+                let named = Aggregate.allCases.first { name.equalsIgnoringCase(text: $0.rawValue) }
+                guard let named else { throw .syntax }
+                aggregate = named
+                index += 1
+            } else if use == .answer, word.equalsIgnoringCase("withscores") {
+                withScores = true
+            } else if use == .count, rest > 0, word.equalsIgnoringCase("limit") {
+                let given = try request[index].integer(from: 0, else: .negativeLimit)
+                limit = given == 0 ? .max : given
+                index += 1
+            } else {
+                throw .syntax
+            }
+        }
+    }
+
+    // MARK: The result
+
+    /// About the most that the result takes.
+    private var byteCount: Int {
+        operation == .union ? sources.reduce(0) { $0 + $1.byteCount } : sources[0].byteCount
+    }
+
+    /// - Throws: When it would take too long, or too much memory.
+    private func members(
+        _ request: borrowing Request, _ keyspace: borrowing Keyspace,
+        _ context: inout ExecutionContext
+    ) throws(CommandError) -> MemberList {
+        guard byteCount <= ExecutionContext.madeByteLimit else {
+            throw CommandError("ERR the sets are too large to be combined: more than 512 MiB")
+        }
+        var members = MemberList()
+        guard operation == .union else {
+            try filter(into: &members, request, keyspace, &context)
+            return members
+        }
+        try context.willPass(sources.reduce(0) { $0 + $1.count }, of: type)
+        for source in sources {
+            let place = keyspace.locate(request[source.index], slot: context.slot, now: context.now)
+            members.append(0..<source.count, of: keyspace.elements(at: place)) {
+                weighted($0, source).orZero
+            }
+        }
+        members.unite(combine)
+        return members
+    }
+
+    /// Looks up the members of the first source in the others, some at a time, so that a limit ends it early.
+    private func filter(
+        into members: inout MemberList, _ request: borrowing Request,
+        _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
+    ) throws(CommandError) {
+        let (slot, now, work) = (context.slot, context.now, context.report.work)
+        let first = keyspace.locate(request[sources[0].index], slot: slot, now: now)
+        let others = sources.dropFirst().filter { $0.count > 0 }
+        var rest = 0..<sources[0].count
+        // Each member counts once, and again for each look-up after its first.
+        var passedCount = 0
+        while !rest.isEmpty, members.count < limit {
+            let (start, part) = (members.count, rest.prefix(512))
+            rest = rest.dropFirst(part.count)
+            passedCount += part.count
+            members.append(part, of: keyspace.elements(at: first)) {
+                weighted($0, sources[0]).orZero
+            }
+            for step in 0..<max(1, others.count) {
+                if step > 0 { passedCount += members.count - start }
+                context.report.work = work
+                try context.willPass(passedCount + (limit == .max ? rest.count : 0), of: type)
+                guard step < others.count, members.count > start else { break }
+                let place = keyspace.locate(request[others[step].index], slot: slot, now: now)
+                let elements = keyspace.elements(at: place)
+                members.update(from: start) { member, score in
+                    let other = elements.score(of: member)
+                    if operation == .difference { return other == nil ? score : nil }
+                    return other.map { combine(score, weighted($0, others[step])) }
+                }
+            }
+        }
+    }
+
+    private func weighted(_ score: Double, _ source: Source) -> Double {
+        aggregate == .count ? source.weight : score * source.weight
+    }
+
+    private func combine(_ score: Double, _ other: Double) -> Double {
+        switch aggregate {
+        case .sum, .count: (score + other).orZero
+        case .min: other < score ? other : score
+        case .max: other > score ? other : score
+        }
+    }
+}
+
+extension Elements {
+    /// About how many bytes a copy of so many of the members takes. All replicas come to the same.
+    func weight(of memberCount: Int) -> Int {
+        memberCount == 0 ? 0 : memberCount * (byteCount / count + 32)
+    }
+}
+
+extension Double {
+    /// Infinity times 0, or less infinity, counts as 0.
+    fileprivate var orZero: Double { isNaN ? 0 : self }
+}

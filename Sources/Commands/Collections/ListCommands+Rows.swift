@@ -1,0 +1,136 @@
+/// The rows of the commands on lists.
+extension ListCommands {
+    static let rows: [Command] = [
+        Command(
+            """
+            BLMOVE source destination <wherefrom: LEFT | RIGHT> <whereto: LEFT | RIGHT>
+            timeout:double
+            """,
+            "As `LMOVE`, or waits for an element.",
+            since: "6.2.0", group: .list, complexity: "O(1)",
+            flags: [.write, .denyOOM, .noScript, .blocking, .handsOut],
+            keys: "RW access delete, RW insert", body: .write(PopCommands.move(isBlocking: true))),
+        Command(
+            "BLMPOP timeout:double numkeys key [key ...] <where: LEFT | RIGHT> [COUNT count]",
+            "As `LMPOP`, or waits for elements.",
+            since: "7.0.0", group: .list, complexity: "O(N + M) for N keys and M elements.",
+            flags: [.write, .blocking, .movableKeys, .handsOut], keys: "RW access delete",
+            body: .write(PopCommands.popSeveral(.list, isBlocking: true))),
+        Command(
+            "BLPOP key [key ...] timeout:double",
+            "Takes the first element of one of the lists, or waits for one.",
+            since: "2.0.0", group: .list, complexity: "O(N) for N keys.",
+            flags: [.write, .noScript, .blocking, .handsOut], keys: "RW access delete",
+            body: .write(PopCommands.blockingPop(.list, from: .first))),
+        Command(
+            "BRPOP key [key ...] timeout:double",
+            "Takes the last element of one of the lists, or waits for one.",
+            since: "2.0.0", group: .list, complexity: "O(N) for N keys.",
+            flags: [.write, .noScript, .blocking, .handsOut], keys: "RW access delete",
+            body: .write(PopCommands.blockingPop(.list, from: .last))),
+        Command(
+            "BRPOPLPUSH source destination timeout:double",
+            "As `RPOPLPUSH`, or waits for an element.",
+            since: "2.2.0", group: .list, complexity: "O(1)",
+            flags: [.write, .denyOOM, .noScript, .blocking, .handsOut],
+            keys: "RW access delete, RW insert", deprecatedSince: "6.2.0",
+            replacedBy: "`BLMOVE` with `RIGHT LEFT`",
+            body: .write(PopCommands.move(isBlocking: true))),
+        Command(
+            "LINDEX key index",
+            "Answers the element at an index of a list.",
+            since: "1.0.0", group: .list, complexity: "O(log N) for N elements.",
+            flags: [.readonly], keys: "RO access", body: .read(lindex)),
+        Command(
+            "LINSERT key <where: BEFORE | AFTER> pivot element",
+            "Adds an element to a list, next to another one.",
+            since: "2.2.0", group: .list, complexity: "O(N) for N elements before the pivot.",
+            flags: [.write, .denyOOM], keys: "RW insert", body: .write(linsert)),
+        Command(
+            "LLEN key",
+            "Answers how many elements a list has.",
+            since: "1.0.0", group: .list, complexity: "O(1)", flags: [.readonly, .fast], keys: "RO",
+            body: .read(CollectionCommands.count(of: .list))),
+        Command(
+            "LMOVE source destination <wherefrom: LEFT | RIGHT> <whereto: LEFT | RIGHT>",
+            "Moves an element from an end of a list to an end of another.",
+            since: "6.2.0", group: .list, complexity: "O(1)", flags: [.write, .denyOOM, .handsOut],
+            keys: "RW access delete, RW insert",
+            body: .write(PopCommands.move(isBlocking: false), peek: PopCommands.peekMove)),
+        Command(
+            "LMPOP numkeys key [key ...] <where: LEFT | RIGHT> [COUNT count]",
+            "Takes elements from the first of the lists that has some.",
+            since: "7.0.0", group: .list, complexity: "O(N + M) for N keys and M elements.",
+            flags: [.write, .movableKeys, .handsOut], keys: "RW access delete",
+            body: .write(PopCommands.popSeveral(.list, isBlocking: false))),
+        Command(
+            "LPOP key [count]@6.2.0",
+            "Takes the first elements of a list.",
+            since: "1.0.0", group: .list, complexity: "O(1) for each element.",
+            flags: [.write, .fast, .handsOut], keys: "RW access delete",
+            body: PopCommands.pop(.list, from: .first)),
+        Command(
+            """
+            LPOS key element [RANK rank:integer] [COUNT num-matches:integer] [MAXLEN
+            len:integer]
+            """,
+            "Answers at which indexes a list has an element.",
+            since: "6.0.6", group: .list, complexity: "O(N) for N elements that are passed.",
+            flags: [.readonly], keys: "RO access", body: .read(lpos)),
+        Command(
+            "LPUSH key element [element ...]",
+            "Adds elements at the front of a list.",
+            since: "1.0.0", group: .list, complexity: "O(1) for each element.",
+            flags: [.write, .denyOOM, .fast], keys: "RW insert", body: .write(push(at: .first))),
+        Command(
+            "LPUSHX key element [element ...]",
+            "Adds elements at the front of a list, if there is one.",
+            since: "2.2.0", group: .list, complexity: "O(1) for each element.",
+            flags: [.write, .denyOOM, .fast], keys: "RW insert",
+            body: .write(push(at: .first, makesKey: false))),
+        Command(
+            "LRANGE key start:integer stop:integer",
+            "Answers the elements of a list between two indexes.",
+            since: "1.0.0", group: .list, complexity: "O(log N + M) for M of N elements.",
+            flags: [.readonly], keys: "RO access", body: .read(lrange)),
+        Command(
+            "LREM key count element",
+            "Removes the elements of a list that are equal to one.",
+            since: "1.0.0", group: .list, complexity: "O(N) for N elements that are passed.",
+            flags: [.write], keys: "RW delete", body: .write(lrem)),
+        Command(
+            "LSET key index element",
+            "Replaces the element at an index of a list.",
+            since: "1.0.0", group: .list, complexity: "O(log N) for N elements.",
+            flags: [.write, .denyOOM], keys: "RW update", body: .write(lset)),
+        Command(
+            "LTRIM key start:integer stop:integer",
+            "Keeps only the elements of a list between two indexes.",
+            since: "1.0.0", group: .list, complexity: "O(log N) for N elements.", flags: [.write],
+            keys: "RW delete", body: .write(ltrim)),
+        Command(
+            "RPOP key [count]@6.2.0",
+            "Takes the last elements of a list.",
+            since: "1.0.0", group: .list, complexity: "O(1) for each element.",
+            flags: [.write, .fast, .handsOut], keys: "RW access delete",
+            body: PopCommands.pop(.list, from: .last)),
+        Command(
+            "RPOPLPUSH source destination",
+            "Moves the last element of a list to the front of another.",
+            since: "1.2.0", group: .list, complexity: "O(1)", flags: [.write, .denyOOM, .handsOut],
+            keys: "RW access delete, RW insert", deprecatedSince: "6.2.0",
+            replacedBy: "`LMOVE` with `RIGHT LEFT`",
+            body: .write(PopCommands.move(isBlocking: false), peek: PopCommands.peekMove)),
+        Command(
+            "RPUSH key element [element ...]",
+            "Adds elements at the end of a list.",
+            since: "1.0.0", group: .list, complexity: "O(1) for each element.",
+            flags: [.write, .denyOOM, .fast], keys: "RW insert", body: .write(push(at: .last))),
+        Command(
+            "RPUSHX key element [element ...]",
+            "Adds elements at the end of a list, if there is one.",
+            since: "2.2.0", group: .list, complexity: "O(1) for each element.",
+            flags: [.write, .denyOOM, .fast], keys: "RW insert",
+            body: .write(push(at: .last, makesKey: false))),
+    ]
+}

@@ -1,0 +1,72 @@
+import Keyspace
+import Primitives
+import RESP
+
+/// The commands on sets; those that combine several are in ``Combination``.
+enum SetCommands {
+    static let sadd: WriteBody = { keyspace, request, context, reply throws(CommandError) in
+        var place = try context.locate(request[1], of: .set, in: keyspace)
+        try context.willPass(request.count - 2, of: .set)
+        var count = 0
+        for index in 2..<request.count
+        where keyspace.add(request[index], toSet: request[1], at: &place) {
+            count += 1
+        }
+        reply.integer(count)
+    }
+
+    static let smembers: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let place = try context.locate(request[1], of: .set, in: keyspace)
+        let elements = keyspace.elements(at: place)
+        reply.set(elements.count)
+        reply.each(of: elements, at: elements.positions)
+    }
+
+    /// `SISMEMBER` and `SMISMEMBER`.
+    static func isMember(asArray: Bool) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            let place = try context.locate(request[1], of: .set, in: keyspace)
+            try context.willPass(request.count - 2, of: .set)
+            let elements = keyspace.elements(at: place)
+            if asArray { reply.array(request.count - 2) }
+            for index in 2..<request.count {
+                reply.integer(elements.position(of: request[index]) == nil ? 0 : 1)
+            }
+        }
+    }
+
+    static let smove: WriteBody = { keyspace, request, context, reply throws(CommandError) in
+        var source = try context.locate(request[1], of: .set, in: keyspace)
+        guard source.isPresent else { return reply.integer(0) }
+        _ = try context.locate(request[2], of: .set, in: keyspace)
+        guard let position = keyspace.elements(at: source).position(of: request[3]) else {
+            return reply.integer(0)
+        }
+        reply.integer(1)
+        if request[1].isSame(as: request[2]) { return }
+        if context.fault != .movedMemberStays {
+            keyspace.removeElements(at: position..<position + 1, at: &source)
+        }
+        var target = keyspace.locate(request[2], slot: context.slot, now: context.now)
+        keyspace.add(request[3], toSet: request[2], at: &target)
+    }
+
+    static let spop: WriteBody = { keyspace, request, context, reply throws(CommandError) in
+        guard request.count <= 3 else { throw .syntax }
+        let hasCount = request.count == 3
+        let count = hasCount ? try request[2].integer(from: 0, else: .notPositive) : 1
+        var place = try context.locate(request[1], of: .set, in: keyspace)
+        let total = keyspace.elements(at: place).count
+        if hasCount { reply.set(min(count, total)) } else if total == 0 { reply.null() }
+        guard count < total else {
+            reply.each(of: keyspace.elements(at: place), at: 0..<total)
+            return keyspace.removeElements(at: 0..<total, at: &place)
+        }
+        try context.willPass(count, of: .set)
+        var generator = SeededGenerator(seed: context.seed)
+        for position in generator.distinct(count, below: total).reversed() {
+            reply.each(of: keyspace.elements(at: place), at: position..<position + 1)
+            keyspace.removeElements(at: position..<position + 1, at: &place)
+        }
+    }
+}

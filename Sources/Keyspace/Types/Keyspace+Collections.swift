@@ -1,0 +1,155 @@
+import Primitives
+
+/// How commands reach lists, sets and sorted sets. A key is made with its first element, and goes with its last.
+extension Keyspace {
+    // MARK: Hot path
+
+    /// The elements of a key that has a collection, or is absent.
+    @_lifetime(borrow self)
+    package func elements(at place: borrowing Place) -> Elements {
+        check(place)
+        precondition(place.type?.isCollection ?? true, "the elements of a key of another type")
+        return Elements(place.isPresent ? place.entry : nil)
+    }
+
+    /// Adds an element to a list, in front of the one at `position` or behind all.
+    package mutating func insert(
+        _ element: Span<UInt8>, at position: Int, ofList key: Span<UInt8>, at place: inout Place
+    ) {
+        insert(0, element, at: position, .list, of: key, at: &place)
+    }
+
+    /// Puts another element at a position of a list.
+    package mutating func replace(
+        _ position: Int, with element: Span<UInt8>, ofList key: Span<UInt8>, at place: inout Place
+    ) {
+        cut(position..<position + 1, from: presentEntry(place))
+        insert(element, at: position, ofList: key, at: &place)
+    }
+
+    /// Adds a member to a set; returns whether it is new.
+    @discardableResult
+    package mutating func add(
+        _ member: Span<UInt8>, toSet key: Span<UInt8>, at place: inout Place
+    ) -> Bool {
+        let order = ElementOrder.of(member: member)
+        let (position, isFound) = elements(at: place).search(order, member)
+        if !isFound { insert(order, member, at: position, .set, of: key, at: &place) }
+        return !isFound
+    }
+
+    /// Gives a member of a sorted set a score. `former` is what ``Elements/score(of:)`` has answered.
+    package mutating func setScore(
+        _ score: Double, former: Double?, of member: Span<UInt8>, in key: Span<UInt8>,
+        at place: inout Place
+    ) {
+        precondition(!score.isNaN, "a score that is no number")
+        if let former {
+            let old = elements(at: place).search(ElementOrder.of(score: former), member)
+            precondition(old.isFound, "a member has not the score \(former)")
+            cut(old.position..<old.position + 1, from: presentEntry(place))
+        }
+        let order = ElementOrder.of(score: score)
+        let position = elements(at: place).search(order, member).position
+        insert(order, member, at: position, .sortedSet, of: key, at: &place)
+    }
+
+    /// Removes a member of a set or sorted set; returns whether there was one.
+    @discardableResult
+    package mutating func removeMember(_ member: Span<UInt8>, at place: inout Place) -> Bool {
+        guard let position = elements(at: place).position(of: member) else { return false }
+        removeElements(at: position..<position + 1, at: &place)
+        return true
+    }
+
+    /// Removes elements. The memory of many is freed by ``freeSome(limit:)``.
+    ///
+    /// - Complexity: O(log n), however many there are.
+    package mutating func removeElements(at positions: Range<Int>, at place: inout Place) {
+        if positions.isEmpty { return }
+        guard positions.count < elements(at: place).count else { return _ = remove(&place) }
+        let entry = presentEntry(place)
+        cut(positions, from: entry)
+        refresh(&place, entry: entry.isCompact ? withoutMuchSpareRoom(entry, at: place) : entry)
+    }
+
+    private mutating func cut(_ positions: Range<Int>, from entry: Entry) {
+        willChange(entry)
+        if entry.isCompact { return ElementBlock(entry).remove(at: positions) }
+        let hadStaleRows = entry.collection.hasStaleRows
+        change(entry) { $0.remove(at: positions) }
+        if !hadStaleRows { sweepLater(entry) }
+        buryCutOff(of: entry)
+    }
+
+    private mutating func change(_ entry: Entry, _ body: (inout SpreadCollection) -> Void) {
+        let type = entry.type
+        byteCount -= entry.collection.byteCount(as: type)
+        body(&entry.collection)
+        byteCount += entry.collection.byteCount(as: type)
+    }
+
+    /// Adds an element where it belongs.
+    mutating func insert(
+        _ order: UInt64, _ element: Span<UInt8>, at position: Int, _ type: ValueType,
+        of key: Span<UInt8>, at place: inout Place
+    ) {
+        let short = ShortOrder(order)
+        let head = short.bytes.extracting(first: type == .sortedSet ? .max : 0)
+        let added = head.count + element.count + ElementBlock.numberByteCount
+        if !place.isPresent {
+            remove(&place)
+            let room = min(added, CompactLimits.largestItemByteCount)
+            link(ElementBlock.allocate(key: key, type, room: room, era: era), at: &place)
+        }
+        var entry = presentEntry(place)
+        precondition(entry.type == type, "a \(entry.type) taken for a \(type)")
+        willChange(entry)
+        let needed = entry.valueByteCount + added
+        if entry.isCompact, !compactLimits.admit(order, element, to: entry, byteCount: needed) {
+            let spread = CollectionValue.spreadCopy(
+                of: entry, named: entry.key, secret: hashSecret, era: era)
+            spread.deadline = entry.deadline
+            replace(entry, with: spread, at: place)
+            entry = spread
+        }
+        if entry.isCompact {
+            if needed > entry.valueCapacity {
+                entry = move(entry, intoRoomFor: needed + needed / 8, at: place)
+            }
+            ElementBlock(entry).insert(head, element, at: position)
+        } else {
+            change(entry) { $0.insert(order, element, at: position) }
+        }
+        refresh(&place, entry: entry)
+    }
+
+    // MARK: Freeing
+
+    /// Has freed, a part at a time, what a living collection has cut off.
+    mutating func buryCutOff(of entry: Entry) {
+        guard entry.collection.elements.hasCutOff, let cut = entry.collection.elements.takeCutOff()
+        else { return }
+        bury(Entry.allocate(key: Span(), .list, boxing: SpreadCollection(cutOff: cut), era: era))
+    }
+
+    /// Takes note of a key, if it has a sorted set with stale rows (``MemberIndex``).
+    mutating func sweepLater(_ entry: Entry) {
+        if entry.hasStaleRows { unsweptKeys.append([UInt8](copying: entry.key)) }
+    }
+
+    /// Looks at `limit` rows of the last of ``unsweptKeys``.
+    mutating func sweep(limit: Int) {
+        guard let key = unsweptKeys.last else { return }
+        guard let entry = locate(key.span, now: .min).entry, entry.hasStaleRows else {
+            return _ = unsweptKeys.removeLast()
+        }
+        change(entry) { $0.sweep(limit: limit) }
+    }
+}
+
+extension Entry {
+    fileprivate var hasStaleRows: Bool {
+        !isCompact && type == .sortedSet && collection.hasStaleRows
+    }
+}

@@ -1,0 +1,49 @@
+/// A list, set or sorted set that is too large for its key's entry.
+struct SpreadCollection: ~Copyable {
+    var elements: BlockTree
+    /// Only a sorted set has one.
+    var index = Box<MemberIndex>()
+
+    init(_ type: ValueType, secret: UInt64) {
+        // Lists change at their ends; in the others each change moves half a block.
+        elements = BlockTree(blockByteCount: type == .list ? 4096 : 1024)
+        if type == .sortedSet { index = Box(MemberIndex(secret: secret)) }
+    }
+
+    /// What is only to be freed.
+    init(cutOff: consuming BlockTree) { elements = cutOff }
+
+    var hasStaleRows: Bool { !index.isEmpty && index.value.hasStaleRows(for: elements) }
+
+    /// About how much memory it takes, by its counts alone.
+    func byteCount(as type: ValueType) -> Int {
+        var sum = elements.totals
+        if !index.isEmpty { sum += index.value.rows.totals }
+        let slotByteCount = type == .list ? 2 : 9
+        return MemoryLayout<Self>.size + (sum.payloadByteCount + sum.count * slotByteCount) * 9 / 8
+    }
+
+    /// The same, by a look at its blocks.
+    var memoryByteCount: Int {
+        MemoryLayout<Self>.size + elements.memoryByteCount
+            + (index.isEmpty ? 0 : index.value.rows.memoryByteCount)
+    }
+
+    mutating func insert(_ order: UInt64, _ element: Span<UInt8>, at position: Int) {
+        if index.isEmpty { return elements.insert(order, element, at: position) }
+        index.value.insert(order, element, at: position, into: &elements)
+    }
+
+    mutating func remove(at positions: Range<Int>) {
+        if index.isEmpty { return elements.remove(at: positions) }
+        index.value.remove(at: positions, from: &elements)
+    }
+
+    mutating func sweep(limit: Int) { index.value.sweep(limit: limit, of: elements) }
+
+    /// See ``BlockTree/freeSome(limit:)``.
+    mutating func freeSome(limit: Int) -> Int {
+        let freed = elements.freeSome(limit: limit)
+        return index.isEmpty ? freed : freed + index.value.rows.freeSome(limit: limit - freed)
+    }
+}

@@ -1,0 +1,250 @@
+import Primitives
+import Testing
+
+@testable import Keyspace
+
+private struct Element: Comparable {
+    var order: UInt64
+    var bytes: [UInt8]
+
+    static func < (one: Self, other: Self) -> Bool {
+        one.order == other.order
+            ? one.bytes.lexicographicallyPrecedes(other.bytes) : one.order < other.order
+    }
+}
+
+private let key = Array("key".utf8)
+private let types: [ValueType] = [.list, .set, .sortedSet]
+
+private func contents(_ keyspace: borrowing Keyspace) -> [Element] {
+    var found: [Element] = []
+    let elements = keyspace.elements(at: keyspace.locate(key.span, now: 0))
+    elements.forEachOrdered(at: elements.positions) {
+        found.append(Element(order: $0, bytes: [UInt8](copying: $1)))
+    }
+    return found
+}
+
+private func digest(_ snapshot: [UInt8]) throws -> UInt64 {
+    var digest = SnapshotDigest(seed: 0)
+    try digest.take(snapshot)
+    return digest.value
+}
+
+/// A collection, and a plain array to which the same is done.
+private struct Pair: ~Copyable {
+    var keyspace = Keyspace(hashSecret: 7, isWhole: true)
+    var model: [Element] = []
+    private var orders: [[UInt8]: UInt64] = [:]
+    var random: SeededGenerator
+    let type: ValueType
+    let size: Int
+
+    init(_ type: ValueType, size: Int) {
+        (self.type, self.size) = (type, size)
+        random = SeededGenerator(seed: UInt64(size))
+    }
+
+    private mutating func member() -> [UInt8] {
+        let number = random.below(2 * size)
+        var length = [0, 1, 45, size > 1000 ? 240 : 3][number % 4]
+        if number % 500 == 499 { length = number % 3 == 0 ? 20_000 : 1500 }
+        return Array(repeating: UInt8(ascii: "m"), count: length) + Array("\(number)".utf8)
+    }
+
+    private func position(of element: Element) -> Int {
+        model.indices.search { model[$0] < element ? -1 : 1 }.position
+    }
+
+    mutating func add() {
+        let member = member()
+        var place = keyspace.locate(key.span, now: 0)
+        if type == .list {
+            let position = [0, model.count, random.below(model.count + 1)][random.below(3)]
+            keyspace.insert(member.span, at: position, ofList: key.span, at: &place)
+            return model.insert(Element(order: 0, bytes: member), at: position)
+        }
+        let former = orders[member].map { position(of: Element(order: $0, bytes: member)) }
+        let found = keyspace.elements(at: place).position(of: member.span)
+        if found != former { Issue.record("a member is at \(found as Any), not \(former as Any)") }
+        var element = Element(order: ElementOrder.of(member: member.span), bytes: member)
+        if type == .set {
+            keyspace.add(member.span, toSet: key.span, at: &place)
+        } else {
+            // Some scores are those of many members, some of a few, some of one.
+            let score = Double(random.below([3, size, 1 << 40][random.below(3)]) - 1) / 3
+            let old = orders[member].map(ElementOrder.score(of:))
+            keyspace.setScore(score, former: old, of: member.span, in: key.span, at: &place)
+            element.order = ElementOrder.of(score: score)
+        }
+        if let former { model.remove(at: former) }
+        model.insert(element, at: position(of: element))
+        orders[member] = element.order
+    }
+
+    mutating func remove(_ range: Range<Int>) {
+        var place = keyspace.locate(key.span, now: 0)
+        keyspace.removeElements(at: range, at: &place)
+        for element in model[range] { orders[element.bytes] = nil }
+        model.removeSubrange(range)
+    }
+
+    /// Some positions at either end, or anywhere.
+    mutating func range(upTo limit: Int) -> Range<Int> {
+        let count = random.below(min(limit, model.count) + 1)
+        let room = model.count - count
+        let start = [0, room, random.below(room + 1), random.below(room + 1)][random.below(4)]
+        return start..<start + count
+    }
+
+    mutating func change() {
+        if random.below(size) == 0 { return remove(range(upTo: size)) }
+        if random.chance(percent: model.count < size ? 80 : 30) { return add() }
+        remove(range(upTo: 2))
+    }
+}
+
+@Suite("Lists, sets and sorted sets") struct CollectionTests {
+    @Test(
+        "they do what an array does, while snapshots hold them as they were", arguments: types,
+        [3, 125, 500, 12_000])
+    func model(type: ValueType, size: Int) throws {
+        var pair = Pair(type, size: size)
+        for _ in 0..<max(8, 4000 / size) {
+            for _ in 0..<size { pair.change() }
+            let (before, hash) = (pair.model, pair.keyspace.stateHash())
+            pair.keyspace.beginSnapshot()
+            repeat {
+                for _ in 0..<20 { pair.change() }
+                if pair.random.chance(percent: 3) { pair.remove(pair.range(upTo: size / 3)) }
+                pair.keyspace.freeSome(limit: 50)
+            } while !pair.keyspace.continueSnapshot(byteBudget: 1)
+            let bytes = pair.keyspace.takeSnapshotOutput()
+            var copy = try restored(bytes, hashSecret: 9)
+            let isKept = contents(copy) == before && copy.stateHash() == hash
+            let isRight = contents(pair.keyspace) == pair.model
+            try #require(isKept && isRight)
+            // The copy has other blocks, and may have another form.
+            let again = snapshot(of: &copy)
+            #expect(try digest(again) == digest(bytes))
+            let range = pair.range(upTo: 700)
+            var backwards: [[UInt8]] = []
+            pair.keyspace.elements(at: pair.keyspace.locate(key.span, now: 0))
+                .forEach(at: range, isReversed: true) { element, _ in
+                    backwards.append([UInt8](copying: element))
+                    return true
+                }
+            let expected = Array(pair.model[range].map(\.bytes).reversed())
+            #expect(backwards == expected)
+        }
+        pair.remove(pair.model.indices)
+        let left = (pair.keyspace.keyCount, pair.keyspace.byteCount)
+        #expect(left == (0, 0))
+    }
+
+    @Test(
+        "a cut within a later one, both during a snapshot, is freed afterwards", arguments: types)
+    func cuts(type: ValueType) throws {
+        var pair = Pair(type, size: 40_000)
+        while pair.model.count < 30_000 { pair.add() }
+        let before = pair.model
+        pair.keyspace.beginSnapshot()
+        pair.remove(10_000..<20_000)
+        pair.remove(5..<19_995)
+        while !pair.keyspace.continueSnapshot(byteBudget: 1 << 16) {}
+        let isKept =
+            contents(try restored(pair.keyspace.takeSnapshotOutput(), hashSecret: 1)) == before
+        var sliceCount = 0
+        while pair.keyspace.hasGarbage, sliceCount < 10_000 {
+            pair.keyspace.freeSome(limit: 100)
+            sliceCount += 1
+        }
+        let isRight = contents(pair.keyspace) == pair.model
+        let byteCount = pair.keyspace.byteCount
+        #expect(isKept && isRight)
+        #expect(5..<10_000 ~= sliceCount)
+        #expect(byteCount < 100_000)
+    }
+
+    @Test(
+        "a walk meets each member that stays, and none that is gone",
+        arguments: [ValueType.set, .sortedSet])
+    func scan(type: ValueType) {
+        var pair = Pair(type, size: 3000)
+        while pair.model.count < 3000 { pair.add() }
+        pair.remove(1000..<1500)
+        var unseen = Set(pair.model.map(\.bytes))
+        var (cursor, pageCount) = (0 as UInt64, 0)
+        repeat {
+            let present = Set(pair.model.map(\.bytes))
+            var page: [[UInt8]] = []
+            cursor = pair.keyspace.elements(at: pair.keyspace.locate(key.span, now: 0))
+                .scan(from: cursor, count: 50) { member, _ in page.append([UInt8](copying: member))
+                }
+            #expect(present.isSuperset(of: page) && cursor < 1 << 53)
+            unseen = unseen.intersection(present).subtracting(page)
+            for _ in 0..<20 { pair.add() }
+            pair.remove(pair.range(upTo: 10))
+            pageCount += 1
+        } while cursor != 0
+        #expect(unseen.isEmpty && pageCount > 40)
+    }
+
+    @Test("members whose hashes are equal are told apart", arguments: [ValueType.set, .sortedSet])
+    func collisions(type: ValueType) {
+        // Among so many, about ten pairs share 32 bits.
+        let members = (0..<300_000).map { Array("m\($0)".utf8) }
+        var keyspace = Keyspace(hashSecret: 0, isWhole: true)
+        var place = keyspace.locate(key.span, now: 0)
+        for member in members {
+            if type == .set {
+                keyspace.add(member.span, toSet: key.span, at: &place)
+            } else {
+                keyspace.setScore(1, former: nil, of: member.span, in: key.span, at: &place)
+            }
+        }
+        var (cursor, seenCount, pageCount) = (0 as UInt64, 0, 0)
+        repeat {
+            cursor = keyspace.elements(at: place).scan(from: cursor, count: 1) { _, _ in
+                seenCount += 1
+            }
+            pageCount += 1
+        } while cursor != 0
+        var removedCount = 0
+        for member in members where keyspace.removeMember(member.span, at: &place) {
+            removedCount += 1
+        }
+        #expect(seenCount == members.count && removedCount == members.count)
+        #expect(pageCount < seenCount)
+    }
+
+    @Test(
+        "damaged records are refused, or make a value that can be written again", arguments: types,
+        [6, 700])
+    func damage(type: ValueType, size: Int) throws {
+        var pair = Pair(type, size: size)
+        while pair.model.count < size { pair.add() }
+        // Without the record that ends the snapshot.
+        let records = Array(snapshot(of: &pair.keyspace).dropLast(9))
+        var refusedCount = 0
+        for _ in 0..<300 {
+            var damaged = records
+            let reach = pair.random.chance(percent: 50) ? min(40, records.count) : records.count
+            damaged[pair.random.below(reach)] ^= 1 << pair.random.below(8)
+            var keyspace = Keyspace(hashSecret: 1, isWhole: true)
+            var place = keyspace.locate(key.span, now: 0)
+            guard (try? keyspace.restore(damaged, of: key.span, at: &place)) != nil else {
+                refusedCount += 1
+                continue
+            }
+            let hash = keyspace.stateHash()
+            let again = try restored(snapshot(of: &keyspace), hashSecret: 2).stateHash()
+            #expect(again == hash)
+        }
+        #expect(refusedCount > 30)
+        var place = pair.keyspace.locate(key.span, now: 0)
+        let early = try? pair.keyspace.restore(records, of: key.span, at: &place, level: 2)
+        let late = try? pair.keyspace.restore(records, of: key.span, at: &place, level: 3)
+        #expect(early == nil && late == true)
+    }
+}
