@@ -5,11 +5,12 @@ import CPrimitives
 package enum DoubleText {
     /// What `strtod` reads, and whether that was too large or too small for it; `nil` if it isn't all of `text`.
     package static func read(_ text: Span<UInt8>) -> (value: Double, isOutOfRange: Bool)? {
-        var ended: [UInt8] = []
-        ended.reserveCapacity(text.count + 1)
-        ended.append(copying: text)
-        ended.append(0)
-        let read = unsafe martlet_read_double(ended)
+        let read = unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: text.count + 1) {
+            ended in
+            for index in text.indices { unsafe ended[index] = text[index] }
+            unsafe ended[text.count] = 0
+            return unsafe martlet_read_double(ended.baseAddress)
+        }
         return read.byteCount == text.count ? (read.value, read.isOutOfRange != 0) : nil
     }
 

@@ -201,6 +201,18 @@ private let get = Operation.get(key: 0)
         #expect(isImpossible(history + [entry(11, 50, 51, get, bulk("2048"))]))
     }
 
+    @Test("many writes that a power cut may have undone are tried as their clients saw them")
+    func manyRevoked() {
+        let letters = "abcdefghijklmnop".map(String.init)
+        // All were sent at once, and done from the last to the first.
+        var history = letters.indices.map {
+            entry($0, $0, 50, .append(key: 0, value: .ascii(letters[$0])), .integer(Int64(16 - $0)))
+        }
+        for index in history.indices { history[index].revoke() }
+        history.append(entry(0, 60, 61, get, bulk("ponmlkjihgfe")))
+        #expect(judge(history) == .linearizable)
+    }
+
     @Test("a repeated transaction under ONCE counts once, from its first attempt on")
     func repeatedOnce() {
         let once = Operation.once(number: 1, [increment])

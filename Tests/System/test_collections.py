@@ -35,21 +35,29 @@ class Drawer(random.Random):
             return " ".join(self.word(kind[0]) for _ in range(self.randint(1, self.size // 4)))
         number = self.randrange(self.size)
         match kind:
-            case "l" | "s" | "z": return f"{kind}{self.randrange(3)}"
-            case "m": return ["", "m", "long" * (11 + number // 50)][number % 3] + str(number)
-            case "i": return str(number - self.size // 2)
-            case "n": return str(number % 5)
-            case "e": return self.choice(["LEFT", "RIGHT"])
-            case "f": return str(self.choice([number % 7 - 3, number / 10, self.uniform(-1e6, 1e6)]))
-            case "b": return self.choice(["", "("]) + self.word("f")
-            case "p": return f"{self.word('f')} {self.word('m')}"
+            case "l" | "s" | "z":
+                return f"{kind}{self.randrange(3)}"
+            case "m":
+                return ["", "m", "long" * (11 + number // 50)][number % 3] + str(number)
+            case "i":
+                return str(number - self.size // 2)
+            case "n":
+                return str(number % 5)
+            case "e":
+                return self.choice(["LEFT", "RIGHT"])
+            case "f":
+                return str(self.choice([number % 7 - 3, number / 10, self.uniform(-1e6, 1e6)]))
+            case "b":
+                return self.choice(["", "("]) + self.word("f")
+            case "p":
+                return f"{self.word('f')} {self.word('m')}"
         return kind
 
 
 @suite.test
 def as_redis(nodes):
     """drawn requests get the replies of redis-server, with values below, around and above the size of one block"""
-    with (redis_server() as port, RawClient("127.0.0.1", port) as theirs,
+    with (redis_server() as (port, _), RawClient("127.0.0.1", port) as theirs,
           RawClient("127.0.0.1", nodes.nodes[0]["plain_port"]) as ours):
         for size in (8, 200, 2000):
             drawer = Drawer(size)
@@ -124,9 +132,9 @@ def kept(nodes):
         expected = contents(client)
     with folder() as path, cluster(1) as other:
         other.wait_ready()
-        for command, target in (("backup", nodes), ("restore", other)):
-            done = subprocess.run([MARTLET, command, path / "file", "--connect",
-                                   f"127.0.0.1:{target.nodes[0]['plain_port']}"], capture_output=True, text=True)
+        for command, target in ((["backup", "--out"], nodes), (["restore"], other)):
+            done = subprocess.run([MARTLET, *command, path / "file", "--connect",
+                                   f"127.0.0.1:{target.nodes[0]['cluster_port']}"], capture_output=True, text=True)
             assert done.returncode == 0, done.stderr
         with client_of(other, 1, db=2) as client:
             assert contents(client) == expected

@@ -281,7 +281,7 @@ package struct HomeCore: ~Copyable {
     ) {
         switch message {
         case .directory(let state):
-            guard state.epoch >= directory.epoch else { return }
+            guard state.replaces(directory, on: nodeID) else { return }
             let wasCreated = directory.isCreated
             directory = state
             if !wasCreated, let warning = databaseZeroWarning {

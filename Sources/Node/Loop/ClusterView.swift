@@ -47,7 +47,7 @@ struct ClusterView: Sendable {
     ///
     /// - Returns: Whether it did.
     mutating func follow(_ state: DirectoryState) -> Bool {
-        guard state.epoch >= directory.epoch else { return false }
+        guard state.replaces(directory, on: nodeID) else { return false }
         directory = state
         id = state.clusterID
         if state.isCreated { plainDatabaseZero = state.plainDatabaseZero }

@@ -138,7 +138,9 @@ extension Replicas {
     /// Sends the present state of the directory to the home core and to all loops; no older one, while a
     /// replica that was copied again goes through its log.
     func publishDirectory(_ state: DirectoryState, using services: inout LoopServices) {
-        guard state.epoch >= services.cluster.directory.epoch else { return }
+        guard state.replaces(services.cluster.directory, on: services.settings.nodeID) else {
+            return
+        }
         services.outbox.post(.directory(state), to: .home)
         for loop in 0..<services.settings.loopCount {
             services.outbox.post(.directory(state), to: .loop(loop))

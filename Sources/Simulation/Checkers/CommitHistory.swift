@@ -10,6 +10,8 @@ package struct CommitHistory: Sendable {
         var index: LogIndex
         /// The replica's term when it came so far.
         var term: Term
+        /// The group's newest term when a majority may have lost entries, until the replica commits more in a later one.
+        var lossTerm: Term?
     }
 
     private struct Group {
@@ -35,8 +37,13 @@ package struct CommitHistory: Sendable {
     package mutating func commits(
         _ group: GroupID, _ member: Member, through index: LogIndex, term: Term
     ) -> String? {
-        guard groups[group]?.commits[member]?.index != index else { return nil }
-        groups[group, default: Group()].commits[member] = Commit(index: index, term: term)
+        let former = groups[group]?.commits[member]
+        guard former?.index != index else { return nil }
+        var commit = Commit(index: index, term: term, lossTerm: former?.lossTerm)
+        if let former, let loss = former.lossTerm, index > former.index, term > loss {
+            commit.lossTerm = nil
+        }
+        groups[group, default: Group()].commits[member] = commit
         guard !mayBeRewritten, let owns = groups[group]?.ownIndexes else { return nil }
         for (later, own) in owns where later > term && own <= index {
             return "group \(group): replica \(member.replica) is in term \(term), and has "
@@ -59,5 +66,18 @@ package struct CommitHistory: Sendable {
     }
 
     /// A majority may have lost what was committed, as the durability mode allows.
-    package mutating func allowRewrite() { mayBeRewritten = true }
+    package mutating func allowRewrite() {
+        mayBeRewritten = true
+        for place in groups.values.indices {
+            let term = groups.values[place].ownIndexes.keys.last
+            for member in groups.values[place].commits.values.indices {
+                groups[valueAt: place].commits[valueAt: member].lossTerm = term
+            }
+        }
+    }
+
+    /// Whether a replica may still hold what a majority has lost.
+    package func mayHoldLostEntries(_ group: GroupID, _ member: Member) -> Bool {
+        mayBeRewritten && groups[group]?.commits[member]?.lossTerm != nil
+    }
 }

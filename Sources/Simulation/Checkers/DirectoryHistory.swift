@@ -41,5 +41,8 @@ package struct DirectoryHistory: Sendable {
     package mutating func restart(node: Int) { epochs[node] = 0 }
 
     /// Forgets all versions, as a loss that the durability mode allows may rewrite them.
-    package mutating func allowRewrite() { versions.removeAll() }
+    package mutating func allowRewrite() {
+        versions.removeAll()
+        for node in epochs.indices { restart(node: node) }
+    }
 }

@@ -13,6 +13,13 @@ package struct HistoryEntry: Codable, Equatable, Sendable {
     package var predecessor: Int?
     /// Whether a reply said that it was not done: then it must have no effect, now or later.
     package var isRefused = false
+    /// What the client was told, where the outcome counts as unknown because a power cut may have undone it.
+    package var revoked: Outcome?
+
+    package struct Outcome: Codable, Equatable, Sendable {
+        package var reply: Reply
+        package var returned: UInt64
+    }
 
     package static let openEnd = UInt64.max
 
@@ -29,6 +36,13 @@ package struct HistoryEntry: Codable, Equatable, Sendable {
     }
 
     package var isKnown: Bool { reply != nil }
+
+    /// Makes the outcome unknown: see ``revoked``.
+    package mutating func revoke() {
+        revoked = reply.map { Outcome(reply: $0, returned: returned) }
+        reply = nil
+        returned = Self.openEnd
+    }
 }
 
 extension HistoryEntry: CustomStringConvertible {

@@ -42,6 +42,12 @@ package struct LinearizabilityChecker: Sendable {
         let start = Search(
             history: history.withRepetitionsJoined(), model: model, settledAt: settledAt,
             stepLimit: stepLimit)
+        // What a power cut has not undone was done as its client was told. That leaves far fewer orders to try.
+        if history.contains(where: { $0.revoked != nil }) {
+            var search = start
+            search.goesByRevoked = true
+            if search.run(from: initial) == .linearizable { return .linearizable }
+        }
         // Most histories have an order in which few attempts of unknown outcome follow each other;
         // to look for such a one first keeps the search from trying all ways to string them together.
         if start.hasUnknown {
@@ -78,6 +84,8 @@ private struct Search {
     private var results: [PartitionState] = []
     /// How many entries of unknown outcome may follow each other.
     var unknownRunLimit = Int.max
+    /// Whether an attempt with a ``HistoryEntry/revoked`` outcome has that one, or no place at all.
+    var goesByRevoked = false
     private var longest = -1
     private var blocked: [Int] = []
 
@@ -206,19 +214,31 @@ private struct Search {
         for place in entries.indices where !placed[place] {
             if entries[place].invoked > earliestReturn { break }
             if let predecessor = predecessors[place], !placed[predecessor] { continue }
-            if let twin = twins[place], !placed[twin] { continue }
             if lastPlaced > settledAt, isOver(entries[place]) { continue }
+            var attempt = entries[place]
+            if goesByRevoked, let revoked = attempt.revoked {
+                if lastPlaced > revoked.returned { continue }
+                attempt.reply = revoked.reply
+            } else if let twin = twins[place], !placed[twin],
+                !goesByRevoked || entries[twin].revoked == nil
+            {
+                continue
+            }
             var shorter: [PartitionState] = []
             if let before, !entries[place].isKnown {
-                model.step(entries[place], from: before, into: &shorter)
+                model.step(attempt, from: before, into: &shorter)
             }
-            model.step(entries[place], from: state, into: &results)
+            model.step(attempt, from: state, into: &results)
             if entries[place].isKnown {
                 tried.append(places[place])
                 for result in results { known.append((place, result)) }
             } else {
                 for result in results where result != state && !shorter.contains(result) {
-                    unknown.append((place, result))
+                    if attempt.isKnown {
+                        known.append((place, result))
+                    } else {
+                        unknown.append((place, result))
+                    }
                 }
             }
         }

@@ -54,13 +54,26 @@ extension SequentialModel {
         }
     }
 
-    /// Gives all elements that no reply shows the same value: then a search needn't try them in every order.
-    func makeUnseenElementsEqual(in history: inout [HistoryEntry]) {
+    /// Makes attempts of unknown outcome equal that have the same effect, so that a search needn't try them in every order:
+    /// pushes of elements that no reply shows, and pops however long they would wait.
+    func makeAlikeAttemptsEqual(in history: inout [HistoryEntry]) {
         for index in history.indices {
-            guard case .collection(.push(let key, let value)) = history[index].operation,
-                !history.contains(where: { $0.reply?.shows(value) ?? false })
-            else { continue }
-            history[index].operation = .collection(.push(key: key, value: .ascii("unseen")))
+            guard case .collection(var operation) = history[index].operation else { continue }
+            switch (operation, history[index].isKnown || history[index].revoked != nil) {
+            case (.push(let key, let value), _)
+            where !history.contains(where: {
+                ($0.reply ?? $0.revoked?.reply)?.shows(value) ?? false
+            }):
+                operation = .push(key: key, value: .ascii("unseen"))
+            case (.awaitElement(let keys, _), false):
+                operation =
+                    keys.count == 1
+                    ? .pop(key: keys[0]) : .awaitElement(keys: keys, milliseconds: 0)
+            case (.move, false): operation = .move(milliseconds: nil)
+            case (.popLowest, false): operation = .popLowest(milliseconds: nil)
+            default: break
+            }
+            history[index].operation = .collection(operation)
         }
     }
 }

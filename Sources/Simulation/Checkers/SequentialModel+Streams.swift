@@ -86,7 +86,7 @@ extension SequentialModel {
     /// reply was lost was done if its entry was ever seen, and got the ID that was seen.
     func withImpliedTimesAndReplies(_ history: [HistoryEntry]) -> [HistoryEntry] {
         var history = history
-        makeUnseenElementsEqual(in: &history)
+        makeAlikeAttemptsEqual(in: &history)
         for index in history.indices {
             guard case .stream(let operation) = history[index].operation else { continue }
             if history[index].reply == .null, let milliseconds = operation.waitMilliseconds {

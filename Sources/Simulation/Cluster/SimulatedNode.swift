@@ -18,6 +18,8 @@ struct SimulatedNode {
     var process: SimulatedProcess?
     /// The identity under which a process last ran here.
     var lastID: NodeID?
+    /// The hash of the directory that the node went by last.
+    var followedDirectory: UInt64 = 0
     /// Raised when a process starts or ends; events of an earlier life are stale.
     var life: UInt32 = 0
     var isPaused = false

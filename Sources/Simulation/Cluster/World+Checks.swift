@@ -25,7 +25,7 @@ extension World {
             }
         }
         var touched: [GroupID] = []
-        for entry in host.core.takeApplied() {
+        for entry in host.core.takeApplied() where !isInDoubt(entry.group, on: life.node) {
             if let fault = canonical.applied(
                 group: entry.group, index: entry.index, hash: entry.hash, node: life.node)
             {
@@ -36,8 +36,23 @@ extension World {
         for group in touched { compareState(of: group, host, life.node) }
     }
 
+    /// Whether a replica may keep entries that all voters have lost in a power cut, until its next leader tells it. Its state
+    /// is compared with the others' again once it has followed that leader, and at the end.
+    private func isInDoubt(_ group: GroupID, on node: Int) -> Bool {
+        guard !allowedLosses.isEmpty, let process = nodes[node].process else { return false }
+        return process.loops.contains { host in
+            host.core.inspect().contains { shown in
+                // In the directory, what was lost may have changed who votes.
+                shown.group == group
+                    && (group == .directory || !shown.configuration.hasVote(shown.replica))
+                    && commits.mayHoldLostEntries(
+                        group, Member(replica: shown.replica, node: process.nodeID))
+            }
+        }
+    }
+
     private func check(_ shown: GroupInspection, of nodeID: NodeID, _ node: Int) {
-        if !shown.isPartlyApplied,
+        if !shown.isPartlyApplied, !isInDoubt(shown.group, on: node),
             let fault = stamps.shows(
                 group: shown.group, index: shown.appliedIndex, stamp: shown.appliedStamp,
                 node: node)
@@ -162,12 +177,16 @@ extension World {
                 leaders[report.group] = KnownLeader(term: report.term, node: life.node)
             }
         case .directory(let state):
-            if let fault = directories.observe(
-                epoch: state.epoch, hash: state.stateHash(), node: life.node)
+            let (hash, isInDoubt) = (state.stateHash(), isInDoubt(.directory, on: life.node))
+            nodes[life.node].followedDirectory = hash
+            if !isInDoubt,
+                let fault = directories.observe(epoch: state.epoch, hash: hash, node: life.node)
             {
                 violate(fault)
             }
-            if state.epoch > directory.epoch { directory = state }
+            if isInDoubt == isDirectoryInDoubt ? state.epoch > directory.epoch : !isInDoubt {
+                (directory, isDirectoryInDoubt) = (state, isInDoubt)
+            }
             if state.isFormed {
                 marks.joinedNodes = max(
                     marks.joinedNodes, state.nodes.count - state.founders.count)
@@ -201,7 +220,11 @@ extension World {
         for (group, shard) in directory.shards {
             if let found = divergence(of: group, on: shard.replicas.map(\.node)) { return found }
         }
-        return divergence(of: .directory, on: directory.nodes.keys)
+        if let found = divergence(of: .directory, on: directory.nodes.keys) { return found }
+        let members = nodes.filter { $0.process.map { directory.nodes[$0.nodeID] != nil } ?? false }
+        return members.first { $0.followedDirectory != members[0].followedDirectory }.map {
+            "nodes \(members[0].index + 1) and \($0.index + 1) go by different directories"
+        }
     }
 
     /// A shard never has fewer voters than planned, whatever moves.
@@ -252,6 +275,12 @@ extension World {
             var partition = workload.partitions[number]
             partition.history = partition.history.map(weakened)
             partition.forgetTokens(knownFrom: workload.partitions[number].history)
+            if trace.observer != nil {
+                for entry in partition.history {
+                    let undone = entry.revoked.map { ", perhaps undone: \($0.reply)" } ?? ""
+                    trace.show("partition \(number): \(entry)\(undone)", at: now)
+                }
+            }
             return partition
         }
         for violation in found.violations { violate(violation) }
@@ -266,8 +295,7 @@ extension World {
             })
         else { return entry }
         var weaker = entry
-        weaker.reply = nil
-        weaker.returned = HistoryEntry.openEnd
+        weaker.revoke()
         return weaker
     }
 }

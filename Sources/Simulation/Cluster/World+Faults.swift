@@ -24,7 +24,7 @@ extension World {
             for node in someNodes(upTo: nodes.count) { cutPowerForAWhile(node) }
         case .powerCutOfAll: for node in nodes.indices { cutPowerForAWhile(node) }
         case .powerCutOfVoters:
-            writeToDirectory()
+            for _ in 0..<random.choice(of: [1, 5, 40]) { writeToDirectory() }
             schedule(
                 .step(.powerCutOfVoters),
                 after: random.time(in: .milliseconds(5)...(.milliseconds(150))))

@@ -221,7 +221,7 @@ extension World {
         stamps.allowRewrite()
         directories.allowRewrite()
         // The nodes tell again what they have.
-        directory = DirectoryState()
+        (directory, isDirectoryInDoubt) = (DirectoryState(), true)
     }
 
     /// Takes nodes that have caught up off the list of those that may have forgotten something.

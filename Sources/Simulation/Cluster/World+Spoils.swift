@@ -59,7 +59,10 @@ extension World {
 
     /// If replicas were found to differ although none was spoilt, they or the comparison have a defect.
     func checkDifferences() {
-        guard marks.spoiltReplicas == 0, marks.stateDifferences > 0 else { return }
+        // A learner that keeps lost entries takes reports on the ones in their place for differences. No replica is given up for it.
+        guard marks.spoiltReplicas == 0, allowedLosses.isEmpty, marks.stateDifferences > 0 else {
+            return
+        }
         violate("\(marks.stateDifferences) replicas were found to differ from the majority")
     }
 }

@@ -28,6 +28,8 @@ final class World {
 
     // What is known of the cluster from its own reports.
     var directory = DirectoryState()
+    /// Whether it is of a replica that may hold what a majority has lost.
+    var isDirectoryInDoubt = false
     var leaders = SortedMap<GroupID, KnownLeader>()
     /// What the newest leader of each group said last.
     var leaderStatuses = SortedMap<GroupID, GroupStatus>()

@@ -207,7 +207,8 @@ package struct Workload: Sendable {
     private mutating func addPartition(at place: Int) -> Int {
         let number = partitions.count
         var kind = kinds[number % kinds.count]
-        let operationCount = generator.number(in: 30...60)
+        // Each order of pushes is another state, which makes a long history hard to judge.
+        let operationCount = generator.number(in: kind == .list ? 15...25 : 30...60)
         var database =
             isPlain(place) ? database(generator.below(DatabaseID.wholeCount)) : DatabaseID.sharded
         // Only where keys are sharded can streams be.

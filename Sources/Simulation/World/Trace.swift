@@ -53,6 +53,11 @@ package struct Trace {
         }
     }
 
+    /// Gives the observer a line that is no part of the run, nor of its digest.
+    func show(_ text: String, at time: UInt64) {
+        observer?(Line(time: time, what: .operation, host: 0, first: 0, second: 0, text: text))
+    }
+
     /// The last lines for which `isShown` holds, oldest first, at most `count` of them.
     package func last(_ count: Int, where isShown: (Line) -> Bool = { _ in true }) -> [String] {
         let ordered = lines[next...] + lines[..<next]
