@@ -53,6 +53,8 @@ package final class Command: Sendable {
     package let fullName: String
     /// How many arguments, the name included (and the container's); `-n` means at least `n`.
     package let arity: Int
+    /// The apply level that has brought it. It is refused while the cluster has a lower one.
+    package let level: UInt16
     package let flags: CommandFlags
     package let categories: CommandCategories
     package let keys: KeySpecification
@@ -75,6 +77,7 @@ package final class Command: Sendable {
     ///   - tips: What proxies may do with it (Redis: "Command tips"), with spaces between them.
     ///   - categories: Where Redis doesn't put it in those of its group; what follows from `flags` is added.
     ///   - arity: Where Redis allows other counts of arguments than the line says.
+    ///   - level: Where it has come with a later apply level than its group.
     ///   - deprecatedSince: The version of Redis that advises against it.
     ///   - replacedBy: What is to be used instead.
     ///   - differs: See ``CommandDocumentation/differs``.
@@ -85,13 +88,15 @@ package final class Command: Sendable {
         _ line: String, _ summary: String, since: String, group: CommandDocumentation.Group,
         complexity: String, flags: CommandFlags, keys: String = "", keyNotes: String? = nil,
         tips: String = "", categories: CommandCategories? = nil, arity: Int? = nil,
-        deprecatedSince: String? = nil, replacedBy: String? = nil, differs: String? = nil,
+        level: UInt16? = nil, deprecatedSince: String? = nil, replacedBy: String? = nil,
+        differs: String? = nil,
         body: Body, wholeBody: WholeBody? = nil, subcommands: [Command] = []
     ) {
         let syntax = SyntaxLine(of: line)
         name = syntax.names[syntax.names.count - 1]
         fullName = syntax.names.joined(separator: "|")
         self.arity = arity ?? syntax.arity
+        self.level = level ?? group.level
         self.flags = flags
         self.categories = (categories ?? group.categories).union(.init(impliedBy: flags))
         self.keys = KeySpecification(syntax.keys, flags: keys, notes: keyNotes)
@@ -129,12 +134,6 @@ package final class Command: Sendable {
 
     /// Whether Redis has no such command (`CL.THROTTLE` is a module's).
     package var isOwn: Bool { name.contains(".") || name == "once" }
-
-    /// The apply level that has brought it. It is refused while the cluster has a lower one.
-    package var level: UInt16 {
-        categories.isDisjoint(with: [.list, .set, .sortedSet])
-            ? ApplyLevel.first : ApplyLevel.collections
-    }
 
     /// Whether a request of `count` arguments may be for this command.
     package func acceptsCount(_ count: Int) -> Bool {

@@ -8,6 +8,9 @@ package final class CommandDocumentation: Sendable {
         case list
         case set
         case sortedSet = "sorted-set"
+        case bitmap
+        case hyperloglog
+        case geo
         case stream
         case connection
         case server

@@ -1,3 +1,5 @@
+import Primitives
+
 /// What is special about a command, as `COMMAND` reports it.
 package struct CommandFlags: OptionSet, Sendable {
     package let rawValue: UInt32
@@ -71,12 +73,16 @@ package struct CommandCategories: OptionSet, Sendable {
     package static let list = CommandCategories(rawValue: 1 << 18)
     package static let transaction = CommandCategories(rawValue: 1 << 19)
     package static let scripting = CommandCategories(rawValue: 1 << 20)
+    package static let bitmap = CommandCategories(rawValue: 1 << 21)
+    package static let hyperloglog = CommandCategories(rawValue: 1 << 22)
+    package static let geo = CommandCategories(rawValue: 1 << 23)
 
     /// In the order in which Redis lists them.
     package static let names: [(category: CommandCategories, name: String)] = [
         (.keyspace, "keyspace"), (.read, "read"), (.write, "write"), (.set, "set"),
         (.sortedSet, "sortedset"), (.list, "list"), (.hash, "hash"),
-        (.string, "string"), (.stream, "stream"), (.admin, "admin"), (.fast, "fast"),
+        (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
+        (.stream, "stream"), (.admin, "admin"), (.fast, "fast"),
         (.slow, "slow"), (.blocking, "blocking"), (.dangerous, "dangerous"),
         (.connection, "connection"), (.transaction, "transaction"), (.scripting, "scripting"),
         (.lock, "lock"), (.rate, "rate"), (.cache, "cache"), (.once, "once"),
@@ -102,6 +108,9 @@ extension CommandDocumentation.Group {
         case .string: .string
         case .hash: .hash
         case .list: .list
+        case .bitmap: .bitmap
+        case .hyperloglog: .hyperloglog
+        case .geo: .geo
         case .set: .set
         case .sortedSet: .sortedSet
         case .stream: .stream
@@ -112,6 +121,19 @@ extension CommandDocumentation.Group {
         case .rate: .rate
         case .cache: .cache
         case .server, .cluster: []
+        }
+    }
+}
+
+extension CommandDocumentation.Group {
+    /// The apply level that has brought the group.
+    var level: UInt16 {
+        switch self {
+        case .list, .set, .sortedSet, .bitmap, .hyperloglog, .geo: ApplyLevel.collections
+        case .generic, .string, .hash, .stream, .connection, .transactions, .scripting, .lock,
+            .rate,
+            .cache, .server, .cluster:
+            ApplyLevel.first
         }
     }
 }

@@ -1,10 +1,13 @@
 /// All commands, found by name in a few nanoseconds.
 package struct CommandTable: Sendable {
     package static let standard = CommandTable(
-        StringCommands.rows + KeyCommands.rows + ObjectCommands.rows + HashCommands.rows
-            + StreamCommands.rows + LockCommands.rows + RateCommands.rows + CacheCommands.rows
-            + SessionCommands.rows + TransactionCommands.rows + AdminCommands.rows
-            + BackupCommands.rows + ListCommands.rows + SetCommands.rows + SortedSetCommands.rows)
+        [
+            StringCommands.rows, KeyCommands.rows, ObjectCommands.rows, HashCommands.rows,
+            StreamCommands.rows, LockCommands.rows, RateCommands.rows, CacheCommands.rows,
+            SessionCommands.rows, TransactionCommands.rows, AdminCommands.rows, BackupCommands.rows,
+            ListCommands.rows, SetCommands.rows, SortedSetCommands.rows, BitmapCommands.rows,
+            HyperLogLogCommands.rows, GeoCommands.rows, SortCommands.rows, DumpCommands.rows,
+        ].flatMap { $0 })
 
     /// The longest name there may be.
     private static let nameByteLimit = 24

@@ -1,0 +1,3 @@
+enum BitmapCommands {
+    static let rows: [Command] = []
+}

@@ -1,0 +1,3 @@
+enum DumpCommands {
+    static let rows: [Command] = []
+}

@@ -1,0 +1,3 @@
+enum HyperLogLogCommands {
+    static let rows: [Command] = []
+}
