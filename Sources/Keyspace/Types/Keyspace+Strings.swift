@@ -16,6 +16,13 @@ extension Keyspace {
         return unsafe _overrideLifetime(entry.value, borrowing: self)
     }
 
+    /// The bytes of a string; none when it is absent.
+    @_lifetime(borrow self)
+    package func stringOrEmpty(at place: borrowing Place) -> Span<UInt8> {
+        guard place.isPresent else { return Span() }
+        return string(at: place)
+    }
+
     /// The bytes of a lock, a rate limit or kept replies that are present.
     @_lifetime(borrow self)
     package func bytes(at place: borrowing Place) -> Span<UInt8> {

@@ -106,6 +106,7 @@ struct RequestDrawer {
         case _ where name.hasPrefix("group"): choices = ["g", "h"]
         case _ where name.hasPrefix("consumer"): choices = ["c", "d"]
         case "owner", "field", "name", "producer-id", "idempotent-id": choices = ["a", "b", "n"]
+        case "encoding": choices = ["u1", "u8", "i5", "i64"]
         case "min-idle-time": choices = ["0", "5"]
         case "min", "max", "stop": choices = ["-", "+", "[1", "0", "-1", "(7"]
         case "start": choices = ["-", "0", "(1-1", "2"]
