@@ -3,7 +3,7 @@ import RESP
 /// When fields of a hash are to end, as an argument says it.
 enum FieldExpiration {
     /// The latest deadline (Redis: `HFE_MAX_ABS_TIME_MSEC`).
-    private static let limit: Int64 = (1 << 46) - 1
+    static let limit: Int64 = (1 << 46) - 1
 
     /// The deadline that an argument says; it may be in the past.
     ///

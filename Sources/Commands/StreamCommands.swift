@@ -256,10 +256,14 @@ enum StreamCommands {
             guard index + 1 < request.count else { throw .syntax }
             if request[index].equalsIgnoringCase("idmp-duration") {
                 guard seconds == nil else { throw .givenTwice("IDMP-DURATION") }
-                seconds = try setting(request[index + 1], 86400, "IDMP-DURATION", "seconds")
+                seconds = try setting(
+                    request[index + 1], Int64(StreamIdempotence.greatest.seconds), "IDMP-DURATION",
+                    "seconds")
             } else if request[index].equalsIgnoringCase("idmp-maxsize") {
                 guard count == nil else { throw .givenTwice("IDMP-MAXSIZE") }
-                count = try setting(request[index + 1], 10000, "IDMP-MAXSIZE", "entries")
+                count = try setting(
+                    request[index + 1], Int64(StreamIdempotence.greatest.count), "IDMP-MAXSIZE",
+                    "entries")
             } else {
                 throw .syntax
             }

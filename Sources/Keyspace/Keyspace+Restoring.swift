@@ -1,6 +1,6 @@
 package import Primitives
 
-/// Restoring keys one by one from what a snapshot holds of them.
+/// Restoring keys one by one from what a snapshot or a dump holds of them.
 extension Keyspace {
     /// What a key's string begins with while it holds the parts of a large value.
     private static var partsMark: [UInt8] { Array("\0martlet restore\0".utf8) }
@@ -84,6 +84,34 @@ extension Keyspace {
             entry.era = era
             if entry.type == .hash, !entry.isCompact { entry.fields.wroteAll(era: era) }
         }
+        put(entry, at: &place)
+    }
+
+    /// Builds a value aside, and gives it to a key only once it is whole.
+    ///
+    /// - Parameters:
+    ///   - key: The key that `place` was looked up for. It is removed if `build` leaves no value or `deadline` has passed.
+    ///   - place: Where the key is or belongs.
+    ///   - deadline: The key's, or ``noDeadline``.
+    ///   - build: Gets an empty keyspace in which nothing expires, and the key's place there.
+    /// - Throws: What `build` throws; nothing has changed then.
+    package mutating func replaceValue<Failure: Error>(
+        of key: Span<UInt8>, at place: inout Place, deadline: Int64,
+        build: (inout Keyspace, inout Place) throws(Failure) -> Void
+    ) throws(Failure) {
+        var aside = Keyspace(hashSecret: hashSecret, isWhole: true)
+        aside.compactLimits = compactLimits
+        aside.era = era
+        defer { if let unused = aside.take(key) { bury(unused) } }
+        var placeAside = aside.locate(key, now: .min)
+        try build(&aside, &placeAside)
+        guard deadline > place.now, let entry = aside.take(key) else { return _ = remove(&place) }
+        entry.deadline = deadline
+        put(entry, at: &place)
+    }
+
+    /// Puts an entry that is in no table in the place of what its key has.
+    private mutating func put(_ entry: Entry, at place: inout Place) {
         remove(&place)
         link(entry, at: &place)
         if entry.isLease { leaseCount += 1 }

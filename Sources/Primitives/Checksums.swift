@@ -40,6 +40,36 @@ private let crc16Tables: InlineArray<2048, UInt16> = InlineArray { index in
     return crc
 }
 
+/// CRC-64 with Jones's polynomial, the checksum of Redis's `DUMP` and RDB files; eight bytes at a time, as ``crc16(_:)``.
+package func crc64(_ bytes: Span<UInt8>) -> UInt64 {
+    let owner = crc64Tables
+    let tables = owner.span
+    var crc: UInt64 = 0
+    var index = 0
+    while index + 8 <= bytes.count {
+        let word =
+            crc ^ UInt64(bytes.littleEndianWord(at: index))
+            ^ UInt64(bytes.littleEndianWord(at: index + 4)) << 32
+        crc = 0
+        for place in 0..<8 { crc ^= tables[(7 - place) << 8 | Int(word &>> (8 * place) & 0xFF)] }
+        index += 8
+    }
+    while index < bytes.count {
+        crc = crc >> 8 ^ tables[Int(UInt8(truncatingIfNeeded: crc) ^ bytes[index])]
+        index += 1
+    }
+    return crc
+}
+
+/// Laid out as ``crc16Tables``.
+private let crc64Tables: [UInt64] = (0..<2048).map { (index: Int) in
+    var crc = UInt64(index & 0xFF)
+    for _ in 0..<8 * (index >> 8 + 1) {
+        crc = crc & 1 != 0 ? crc >> 1 ^ 0x95AC_9329_AC4B_C9B5 : crc >> 1
+    }
+    return crc
+}
+
 extension SlotID {
     /// The slot of `key`: of its hash tag where it has a non-empty one, else of the whole key.
     package init(key: Span<UInt8>) {

@@ -202,6 +202,21 @@ package struct Stream: ~Copyable {
         return parts.value.producers.value.counts
     }
 
+    /// Calls `visit` with each producer, ID of it and entry that are kept at `now`: a producer's together, the oldest first.
+    package func forEachProducerID(
+        now: Int64, _ visit: (Span<UInt8>, Span<UInt8>, StreamID) -> Void
+    ) {
+        guard !parts.isEmpty, !parts.value.producers.isEmpty else { return }
+        parts.value.producers.value.forEach(now: now, idempotence, visit)
+    }
+
+    /// Sets what ``producerCounts`` go on from, in a stream that keeps no ID yet.
+    package mutating func setProducerCounts(added: UInt64, duplicates: UInt64) {
+        precondition(producerCounts.kept == 0, "the counts of producers are set too late")
+        makeParts()
+        parts.value.restore(StreamProducers(nextNumber: added, duplicateCount: duplicates))
+    }
+
     // MARK: Entries that come later
 
     package var scheduledCount: Int { hasSchedule ? parts.value.schedule.value.entries.count : 0 }
@@ -343,8 +358,7 @@ package struct Stream: ~Copyable {
             parts.value.idempotence = idempotence
         }
         guard added > 0 else { return duplicates == 0 }
-        makeParts()
-        parts.value.restore(StreamProducers(nextNumber: added, duplicateCount: duplicates))
+        setProducerCounts(added: added, duplicates: duplicates)
         return true
     }
 

@@ -427,7 +427,7 @@ package struct StreamGroup: ~Copyable {
     }
 
     /// No time that a group keeps is later: so the distance of any two is a number.
-    static let latestTime: Int64 = 1 << 62
+    package static let latestTime: Int64 = 1 << 62
 
     private func isPossible(_ entry: PendingEntry) -> Bool {
         if entry.isNew {

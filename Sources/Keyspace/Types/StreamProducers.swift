@@ -1,5 +1,8 @@
 /// How long a stream knows what producers have added.
 package struct StreamIdempotence: Equatable, Sendable {
+    /// The most that can be set.
+    package static let greatest = StreamIdempotence(seconds: 86400, count: 10000)
+
     package var seconds = 100
     /// For each producer.
     package var count = 100
@@ -168,6 +171,18 @@ struct StreamProducers: ~Copyable {
 
     // MARK: All of it
 
+    /// See ``Stream/forEachProducerID(now:_:)``.
+    func forEach(
+        now: Int64, _ limits: StreamIdempotence,
+        _ visit: (Span<UInt8>, Span<UInt8>, StreamID) -> Void
+    ) {
+        ofProducers.forEach(in: .first ... .last) { key, _ in
+            guard let kept = kept(key.low) else { return false }
+            if !limits.isOver(kept.time, now: now) { visit(kept.producer, kept.id, kept.entryID) }
+            return true
+        }
+    }
+
     /// What knows of no ID, but how many there have been.
     func makeSuccessor() -> StreamProducers {
         StreamProducers(nextNumber: nextNumber, duplicateCount: duplicateCount)
@@ -199,7 +214,7 @@ struct StreamProducers: ~Copyable {
 
 extension StreamIdempotence {
     /// Whether what was added at `time` is forgotten.
-    fileprivate func isOver(_ time: Int64, now: Int64) -> Bool {
+    package func isOver(_ time: Int64, now: Int64) -> Bool {
         now &- time >= Int64(seconds) * 1000
     }
 }
