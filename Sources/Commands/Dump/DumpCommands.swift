@@ -1,3 +1,123 @@
+import Keyspace
+import Primitives
+import RESP
+
+/// `DUMP` and `RESTORE`: values in the format of Redis, so that they can move between it and Martlet.
 enum DumpCommands {
-    static let rows: [Command] = []
+    static let rows: [Command] = [
+        Command(
+            "DUMP key", "Answers a key's value in the format that RESTORE takes.",
+            since: "2.6.0", group: .generic, complexity: "O(N) for a value of N bytes.",
+            flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
+            level: ApplyLevel.collections,
+            differs: "Writes the format of Redis 7.0, without compression. It lacks when a consumer"
+                + " was last active, the totals of `IDMP`, and when a cached value turns stale. A"
+                + " hash whose fields expire needs Redis 7.4, a stream with what `XNACK`, `XCFGSET`"
+                + " or `IDMP` left needs 8.8; Valkey takes neither. Refused: Martlet's own types;"
+                + " streams with partitions, delayed or redriven entries, or settings of"
+                + " `STREAM.SET`; more than 128 MiB or 4 million elements (1 million of a hash or"
+                + " stream). Like a dump of Redis 7.0, a stream with a name or value of exactly"
+                + " 16,378 or 2,097,146 bytes may be refused by Redis 8.8 and Valkey 9.",
+            body: .read(dump)),
+        Command(
+            "RESTORE key ttl:integer serialized-value [REPLACE]@3.0.0 [ABSTTL]@5.0.0"
+                + " [IDLETIME seconds]@5.0.0 [FREQ frequency:integer]@5.0.0",
+            "Makes a key of what DUMP has answered.",
+            since: "2.6.0", group: .generic, complexity: "O(N log N) for a value of N elements.",
+            flags: [.write, .denyOOM], keys: "OW update", categories: [.keyspace, .dangerous],
+            level: ApplyLevel.collections,
+            differs: "Takes payloads of Redis up to 8.8 and of Valkey up to 9.1, but no arrays or"
+                + " values of modules, and always checks them fully. `IDLETIME` and `FREQ` have no"
+                + " effect. Refused: more than 128 MiB after decompression, with 16 bytes for each"
+                + " string or number; more than about 4 million elements of a list, 1.4 million of a"
+                + " set, 1 million of a hash or stream, 350,000 of a sorted set.",
+            body: .write(restore, weigh: weighRestore)),
+    ]
+
+    /// The most bytes of a value. Each is copied twice and goes through the checksum.
+    private static let byteLimit = ExecutionContext.madeByteLimit / workPerByte
+    private static let workPerByte = 4
+    /// Of the version and the checksum.
+    private static let footerByteCount = 10
+
+    private static let dump: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let place = context.locate(request[1], in: keyspace)
+        guard let type = place.type else { return reply.null() }
+        var writer = RDBWriter(byteLimit: byteLimit)
+        switch type {
+        case .string: writer.string(keyspace.string(at: place))
+        case .list, .set, .sortedSet:
+            let elements = keyspace.elements(at: place)
+            // They are only read in their order, which costs the same for all three.
+            try context.willPass(elements.count, of: .list)
+            writer.collection(
+                elements, as: type == .list ? .list : type == .set ? .set : .sortedSet)
+        case .hash:
+            if keyspace.earliestFieldDeadline(at: place) <= context.present {
+                context.report.sawUncertainDeadline = true
+            }
+            try context.willPass(keyspace.fieldCount(at: place), of: .hash)
+            writer.hash(at: place, in: keyspace)
+        case .stream: try writer.stream(keyspace[keyspace.findStream(at: place)], &context)
+        case .sharding: throw context.foundShardedStream(request[1])
+        case .lock, .rate, .once: throw .notDumpable("a key of the type \(type.name)")
+        }
+        context.report.work += writer.bytes.count * workPerByte
+        try writer.end()
+        reply.bulk(writer.bytes)
+    }
+
+    private static let restore: WriteBody = {
+        keyspace, request, context, reply throws(CommandError) in
+        let options = try RestoreOptions(parsing: request)
+        var place = context.locate(request[1], in: keyspace)
+        guard options.replaces || !place.isPresent else {
+            throw CommandError("BUSYKEY Target key name already exists.")
+        }
+        guard place.type != .sharding else { throw context.foundShardedStream(request[1]) }
+        let deadline = try options.deadline(request[2], now: context.now)
+        let value = try read(request[3], verifiesChecksum: true, &context)
+        try context.willPass(value.effort.count, of: value.effort.type)
+        try context.willMake(weight(of: value, payload: request[3]))
+        try value.store(as: request[1], at: &place, deadline: deadline, in: &keyspace)
+        reply.ok()
+    }
+
+    private static let weighRestore: WeighBody = { _, request, context in
+        guard let value = try? read(request[3], verifiesChecksum: false, &context) else { return 0 }
+        return weight(of: value, payload: request[3])
+    }
+
+    /// What a value makes beside its payload, counted as for `COPY`; one that is within its own limits fits an entry.
+    private static func weight(of value: RDBValue, payload: Span<UInt8>) -> Int {
+        let (count, type) = value.effort
+        let byteCount =
+            max(value.byteCount - payload.count, 0) + count * type.copiedElementByteCount
+        return min(byteCount, ExecutionContext.madeByteLimit)
+    }
+
+    /// Reads what ``RDBWriter`` or Redis has written.
+    private static func read(
+        _ payload: Span<UInt8>, verifiesChecksum: Bool, _ context: inout ExecutionContext
+    ) throws(CommandError) -> RDBValue {
+        guard payload.count >= footerByteCount else { throw .wrongFooter }
+        guard payload.count <= byteLimit else { throw .valueTooLarge(byteLimit: byteLimit) }
+        var value = RDBValue(byteLimit: byteLimit)
+        defer { context.report.work += max(payload.count, value.byteCount) * workPerByte }
+        var footer = RDBReader(payload.extracting(last: footerByteCount))
+        let (version, checksum) = (UInt16(try footer.littleEndian(2)), try footer.littleEndian(8))
+        guard RDBType.knows(version: version) else { throw .wrongFooter }
+        if verifiesChecksum, checksum != crc64(payload.extracting(droppingLast: 8)) {
+            throw .wrongFooter
+        }
+        var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
+        try value.read(RDBType(reader.byte(), version: version), from: &reader)
+        guard reader.isAtEnd, !value.isEmpty else { throw .badFormat }
+        return value
+    }
+}
+
+extension CommandError {
+    fileprivate static let wrongFooter = CommandError(
+        "ERR DUMP payload version or checksum are wrong")
 }

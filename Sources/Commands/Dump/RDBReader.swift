@@ -1,0 +1,111 @@
+import Primitives
+
+/// Reads the numbers and strings that RDB is made of. Every read checks that its bytes are there.
+struct RDBReader: ~Escapable {
+    let bytes: Span<UInt8>
+    private(set) var offset = 0
+
+    @_lifetime(copy bytes)
+    init(_ bytes: Span<UInt8>) { self.bytes = bytes }
+
+    var isAtEnd: Bool { offset == bytes.count }
+
+    /// Passes bytes, and returns where they are.
+    mutating func skip(_ byteCount: UInt64) throws(CommandError) -> Range<Int> {
+        guard byteCount <= UInt64(bytes.count - offset) else { throw .badFormat }
+        let start = offset
+        offset += Int(byteCount)
+        return start..<offset
+    }
+
+    /// Passes the next byte if it is this one.
+    mutating func skip(if byte: UInt8) -> Bool {
+        guard !isAtEnd, bytes[offset] == byte else { return false }
+        offset += 1
+        return true
+    }
+
+    // MARK: Numbers
+
+    mutating func byte() throws(CommandError) -> UInt8 {
+        let place = try skip(1)
+        return bytes[place.lowerBound]
+    }
+
+    /// A number of 1 to 8 bytes, like the next two.
+    mutating func bigEndian(_ byteCount: UInt64) throws(CommandError) -> UInt64 {
+        var number: UInt64 = 0
+        for index in try skip(byteCount) { number = number << 8 | UInt64(bytes[index]) }
+        return number
+    }
+
+    mutating func littleEndian(_ byteCount: UInt64) throws(CommandError) -> UInt64 {
+        try bigEndian(byteCount).byteSwapped >> (64 - 8 * byteCount)
+    }
+
+    /// Little-endian, in two's complement.
+    mutating func signed(_ byteCount: UInt64) throws(CommandError) -> Int64 {
+        Int64(bitPattern: try bigEndian(byteCount).byteSwapped) >> (64 - 8 * byteCount)
+    }
+
+    /// A number whose first byte says how many it takes.
+    mutating func length() throws(CommandError) -> UInt64 {
+        let first = try byte()
+        switch first {
+        case 0..<0x40: return UInt64(first)
+        case 0x40..<0x80: return try UInt64(first & 0x3F) << 8 | bigEndian(1)
+        case 0x80: return try bigEndian(4)
+        case 0x81: return try bigEndian(8)
+        default: throw .badFormat
+        }
+    }
+
+    /// A ``length()`` within bounds that are not negative.
+    mutating func length(in range: ClosedRange<Int>) throws(CommandError) -> Int {
+        guard let number = Int(exactly: try length()), range ~= number else { throw .badFormat }
+        return number
+    }
+
+    /// How many things follow, of which each takes a byte at least.
+    mutating func count() throws(CommandError) -> Int { try length(in: 0...bytes.count - offset) }
+
+    // MARK: Strings
+
+    /// Appends the next bytes to `strings`, as one string.
+    mutating func copy(_ byteCount: UInt64, into strings: inout RDBStrings) throws(CommandError) {
+        let range = try skip(byteCount)
+        try strings.append(bytes.extracting(range))
+    }
+
+    /// Appends a string to `strings`, be it written plainly, as an integer or compressed; returns its index there.
+    @discardableResult
+    mutating func string(into strings: inout RDBStrings) throws(CommandError) -> Int {
+        if skip(if: 0xC0) {
+            try strings.append(signed(1))
+        } else if skip(if: 0xC1) {
+            try strings.append(signed(2))
+        } else if skip(if: 0xC2) {
+            try strings.append(signed(4))
+        } else if skip(if: 0xC3) {
+            let (packedByteCount, byteCount) = (try length(), try length())
+            let range = try skip(packedByteCount)
+            try strings.append(decompressing: bytes.extracting(range), byteCount: byteCount)
+        } else {
+            try copy(length(), into: &strings)
+        }
+        return strings.count - 1
+    }
+
+    /// Reads a string that has a packed form, and appends its elements to `strings`.
+    mutating func unpack(_ form: PackedForm, into strings: inout RDBStrings) throws(CommandError) {
+        var packed = RDBStrings(byteLimit: strings.byteLimit)
+        do throws(CommandError) {
+            try string(into: &packed)
+            try form.read(packed[0], into: &strings)
+        } catch {
+            // No elements account for the work of decompressing it.
+            try strings.charge(min(packed.byteCount, strings.byteLimit - strings.byteCount))
+            throw error
+        }
+    }
+}

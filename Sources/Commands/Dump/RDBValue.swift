@@ -1,0 +1,232 @@
+import Keyspace
+import Primitives
+
+/// A value that was read from RDB. Its size is known before anything is made of it in a keyspace.
+///
+/// It knows nothing of what is around it, be that the payload of `RESTORE` or a file.
+struct RDBValue {
+    private enum Layout {
+        case string
+        case list
+        case set
+        case sortedSet
+        case hash
+        case stream(RDBStream)
+    }
+
+    private var layout = Layout.string
+    private var strings: RDBStrings
+    /// How many of the strings belong to one element; the member, or the field's name and value, come first.
+    private var stride = 1
+    private var scores: [Double] = []
+    /// Of each field of a hash, or empty.
+    private var deadlines: [Int64] = []
+
+    /// `byteLimit` bounds the memory and the time that reading takes.
+    init(byteLimit: Int) { strings = RDBStrings(byteLimit: byteLimit) }
+
+    /// Bytes that were read, after decompression; also where reading has failed.
+    var byteCount: Int { strings.byteCount }
+
+    /// Whether it is a collection or a hash without elements, which no key can hold.
+    var isEmpty: Bool {
+        if case .stream = layout { false } else { strings.count == 0 }
+    }
+
+    /// To store it takes as long as to add so many elements to a value of this type.
+    var effort: (count: Int, type: ValueType) {
+        switch layout {
+        case .string: (0, .string)
+        case .list: (count, .list)
+        case .set: (count, .set)
+        case .sortedSet: (count, .sortedSet)
+        case .hash: (count, .hash)
+        case .stream(let stream): (stream.effort, .hash)
+        }
+    }
+
+    private var count: Int { strings.count / stride }
+
+    // MARK: Read
+
+    /// Reads the value, once, and leaves `reader` behind it.
+    mutating func read(_ type: RDBType, from reader: inout RDBReader) throws(CommandError) {
+        switch type {
+        case .string: try reader.string(into: &strings)
+        case .list: try read(.list, nil, &reader)
+        case .listZiplist: try read(.list, .ziplist, &reader)
+        case .listOfZiplists, .listOfListpacks: try readListNodes(type, &reader)
+        case .set: try read(.set, nil, &reader)
+        case .setIntset: try read(.set, .intset, &reader)
+        case .setListpack: try read(.set, .listpack, &reader)
+        case .sortedSet, .sortedSetWithTextScores: try readScored(type, &reader)
+        case .sortedSetZiplist, .sortedSetListpack:
+            try read(
+                .sortedSet, type == .sortedSetZiplist ? .ziplist : .listpack, &reader, stride: 2)
+            for index in 0..<count {
+                scores.append(try strings[2 * index + 1].score(else: .badFormat))
+            }
+        case .hash: try read(.hash, nil, &reader, stride: 2)
+        case .hashZipmap: try read(.hash, .zipmap, &reader, stride: 2)
+        case .hashZiplist: try read(.hash, .ziplist, &reader, stride: 2)
+        case .hashListpack: try read(.hash, .listpack, &reader, stride: 2)
+        case .hashWithDeadlines: try readTimedFields(&reader)
+        case .hashListpackWithDeadlines: try readPackedTimedFields(&reader)
+        case .valkeyHashWithDeadlines: try readValkeyTimedFields(&reader)
+        case .stream, .streamWithCounts, .streamWithActiveTimes, .streamWithProducers,
+            .streamWithReturnedEntries:
+            layout = .stream(try RDBStream(type, &reader, &strings))
+        }
+    }
+
+    /// Reads elements of a packed form, or without one their count and their strings.
+    private mutating func read(
+        _ layout: Layout, _ form: PackedForm?, _ reader: inout RDBReader, stride: Int = 1
+    ) throws(CommandError) {
+        (self.layout, self.stride) = (layout, stride)
+        if let form {
+            try reader.unpack(form, into: &strings)
+        } else {
+            for _ in 0..<(try reader.count()) * stride { try reader.string(into: &strings) }
+        }
+        guard strings.count.isMultiple(of: stride) else { throw .badFormat }
+    }
+
+    private mutating func readListNodes(_ type: RDBType, _ reader: inout RDBReader)
+        throws(CommandError)
+    {
+        layout = .list
+        for _ in 0..<(try reader.count()) {
+            // Also an empty node takes time.
+            try strings.charge(128)
+            if type == .listOfZiplists {
+                try reader.unpack(.ziplist, into: &strings)
+            } else if try reader.length(in: 1...2) == 1 {
+                try reader.string(into: &strings)
+            } else {
+                try reader.unpack(.listpack, into: &strings)
+            }
+        }
+    }
+
+    private mutating func readScored(_ type: RDBType, _ reader: inout RDBReader)
+        throws(CommandError)
+    {
+        layout = .sortedSet
+        for _ in 0..<(try reader.count()) {
+            try reader.string(into: &strings)
+            let score =
+                try type == .sortedSet
+                ? Double(bitPattern: reader.littleEndian(8)) : Self.textScore(&reader)
+            guard !score.isNaN else { throw .badFormat }
+            scores.append(score)
+        }
+    }
+
+    private static func textScore(_ reader: inout RDBReader) throws(CommandError) -> Double {
+        switch try reader.bigEndian(1) {
+        case 0xFD: return .nan
+        case 0xFE: return .infinity
+        case 0xFF: return -.infinity
+        case let byteCount:
+            let text = try reader.skip(byteCount)
+            return try reader.bytes.extracting(text).score(else: .badFormat)
+        }
+    }
+
+    /// Before each field is its deadline, counted from the earliest one as 1; 0 for none.
+    private mutating func readTimedFields(_ reader: inout RDBReader) throws(CommandError) {
+        (layout, stride) = (.hash, 2)
+        let earliest = try reader.signed(8)
+        for _ in 0..<(try reader.count()) {
+            let distance = Int64(try reader.length(in: 0...Int.max))
+            let (deadline, overflow) = earliest.addingReportingOverflow(distance - 1)
+            guard !overflow else { throw .badFormat }
+            try append(deadline: distance == 0 ? nil : deadline)
+            for _ in 0..<2 { try reader.string(into: &strings) }
+        }
+    }
+
+    private mutating func readPackedTimedFields(_ reader: inout RDBReader) throws(CommandError) {
+        // The earliest deadline, which follows from the fields.
+        _ = try reader.skip(8)
+        try read(.hash, .listpack, &reader, stride: 3)
+        for index in 0..<count {
+            guard let deadline = strings[3 * index + 2].decimalInteger() else { throw .badFormat }
+            try append(deadline: deadline == 0 ? nil : deadline)
+        }
+    }
+
+    private mutating func readValkeyTimedFields(_ reader: inout RDBReader) throws(CommandError) {
+        (layout, stride) = (.hash, 2)
+        for _ in 0..<(try reader.count()) {
+            for _ in 0..<2 { try reader.string(into: &strings) }
+            let deadline = try reader.signed(8)
+            try append(deadline: deadline == -1 ? nil : deadline)
+        }
+    }
+
+    private mutating func append(deadline: Int64?) throws(CommandError) {
+        guard let deadline else { return deadlines.append(Keyspace.noDeadline) }
+        guard deadline >= 0 else { throw .badFormat }
+        guard deadline <= FieldExpiration.limit else {
+            throw .notRestorable("a field that expires later than \(FieldExpiration.limit) ms")
+        }
+        deadlines.append(deadline)
+    }
+
+    // MARK: Store
+
+    /// Gives the value to a key, in the place of what it has. What has expired at the time of `place` is left out.
+    ///
+    /// - Throws: When it has an element twice; nothing has changed then.
+    func store(
+        as key: Span<UInt8>, at place: inout Place, deadline: Int64, in keyspace: inout Keyspace
+    ) throws(CommandError) {
+        let now = place.now
+        try keyspace.replaceValue(of: key, at: &place, deadline: deadline) {
+            aside, place throws(CommandError) in
+            try build(key, at: &place, in: &aside, now: now)
+        }
+    }
+
+    private func build(
+        _ key: Span<UInt8>, at place: inout Place, in keyspace: inout Keyspace, now: Int64
+    ) throws(CommandError) {
+        switch layout {
+        case .string:
+            keyspace.setString(strings[0], of: key, at: &place, deadline: Keyspace.noDeadline)
+        case .list:
+            for index in 0..<count {
+                keyspace.insert(strings[index], at: index, ofList: key, at: &place)
+            }
+        case .set:
+            for index in 0..<count {
+                guard keyspace.add(strings[index], toSet: key, at: &place) else { throw .badFormat }
+            }
+        case .sortedSet:
+            for index in 0..<count {
+                let member = strings[index * stride]
+                guard keyspace.elements(at: place).score(of: member) == nil else {
+                    throw .badFormat
+                }
+                keyspace.setScore(scores[index], former: nil, of: member, in: key, at: &place)
+            }
+        case .hash:
+            for index in 0..<count {
+                let isNew = keyspace.setField(
+                    strings[index * stride], to: strings[index * stride + 1],
+                    deadline: deadlines.isEmpty ? Keyspace.noDeadline : deadlines[index], of: key,
+                    at: &place)
+                guard isNew else { throw .badFormat }
+            }
+            for index in deadlines.indices where deadlines[index] <= now {
+                _ = keyspace.removeField(strings[index * stride], at: &place)
+            }
+        case .stream(let stream):
+            keyspace.addStream(key, at: &place)
+            let found = keyspace.findStream(at: place)
+            try stream.fill(&keyspace[found], strings, now: now)
+        }
+    }
+}

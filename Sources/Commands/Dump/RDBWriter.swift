@@ -1,0 +1,104 @@
+import Keyspace
+import Primitives
+
+/// Writes a value as the payload of `DUMP`: its ``RDBType``, the value, a `UInt16` version and a checksum of all before.
+///
+/// It writes the plainest form of each type, which is the same however a replica keeps the value.
+struct RDBWriter {
+    private(set) var bytes: [UInt8] = [0]
+    var type = RDBType.string
+    let byteLimit: Int
+    /// A string was left out because of the limit.
+    private var isTooLarge = false
+
+    init(byteLimit: Int) { self.byteLimit = byteLimit }
+
+    /// Makes ``bytes`` complete.
+    mutating func end() throws(CommandError) {
+        guard !isTooLarge else { throw .valueTooLarge(byteLimit: byteLimit) }
+        bytes[0] = type.rawValue
+        bytes.append(littleEndian: type.version)
+        let checksum = crc64(bytes.span)
+        bytes.append(littleEndian: checksum)
+    }
+
+    mutating func collection(_ elements: Elements, as type: RDBType) {
+        self.type = type
+        count(elements.count)
+        elements.forEach(at: elements.positions) { element, score in
+            string(element)
+            if type == .sortedSet { bytes.append(littleEndian: score.bitPattern) }
+            return !isTooLarge
+        }
+    }
+
+    mutating func hash(at place: borrowing Place, in keyspace: borrowing Keyspace) {
+        let earliest = keyspace.earliestFieldDeadline(at: place)
+        type = earliest == Keyspace.noDeadline ? .hash : .hashWithDeadlines
+        if type == .hashWithDeadlines { time(earliest) }
+        count(keyspace.fieldCount(at: place))
+        keyspace.forEachField(at: place) { name, value in
+            if isTooLarge { return }
+            if type == .hashWithDeadlines {
+                let deadline = keyspace.fieldDeadline(name, at: place) ?? Keyspace.noDeadline
+                length(deadline == Keyspace.noDeadline ? 0 : UInt64(deadline - earliest) + 1)
+            }
+            string(name)
+            string(value)
+        }
+    }
+
+    // MARK: What ``RDBReader`` reads
+
+    mutating func length(_ number: UInt64) {
+        if number < 1 << 6 {
+            bytes.append(UInt8(number))
+        } else if number < 1 << 14 {
+            bytes.append(littleEndian: UInt16(0x4000 | number).byteSwapped)
+        } else if let narrow = UInt32(exactly: number) {
+            bytes.append(0x80)
+            bytes.append(littleEndian: narrow.byteSwapped)
+        } else {
+            bytes.append(0x81)
+            bytes.append(littleEndian: number.byteSwapped)
+        }
+    }
+
+    mutating func count(_ count: Int) { length(UInt64(count)) }
+
+    mutating func time(_ milliseconds: Int64) { bytes.append(littleEndian: milliseconds) }
+
+    mutating func id(_ id: StreamID) {
+        length(id.milliseconds)
+        length(id.sequence)
+    }
+
+    mutating func rawID(_ id: StreamID) {
+        bytes.append(littleEndian: id.milliseconds.byteSwapped)
+        bytes.append(littleEndian: id.sequence.byteSwapped)
+    }
+
+    mutating func string(_ string: Span<UInt8>) {
+        if let number = string.decimalInteger().flatMap(Int32.init(exactly:)) {
+            return integer(number)
+        }
+        guard string.count <= byteLimit - bytes.count else { return isTooLarge = true }
+        // With room for its length and for the end, so that a long one is copied only once.
+        if string.count > bytes.capacity { bytes.reserveCapacity(bytes.count + string.count + 32) }
+        count(string.count)
+        bytes.append(copying: string)
+    }
+
+    private mutating func integer(_ number: Int32) {
+        if let narrow = Int8(exactly: number) {
+            bytes.append(0xC0)
+            bytes.append(littleEndian: narrow)
+        } else if let narrow = Int16(exactly: number) {
+            bytes.append(0xC1)
+            bytes.append(littleEndian: narrow)
+        } else {
+            bytes.append(0xC2)
+            bytes.append(littleEndian: number)
+        }
+    }
+}
