@@ -127,8 +127,8 @@ let package = Package(
         .target(
             name: "FuzzTargets",
             dependencies: [
-                "Primitives", "RESP", "HTTP", "Keyspace", "Consensus", "Gossip", "Topology",
-                "Journal", "Node", "Runtime", "Client",
+                "Primitives", "RESP", "HTTP", "Keyspace", "Commands", "Consensus", "Gossip",
+                "Topology", "Journal", "Node", "Runtime", "Client",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
         tests("FuzzTests", ["FuzzTargets"], exclude: ["Corpus"]),

@@ -32,6 +32,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case home
     /// Changes of a block tree, and walks through it.
     case blockTree
+    /// The payload of `RESTORE`.
+    case dump
 
     /// Runs one input.
     ///
@@ -54,6 +56,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .gossip: try GossipFuzz.run(&input)
         case .home: try HomeFuzz.run(&input)
         case .blockTree: try BlockTreeFuzz.run(&input)
+        case .dump: try DumpFuzz.run(&input)
         }
     }
 
@@ -74,6 +77,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .gossip: GossipFuzz.seeds
         case .home: HomeFuzz.seeds
         case .blockTree: BlockTreeFuzz.seeds
+        case .dump: DumpFuzz.seeds
         }
     }
 }

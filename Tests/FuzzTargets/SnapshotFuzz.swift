@@ -69,7 +69,7 @@ enum SnapshotFuzz {
         if let hash { try expectEqual(keyspace.stateHash(), hash, "the restored state") }
     }
 
-    private static func read(_ bytes: [UInt8], hashSecret: UInt64) -> Keyspace? {
+    static func read(_ bytes: [UInt8], hashSecret: UInt64) -> Keyspace? {
         var decoder = SnapshotDecoder(hashSecret: hashSecret, isFromClient: true)
         guard (try? decoder.decode(bytes, in: 0..<bytes.count)) != nil, decoder.isComplete else {
             return nil
@@ -79,7 +79,7 @@ enum SnapshotFuzz {
         return keyspace
     }
 
-    private static func write(_ keyspace: inout Keyspace) -> [UInt8] {
+    static func write(_ keyspace: inout Keyspace) -> [UInt8] {
         keyspace.beginSnapshot()
         while !keyspace.continueSnapshot(byteBudget: 256) {}
         return keyspace.takeSnapshotOutput()
