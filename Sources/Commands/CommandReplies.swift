@@ -71,7 +71,8 @@ package enum CommandReplies {
         let keys = command.keys.positions
         let isFixed = keys.countIndex == 0 && keys.token == nil || keys.hasKeyBeforeCount
         reply.integer(isFixed ? keys.first : 0)
-        reply.integer(keys.hasKeyBeforeCount ? keys.first : isFixed ? keys.last : 0)
+        let hasOneFixed = keys.hasKeyBeforeCount || keys.destination != nil
+        reply.integer(hasOneFixed ? keys.first : isFixed ? keys.last : 0)
         reply.integer(isFixed ? keys.step : 0)
         words(command.categories.names.map { "@\($0)" }, &reply)
         reply.set(command.documentation.tips.count)
@@ -110,7 +111,16 @@ package enum CommandReplies {
         }
         reply.bulk("flags")
         words(flags, &reply)
-        if let token = positions.token { return search(for: token, positions, &reply) }
+        if let token = positions.token {
+            return search(for: token, from: positions.first - 1, isOneKey: false, &reply)
+        }
+        if index > 0, positions.destination == .sort || positions.isFirstArgument {
+            return unknownSearch(&reply)
+        }
+        if index > 0, let destination = positions.destination {
+            let token = index == 1 ? "STORE" : "STOREDIST"
+            return search(for: token, from: destination.firstOption, isOneKey: true, &reply)
+        }
         let isLast = index == keys.flags.count - 1
         let isCounted = positions.countIndex > 0 && isLast
         reply.bulk("begin_search")
@@ -138,8 +148,19 @@ package enum CommandReplies {
         }
     }
 
+    /// For the patterns and the destination of `SORT`, which no specification can describe.
+    private static func unknownSearch(_ reply: inout ReplyWriter) {
+        for part in ["begin_search", "find_keys"] {
+            reply.bulk(part)
+            reply.map(2)
+            pair("type", "unknown", &reply)
+            reply.bulk("spec")
+            reply.map(0)
+        }
+    }
+
     private static func search(
-        for token: String, _ positions: KeyPositions, _ reply: inout ReplyWriter
+        for token: String, from start: Int, isOneKey: Bool, _ reply: inout ReplyWriter
     ) {
         reply.bulk("begin_search")
         reply.map(2)
@@ -147,16 +168,16 @@ package enum CommandReplies {
         reply.bulk("spec")
         reply.map(2)
         pair("keyword", token, &reply)
-        pair("startfrom", positions.first - 1, &reply)
+        pair("startfrom", start, &reply)
         reply.bulk("find_keys")
         reply.map(2)
         pair("type", "range", &reply)
         reply.bulk("spec")
         reply.map(3)
-        pair("lastkey", -1, &reply)
-        pair("keystep", positions.step, &reply)
+        pair("lastkey", isOneKey ? 0 : -1, &reply)
+        pair("keystep", 1, &reply)
         // One out of so many arguments behind the word is a key.
-        pair("limit", 2, &reply)
+        pair("limit", isOneKey ? 0 : 2, &reply)
     }
 
     private static func pair(_ name: String, _ value: String, _ reply: inout ReplyWriter) {
@@ -223,7 +244,11 @@ package enum CommandReplies {
     ) {
         reply.array(arguments.count)
         for argument in arguments {
-            let isKey = argument.kind == .key
+            // The patterns of `SORT`, after `BY` and `GET`, name keys and share a specification.
+            let isBy = argument.kind == .pattern && argument.token == "BY"
+            let isKey =
+                argument.kind == .key || isBy
+                || argument.kind == .pattern && argument.token == "GET"
             reply.map(
                 2 + (isKey ? 1 : 0) + (argument.token == nil ? 0 : 1)
                     + (argument.since == nil ? 0 : 1) + (argument.flags.isEmpty ? 0 : 1)
@@ -232,7 +257,7 @@ package enum CommandReplies {
             pair("type", argument.kind.rawValue, &reply)
             if isKey {
                 pair("key_spec_index", specificationIndexes.lowerBound, &reply)
-                if specificationIndexes.count > 1 { specificationIndexes.removeFirst() }
+                if specificationIndexes.count > 1, !isBy { specificationIndexes.removeFirst() }
             }
             if let token = argument.token { pair("token", token, &reply) }
             if let since = argument.since { pair("since", since, &reply) }

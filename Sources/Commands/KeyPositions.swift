@@ -3,7 +3,9 @@ package import RESP
 
 /// Which arguments are keys. Small, since dispatch copies it.
 package struct KeyPositions: Sendable {
-    private let places: (first: Int16, last: Int16, step: Int16, countIndex: Int16)
+    private let places: (first: Int16, last: Int16, step: Int16, countIndex: Int8)
+    /// How to find a second key among the options. ``last`` is 0 then: so other commands never have to look at this.
+    package private(set) var destination: DestinationOption?
     /// See ``token``; 0 when there is none.
     private let packedToken: UInt64
 
@@ -31,11 +33,16 @@ package struct KeyPositions: Sendable {
         packedToken = 0
     }
 
+    init(firstAnd destination: DestinationOption) {
+        self.init(first: 1, last: 0, step: 1)
+        self.destination = destination
+    }
+
     /// Whether a key comes before the count of the others, as in `destination numkeys key [key ...]`.
     var hasKeyBeforeCount: Bool { first < countIndex }
 
     init(countedAt countIndex: Int, first: Int, step: Int) {
-        places = (Int16(first), 0, Int16(step), Int16(countIndex))
+        places = (Int16(first), 0, Int16(step), Int8(countIndex))
         packedToken = 0
     }
 
@@ -58,7 +65,7 @@ package struct KeyPositions: Sendable {
     package func slot(of request: borrowing Request) -> SlotVerdict {
         guard first > 0 else { return .none }
         let range = range(in: request, after: 0) ?? first..<first + 1
-        guard !range.isEmpty else { return .none }
+        guard !range.isEmpty else { return slotWithDestination(of: request) }
         let slot = SlotID(key: request[range.lowerBound])
         var index = range.lowerBound + (hasKeyBeforeCount ? 2 : step)
         while index < range.upperBound {
@@ -66,6 +73,14 @@ package struct KeyPositions: Sendable {
             index += step
         }
         return .one(slot)
+    }
+
+    @inline(never)
+    private func slotWithDestination(of request: borrowing Request) -> SlotVerdict {
+        guard let destination, first < request.count else { return .none }
+        let slot = SlotID(key: request[first])
+        guard let index = destination.index(in: request) else { return .one(slot) }
+        return SlotID(key: request[index]) == slot ? .one(slot) : .crossSlot
     }
 
     /// Which arguments of `request` are keys.
@@ -76,7 +91,10 @@ package struct KeyPositions: Sendable {
     /// - Returns: `nil` when there are none, though the command has keys.
     package func indices(in request: borrowing Request, after start: Int = 0) -> [Int]? {
         guard first > 0 else { return [] }
-        guard let range = range(in: request, after: start), !range.isEmpty else { return nil }
+        guard let range = range(in: request, after: start), !range.isEmpty else {
+            guard let destination, start + first < request.count else { return nil }
+            return [start + first, destination.index(in: request, after: start)].compactMap { $0 }
+        }
         var indices = Array(stride(from: range.lowerBound, to: range.upperBound, by: step))
         if hasKeyBeforeCount { indices.remove(at: 1) }
         return indices

@@ -42,8 +42,11 @@ struct SyntaxLine {
 
     /// The first argument that is a key, and the keys right behind it; or those behind a word, as in `STREAMS
     /// key [key ...] id [id ...]`. None where other options come before them, since it depends on the
-    /// request then where they are.
+    /// request then where they are; but see ``DestinationOption``.
     var keys: KeyPositions {
+        if let destination = DestinationOption(rawValue: names[0]) {
+            return KeyPositions(firstAnd: destination)
+        }
         if let index = arguments.firstIndex(where: \.hasKeysAndAsManyOthers),
             let token = arguments[index].token
         {

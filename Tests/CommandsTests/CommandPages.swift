@@ -137,6 +137,8 @@ enum CommandPages {
         let place =
             if let token = positions.token {
                 "half of what is behind `\(token)`"
+            } else if positions.destination != nil {
+                "argument \(positions.first), and the destination if there is one"
             } else if positions.countIndex > 0 {
                 "as many as argument \(positions.countIndex) says, \(step) from argument \(positions.first) on"
             } else if positions.last < 0 {
