@@ -1,3 +1,96 @@
+import Keyspace
+import Primitives
+import RESP
+
+/// `SORT` and `SORT_RO`.
 enum SortCommands {
-    static let rows: [Command] = []
+    private static let arguments = """
+        key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [order: ASC | DESC]
+        [sorting: ALPHA]
+        """
+    private static let complexity =
+        "O(N log N) for N elements, and a look-up for each element and pattern."
+    private static let differs = """
+        `ALPHA` compares bytes, whatever the locale. In the sharded database, a pattern with `*` needs the key's \
+        hash tag before the star, as in `SORT {u}ids BY {u}age:*`. The command is refused if the elements to sort \
+        and the values to `GET` are more than 349,525 together, if the result has more than 1,398,101 elements, \
+        or if it would read more than 64 MiB of elements, keys and values.
+        """
+    /// From how many elements the size of a result is estimated.
+    private static let sampleCount = 8
+
+    static let rows: [Command] = [
+        Command(
+            "SORT \(arguments) [STORE destination]",
+            "Sorts the elements of a list, set or sorted set, and answers them or stores them as a list.",
+            since: "1.0.0", group: .generic, complexity: complexity,
+            flags: [.write, .denyOOM, .movableKeys], keys: "RO access, RO access, OW update",
+            categories: [.set, .sortedSet, .list, .dangerous], level: ApplyLevel.collections,
+            differs: differs,
+            body: DestinationOption.sort.body(read: answer, store: store, weigh: weigh)),
+        Command(
+            "SORT_RO \(arguments)",
+            "Answers the elements of a list, set or sorted set in sorted order.",
+            since: "7.0.0", group: .generic, complexity: complexity,
+            flags: [.readonly, .movableKeys], keys: "RO access, RO access",
+            categories: [.set, .sortedSet, .list, .dangerous], level: ApplyLevel.collections,
+            differs: differs, body: .read(answer)),
+    ]
+
+    private static let answer: ReadBody = {
+        keyspace, request, context, reply throws(CommandError) in
+        let result = try sort(request, stores: false, keyspace, &context)
+        reply.array(result.count)
+        result.forEach { value, isMissing in
+            if isMissing { reply.null() } else { reply.bulk(value) }
+        }
+    }
+
+    private static let store: DestinationOption.StoreBody = {
+        keyspace, request, destination, context, reply throws(CommandError) in
+        let result = try sort(request, stores: true, keyspace, &context)
+        try context.willMake(result.weight)
+        var place = context.locate(request[destination], in: keyspace)
+        keyspace.remove(&place)
+        var count = 0
+        result.forEach { value, _ in
+            keyspace.insert(value, at: count, ofList: request[destination], at: &place)
+            count += 1
+        }
+        reply.integer(count)
+    }
+
+    private static let weigh: WeighBody = { keyspace, request, context in
+        let place = context.locate(request[1], in: keyspace)
+        guard place.type?.isCollection == true,
+            var options = try? SortOptions(parsing: request, stores: true, in: context.database)
+        else { return 0 }
+        let elements = keyspace.elements(at: place)
+        let count = options.window(among: elements.count).count
+        if options.outputs.isEmpty || count == 0 { return elements.weight(of: count) }
+        options.sorts = false
+        options.count = min(count, sampleCount)
+        guard let sample = try? Sorter(elements, options, request, keyspace, &context) else {
+            return 0
+        }
+        return min(sample.weight / options.count * count, Sorter.byteLimit)
+    }
+
+    private static func sort(
+        _ request: borrowing Request, stores: Bool, _ keyspace: borrowing Keyspace,
+        _ context: inout ExecutionContext
+    ) throws(CommandError) -> Sorter {
+        var options = try SortOptions(parsing: request, stores: stores, in: context.database)
+        let place = context.locate(request[1], in: keyspace)
+        guard place.type?.isCollection ?? true else { throw .wrongType }
+        // A set has no order to keep or to reverse. Redis stores its members sorted by their bytes.
+        if place.type == .set, !options.sorts {
+            if stores {
+                (options.sorts, options.isByBytes, options.weight) = (true, true, .element)
+            } else {
+                options.isDescending = false
+            }
+        }
+        return try Sorter(keyspace.elements(at: place), options, request, keyspace, &context)
+    }
 }

@@ -2,7 +2,7 @@ import Glibc
 
 extension Span<UInt8> {
     /// Below 0 when these bytes come before `other`, byte by byte; 0 when they are the same.
-    func order(to other: Span<UInt8>) -> Int {
+    package func order(to other: Span<UInt8>) -> Int {
         let common = Swift.min(count, other.count)
         let order = unsafe withUnsafeBytes { one in
             unsafe other.withUnsafeBytes { other in
