@@ -88,10 +88,19 @@ import Testing
             ("xread foo foo streams x", nil, .one(SlotID(12182))),
             ("xread count foo streamss x", nil, .one(SlotID(12182))),
             ("xreadgroup group streams streams streams foo 0", [5], .one(SlotID(12182))),
+            ("sort foo by store get bar", [1], .one(SlotID(12182))),
+            ("sort foo store bar store foo", [1, 5], .one(SlotID(12182))),
+            ("sort foo store foo store bar", [1, 5], .crossSlot),
+            ("georadius foo 0 0 1 m storedist bar", [1, 7], .crossSlot),
+            ("georadiusbymember foo store 1 m", [1], .one(SlotID(12182))),
         ] as [(String, [Int]?, SlotVerdict)])
     func keys(line: String, indices: [Int]?, verdict: SlotVerdict) throws {
         #expect(try with(line) { $0.keys.positions.indices(in: $1) } == indices)
         #expect(try with(line) { $0.keys.positions.slot(of: $1) } == verdict)
+    }
+
+    @Test("the positions of keys take two words, since dispatch copies them") func size() {
+        #expect(MemoryLayout<KeyPositions>.size == 16)
     }
 
     @Test("counts of arguments are bounds when negative") func arity() throws {

@@ -81,8 +81,12 @@ struct RequestDrawer {
         case .oneOf: add([generator.choice(of: argument.arguments)], &generator)
         case .block: add(argument.arguments, &generator)
         case .key: words.append(generator.choice(of: keys))
+        case .pattern where argument.token == "GET":
+            words.append(.ascii(generator.choice(of: ["#", "*", "*->a"])))
         case .pattern: words.append(.ascii(generator.choice(of: ["*", "a*", "?"])))
         case .double where argument.name == "timeout": words.append(.ascii("0.05"))
+        case .double where ["radius", "width", "height"].contains(argument.name):
+            words.append(.ascii(generator.choice(of: ["2", "300", "30000"])))
         case .double: words.append(.ascii(generator.choice(of: ["0.5", "2", "-1.25"])))
         case .unixTime:
             let seconds = 1_700_000_000 + generator.number(in: 0...200)
