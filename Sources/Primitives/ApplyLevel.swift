@@ -12,7 +12,8 @@ package enum ApplyLevel {
     /// The directory has the level of each node (``DirectoryCommand/setLevels(_:)``), and each message of Raft comes with its
     /// length.
     package static let negotiated: UInt16 = 2
-    /// Lists, sets and sorted sets, in the log and in snapshots.
+    /// Lists, sets and sorted sets, in the log and in snapshots; the commands on bitmaps, HyperLogLogs and places,
+    /// `SORT`, `DUMP` and `RESTORE`.
     package static let collections: UInt16 = 3
     /// The highest that this build knows.
     package static let newest: UInt16 = 3

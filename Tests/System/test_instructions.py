@@ -106,10 +106,10 @@ class Node:
         self.plain_port = base + 40
 
     def serves(self) -> bool:
-        """Whether keys of all shards can be written."""
+        """Whether keys of all shards can be written, also by commands of the newest level."""
         assert self.process.poll() is None, (self.path / "log").read_text()
         with contextlib.suppress(OSError), RawClient("127.0.0.1", self.plain_port, TIMEOUT) as client:
-            return all(client.run("SET", f"ready:{number}", 1) == b"+OK\r\n" for number in range(200))
+            return all(client.run("SADD", f"ready:{number}", 1).startswith(b":") for number in range(200))
         return False
 
     def control(self, *words: str) -> None:

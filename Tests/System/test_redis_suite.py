@@ -14,8 +14,10 @@ suite = Suite("redis_suite")
 
 # protocol is the first, since some of the others leave limits as they changed them.
 UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
-         "type/list", "type/list-3", "type/set", "type/zset",
+         "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
          "expire", "keyspace", "scan", "multi", "info-command", "quit"]
+# The units send hundreds of thousands of writes, one at a time.
+PERIODIC = "durability=periodic"
 
 
 class Setup:
@@ -95,8 +97,8 @@ def main(arguments):
     skips = Skips((FOLDER / "skip.txt").read_text())
 
     with contextlib.ExitStack() as stack:
-        three = stack.enter_context(cluster(3, CALM))
-        one = stack.enter_context(cluster(1))
+        three = stack.enter_context(cluster(3, [*CALM, PERIODIC]))
+        one = stack.enter_context(cluster(1, [PERIODIC]))
         for nodes in (three, one):
             nodes.wait_ready()
         setups = [

@@ -1,3 +1,4 @@
+import CPrimitives
 import Glibc
 
 /// The elements of a small list, set or sorted set, as the value of their key's entry.
@@ -35,6 +36,14 @@ import Glibc
     }
 
     // MARK: Hot path
+
+    /// Asks for all of a small block at once, of which a search would ask for one part after the other.
+    func prefetch() {
+        guard entry.valueByteCount <= 2048 else { return }
+        for offset in stride(from: 0, to: entry.valueByteCount, by: 128) {
+            unsafe martlet_prefetch_two(start + offset)
+        }
+    }
 
     private func offset(of position: Int) -> Int {
         guard position > 0 else { return 0 }

@@ -11,7 +11,9 @@ enum ElementOrder {
     /// Of a set's member. Integers come first and in their order, as small sets of Redis have them; others go by a hash.
     /// It is a cursor of `SSCAN` too, so it stays below 2⁵³, which a JavaScript client can count.
     static func of(member: Span<UInt8>) -> UInt64 {
-        if let number = member.decimalInteger(), number.magnitude < integerBound {
+        if member.count > 0, member[0] <= UInt8(ascii: "9"), let number = member.decimalInteger(),
+            number.magnitude < integerBound
+        {
             return UInt64(number + integerBound)
         }
         return firstHashed | Entry.hash(of: member, secret: 0) >> 32

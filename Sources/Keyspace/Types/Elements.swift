@@ -80,6 +80,7 @@ package struct Elements: ~Escapable {
         guard let entry else { return (0, false) }
         guard entry.isCompact else { return entry.collection.elements.search(order, member) }
         let (block, isSet) = (ElementBlock(entry), type == .set)
+        block.prefetch()
         return positions.search { position in
             let bytes = block[position]
             let other = isSet ? ElementOrder.of(member: bytes) : ShortOrder.read(bytes)
