@@ -98,6 +98,8 @@ package struct CommandReport: Sendable {
     /// What the command had to do beside writing its reply, in bytes worked on, of which 256 take about as long
     /// as a small command: much of it ends the loop's turn. Of a write it may differ from replica to replica.
     package var work = 0
+    /// The largest part of ``work`` that is the same on all replicas. By it a transaction's writes are limited.
+    package var commonWork = 0
     /// Set by a blocking command that can't be served yet, instead of a reply.
     package var wait: Wait?
 
@@ -112,11 +114,18 @@ package struct CommandReport: Sendable {
         package var line: UInt64
     }
 
+    /// Counts work that is the same on all replicas.
+    mutating func add(commonWork byteCount: Int) {
+        work += byteCount
+        commonWork = max(commonWork, byteCount)
+    }
+
     /// An uncertain deadline of one command counts for those behind it too.
     fileprivate mutating func begin() {
         hits = 0
         misses = 0
         work = 0
+        commonWork = 0
         wait = nil
     }
 }

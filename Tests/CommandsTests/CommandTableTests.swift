@@ -14,7 +14,7 @@ import Testing
         for (index, name) in Self.names.enumerated() {
             #expect(table.index(name) == index)
             #expect(table.index(name.uppercased()) == index)
-            #expect(table.index(name + "x") == nil)
+            #expect(table.index(name + "q") == nil)
         }
         for other in ["", "x", "ge", "getx", "\0get", "get\0", String(repeating: "a", count: 100)] {
             #expect(table.index(other) == nil, "\(other)")

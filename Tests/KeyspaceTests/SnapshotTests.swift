@@ -218,7 +218,7 @@ import Testing
             ),
             ([1, 2] + text("k") + text("v") + end(1), "type"),
             ([1, 3] + text("k") + text("v") + end(1), "type"),
-            ([15], "record"),
+            ([16], "record"),
             (timedHash(1, 5) + end(1), nil),
             (timedHash(1, .max) + end(1), nil),
             (timedHash(1, .min) + end(1), "deadline of a field"),

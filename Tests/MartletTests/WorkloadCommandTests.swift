@@ -33,9 +33,9 @@ struct WorkloadCommandTests {
     @Test("the error for an unknown kind lists those that there are")
     func kinds() throws {
         #expect(try parseKinds("register,once") == [.register, .once])
-        let error = #expect(throws: (any Error).self) { try parseKinds("register,list") }
+        let error = #expect(throws: (any Error).self) { try parseKinds("register,tree") }
         let text = try #require(error.map { "\($0)" })
-        #expect(text.contains("no kind 'list'"))
+        #expect(text.contains("no kind 'tree'"))
         #expect(text.contains("register, counter, hash"))
     }
 

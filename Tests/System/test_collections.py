@@ -67,6 +67,31 @@ def as_redis(nodes):
                 assert comparable(step, reply, other) == other, (size, number, step.text[:200], show(reply), show(other))
 
 
+@suite.test
+def much_of_little(_):
+    """a small request that would take minutes or gigabytes is refused"""
+    with cluster(1) as one, client_of(one, 1) as client:
+        client.connection_pool.connection_kwargs["socket_timeout"] = 120
+
+        def last_of(count, *words):
+            transaction = client.pipeline()
+            for _ in range(count):
+                transaction.execute_command(*words)
+            return str(transaction.execute(raise_on_error=False)[-1])
+
+        large = "x" * 8_000_000
+        client.sadd("set", large)
+        assert "would work on" in last_of(1, "SINTERSTORE", "out", *["set"] * 200)
+        client.zadd("scores", {large: 0, **dict.fromkeys(range(20_000), 1)})
+        assert "too much is being copied" in last_of(70, "ZRANGESTORE", "out", "scores", 0, 0)
+        assert "would work on 180009" in last_of(1, "ZUNION", 9, *["scores"] * 9)
+        assert "too many elements" in last_of(40, "ZDIFFSTORE", "out", 2, "scores", "scores")
+        with RawClient("127.0.0.1", one.nodes[0]["plain_port"]) as raw:
+            raw.run("MULTI")
+            assert raw.run("ONCE", "once", "PX", 1000) == b"+QUEUED\r\n"
+            assert raw.run("SSCAN", "set", 0).startswith(b"-ERR"), "replicas would keep different replies"
+
+
 def until_stopped(nodes, number, stop, act):
     """A thread that calls `act` again and again with a client of a node, whatever fails."""
     def run():

@@ -85,7 +85,7 @@ def too_much(clients):
     ours.run("RPUSH", "ones", *["1"] * 1000)
     ours.run("MSET", "large1", "x" * 100_000, "kept", "v")
     for patterns in (["GET", "#"] * 400, ["GET", "large*"]):
-        assert ours.run("SORT", "ones", *patterns, "STORE", "kept").endswith(b"Nothing was done\r\n")
+        assert b"Nothing was done" in ours.run("SORT", "ones", *patterns, "STORE", "kept")
         assert ours.run("GET", "kept") == b"$1\r\nv\r\n"
 
 

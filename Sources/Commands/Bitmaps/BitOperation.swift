@@ -24,7 +24,7 @@ struct BitOperation {
     static let write: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let operation = try BitOperation(request, keyspace, &context)
         try context.willMake(operation.byteCount)
-        context.report.work += operation.totalByteCount
+        context.report.add(commonWork: operation.totalByteCount)
         let result = operation.result(request, keyspace, context)
         var place = context.locate(request[2], in: keyspace)
         if result.isEmpty {

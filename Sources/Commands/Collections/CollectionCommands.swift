@@ -83,17 +83,20 @@ enum CollectionCommands {
 }
 
 extension ExecutionContext {
+    /// Work that takes about a third of a second.
+    static let passLimit = 256 << 20
+
     /// Counts as work that a command adds, removes or looks up so many elements one by one.
     ///
     /// - Throws: When they are so many that the shard's other clients would wait too long. All replicas come to the same.
     mutating func willPass(_ count: Int, of type: ValueType) throws(CommandError) {
         let cost = type.copiedElementByteCount
-        guard count * cost <= Self.madeByteLimit else {
+        guard count * cost <= Self.passLimit else {
             throw CommandError(
                 "ERR the command would work on \(count) elements while all other clients wait; "
-                    + "the most is \(Self.madeByteLimit / cost). Nothing was done")
+                    + "the most is \(Self.passLimit / cost). Nothing was done")
         }
-        report.work += count * cost
+        report.add(commonWork: count * cost)
     }
 }
 

@@ -55,8 +55,8 @@ struct Combination {
         return .write(
             { keyspace, request, context, reply throws(CommandError) in
                 let combination = try Self(operation, type, use, request, keyspace, &context)
+                try context.willMake(min(combination.byteCount, ExecutionContext.madeByteLimit))
                 var members = try combination.members(request, keyspace, &context)
-                try context.willMake(combination.byteCount)
                 var place = context.locate(request[1], in: keyspace)
                 keyspace.store(&members, as: type, of: request[1], at: &place)
                 reply.integer(members.count)
@@ -186,7 +186,7 @@ struct Combination {
         let first = keyspace.locate(request[sources[0].index], slot: slot, now: now)
         let others = sources.dropFirst().filter { $0.count > 0 }
         var rest = 0..<sources[0].count
-        // Each member counts once, and again for each look-up after its first.
+        // Each member counts once, and again for each look-up after its first. Long ones count for several.
         var passedCount = 0
         while !rest.isEmpty, members.count < limit {
             let (start, part) = (members.count, rest.prefix(512))
@@ -203,6 +203,7 @@ struct Combination {
                 let place = keyspace.locate(request[others[step].index], slot: slot, now: now)
                 let elements = keyspace.elements(at: place)
                 members.update(from: start) { member, score in
+                    passedCount += member.count / 1024
                     let other = elements.score(of: member)
                     if operation == .difference { return other == nil ? score : nil }
                     return other.map { combine(score, weighted($0, others[step])) }
@@ -229,6 +230,9 @@ extension Elements {
     func weight(of memberCount: Int) -> Int {
         memberCount == 0 ? 0 : memberCount * (byteCount / count + 32)
     }
+
+    /// The same for certain members, which may be far larger than the others.
+    func weight(at positions: Range<Int>) -> Int { byteCount(at: positions) + positions.count * 32 }
 }
 
 extension Double {

@@ -62,21 +62,20 @@ enum ListCommands {
 
     /// Calls `visit` with the position of each element that is `wanted`, among the first `limit` from an end, until it returns
     /// false.
-    ///
-    /// - Returns: The work that it was.
     private static func search(
         _ elements: Elements, for wanted: Span<UInt8>, from end: End, limit: Int = .max,
-        _ visit: (Int) -> Bool
-    ) -> Int {
-        var passed = 0
+        _ context: inout ExecutionContext, _ visit: (Int) -> Bool
+    ) {
+        var (passed, comparedByteCount) = (0, 0)
         let count = elements.count
         elements.forEach(at: end.take(limit, of: 0..<count), isReversed: end == .last) {
             element, _ in
             passed += 1
+            if element.count == wanted.count { comparedByteCount += element.count }
             guard element.isSame(as: wanted) else { return true }
             return visit(end == .first ? passed - 1 : count - passed)
         }
-        return passed * lookCost
+        context.report.add(commonWork: passed * lookCost + comparedByteCount / 8)
     }
 
     static let linsert: WriteBody = { keyspace, request, context, reply throws(CommandError) in
@@ -85,7 +84,7 @@ enum ListCommands {
         var place = try context.locate(request[1], of: .list, in: keyspace)
         guard place.isPresent else { return reply.integer(0) }
         var pivot: Int?
-        context.report.work += search(keyspace.elements(at: place), for: request[3], from: .first) {
+        search(keyspace.elements(at: place), for: request[3], from: .first, &context) {
             pivot = $0
             return false
         }
@@ -101,7 +100,7 @@ enum ListCommands {
         // Neighbours go at once.
         var runs: [Range<Int>] = []
         var count = 0
-        context.report.work += search(keyspace.elements(at: place), for: request[3], from: end) {
+        search(keyspace.elements(at: place), for: request[3], from: end, &context) {
             if let last = runs.last, last.upperBound == $0 || last.lowerBound == $0 + 1 {
                 runs[runs.count - 1] = min(last.lowerBound, $0)..<max(last.upperBound, $0 + 1)
             } else {
@@ -122,9 +121,9 @@ enum ListCommands {
         let place = try context.locate(request[1], of: .list, in: keyspace)
         var found: [Int] = []
         var matchCount = 0
-        context.report.work += search(
+        search(
             keyspace.elements(at: place), for: request[2], from: options.rank < 0 ? .last : .first,
-            limit: options.length == 0 ? .max : options.length
+            limit: options.length == 0 ? .max : options.length, &context
         ) {
             matchCount += 1
             guard matchCount >= options.rank.magnitude else { return true }

@@ -109,11 +109,12 @@ enum PopCommands {
             var source = keyspace.locate(request[1], slot: context.slot, now: context.now)
             var element: [UInt8] = []
             let taken = from.take(1, of: keyspace.elements(at: source).positions)
+            // A transaction could have one large element answered again and again.
+            try context.willMake(keyspace.elements(at: source).byteCount(at: taken))
             keyspace.elements(at: source).forEach(at: taken) { bytes, _ in
                 element = [UInt8](copying: bytes)
                 return true
             }
-            context.report.work += element.count
             // It is added first, so that a list that is both source and target keeps its deadline.
             let position = to == .first ? 0 : keyspace.elements(at: target).count
             if context.fault != .movedElementLost || context.waiter == nil {

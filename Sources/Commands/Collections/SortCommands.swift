@@ -13,7 +13,7 @@ enum SortCommands {
     private static let differs = """
         `ALPHA` compares bytes, whatever the locale. In the sharded database, a pattern with `*` needs the key's \
         hash tag before the star, as in `SORT {u}ids BY {u}age:*`. The command is refused if the elements to sort \
-        and the values to `GET` are more than 349,525 together, if the result has more than 1,398,101 elements, \
+        and the values to `GET` are more than 174,762 together, if the result has more than 699,050 elements, \
         or if it would read more than 64 MiB of elements, keys and values.
         """
     /// From how many elements the size of a result is estimated.

@@ -104,7 +104,7 @@ enum SortedSetCommands {
         let source = try context.locate(request[2], of: .sortedSet, in: keyspace)
         let positions = query.positions(in: keyspace.elements(at: source))
         try context.willPass(positions.count, of: .sortedSet)
-        try context.willMake(keyspace.elements(at: source).weight(of: positions.count))
+        try context.willMake(keyspace.elements(at: source).weight(at: positions))
         var members = MemberList()
         members.append(positions, of: keyspace.elements(at: source))
         var target = context.locate(request[1], in: keyspace)
@@ -117,7 +117,9 @@ enum SortedSetCommands {
         guard source.type == .sortedSet, let query = try? RangeQuery(parsing: request, stores: true)
         else { return 0 }
         let elements = keyspace.elements(at: source)
-        return elements.weight(of: query.positions(in: elements).count)
+        let positions = query.positions(in: elements)
+        guard (try? context.willPass(positions.count, of: .sortedSet)) != nil else { return 0 }
+        return elements.weight(at: positions)
     }
 }
 

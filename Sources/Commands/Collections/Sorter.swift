@@ -78,7 +78,7 @@ struct Sorter {
                 "ERR SORT would work on more than \(Self.byteLimit >> 20) MiB of elements, keys and values "
                     + "while all other clients wait. Nothing was done")
         }
-        context.report.work += byteCount
+        context.report.add(commonWork: byteCount)
     }
 
     private mutating func copy(_ value: Span<UInt8>, _ context: inout ExecutionContext)

@@ -15,7 +15,7 @@ enum DumpCommands {
                 + " hash whose fields expire needs Redis 7.4, a stream with what `XNACK`, `XCFGSET`"
                 + " or `IDMP` left needs 8.8; Valkey takes neither. Refused: Martlet's own types;"
                 + " streams with partitions, delayed or redriven entries, or settings of"
-                + " `STREAM.SET`; more than 128 MiB or 4 million elements (1 million of a hash or"
+                + " `STREAM.SET`; more than 128 MiB or 2 million elements (500,000 of a hash or"
                 + " stream). Like a dump of Redis 7.0, a stream with a name or value of exactly"
                 + " 16,378 or 2,097,146 bytes may be refused by Redis 8.8 and Valkey 9.",
             body: .read(dump)),
@@ -29,8 +29,8 @@ enum DumpCommands {
             differs: "Takes payloads of Redis up to 8.8 and of Valkey up to 9.1, but no arrays or"
                 + " values of modules, and always checks them fully. `IDLETIME` and `FREQ` have no"
                 + " effect. Refused: more than 128 MiB after decompression, with 16 bytes for each"
-                + " string or number; more than about 4 million elements of a list, 1.4 million of a"
-                + " set, 1 million of a hash or stream, 350,000 of a sorted set.",
+                + " string or number; more than about 2 million elements of a list, 700,000 of a"
+                + " set, 500,000 of a hash or stream, 170,000 of a sorted set.",
             body: .write(restore, weigh: weighRestore)),
     ]
 
@@ -103,7 +103,7 @@ enum DumpCommands {
         guard payload.count >= footerByteCount else { throw .wrongFooter }
         guard payload.count <= byteLimit else { throw .valueTooLarge(byteLimit: byteLimit) }
         var value = RDBValue(byteLimit: byteLimit)
-        defer { context.report.work += max(payload.count, value.byteCount) * workPerByte }
+        defer { context.report.add(commonWork: max(payload.count, value.byteCount) * workPerByte) }
         var footer = RDBReader(payload.extracting(last: footerByteCount))
         let (version, checksum) = (UInt16(try footer.littleEndian(2)), try footer.littleEndian(8))
         guard RDBType.knows(version: version) else { throw .wrongFooter }

@@ -122,7 +122,7 @@ enum HyperLogLogCommands {
         try context.willPass(request.count - 1, of: .set)
         var values = [UInt8](repeating: 0, count: Register.count)
         var (work, hasDense) = (2 * Register.count, false)
-        defer { context.report.work += work }
+        defer { context.report.add(commonWork: work) }
         for index in 1..<request.count {
             let place = try context.locate(request[index], of: .string, in: keyspace)
             guard place.isPresent else { continue }

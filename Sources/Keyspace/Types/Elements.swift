@@ -21,6 +21,11 @@ package struct Elements: ~Escapable {
     /// Of all elements, without their scores.
     package var byteCount: Int {
         if let entry, !entry.isCompact { return entry.collection.elements.totals.payloadByteCount }
+        return byteCount(at: positions)
+    }
+
+    /// The same of some, each of which is looked at.
+    package func byteCount(at positions: Range<Int>) -> Int {
         var sum = 0
         forEach(at: positions) { element, _ in
             sum += element.count

@@ -119,7 +119,7 @@ extension LoopServices {
     ) {
         let seed = context.seed
         var (hits, misses, work) = (0, 0, 0)
-        var spentByteCount = 0
+        var (spentByteCount, writeWork) = (0, 0)
         var frame = RequestFrame()
         connections.writer.array(queued.count)
         // A read that must wait for an entry is done again.
@@ -135,7 +135,7 @@ extension LoopServices {
                     seed: SplitMix64.mix(seed &+ UInt64(position)))
                 runQueued(
                     word.extracting(1..<word.count), frame: &frame, on: machine, &context,
-                    spentByteCount: &spentByteCount, for: session)
+                    spentByteCount: &spentByteCount, writeWork: &writeWork, for: session)
                 hits += context.report.hits
                 misses += context.report.misses
                 work += context.report.work
@@ -149,10 +149,12 @@ extension LoopServices {
     /// Runs one command of a transaction, and counts it.
     ///
     /// A turn can't end within a transaction. So once its replies and reads have cost as much as the longest reply, no
-    /// more is read for it: `spentByteCount` is what they have cost.
+    /// more is read for it: `spentByteCount` is what they have cost. Writes that may work on whole collections have a
+    /// limit too, by `writeWork`, which is the same on all replicas.
     private mutating func runQueued(
         _ bytes: Span<UInt8>, frame: inout RequestFrame, on machine: StateMachine,
-        _ context: inout ExecutionContext, spentByteCount: inout Int, for session: SessionIndex?
+        _ context: inout ExecutionContext, spentByteCount: inout Int, writeWork: inout Int,
+        for session: SessionIndex?
     ) {
         guard let row = executor.parseKept(bytes, into: &frame), !executor.table.isTransaction(row),
             executor.table.rows[row].acceptsCount(frame.count)
@@ -163,9 +165,16 @@ extension LoopServices {
         let byteLimit = connections.writer.byteLimit
         let isSpent = spentByteCount >= settings.replyByteCount
         if isWrite {
+            if writeWork >= writeWorkLimit, executor.table.rows[row].level >= ApplyLevel.collections
+            {
+                return connections.writer.error(
+                    "ERR the transaction has worked on too many elements while all other clients wait. "
+                        + "This command was not done")
+            }
             if isSpent { connections.writer.byteLimit = connections.writer.bytes.count }
             executor.write(row, request, on: machine, &context, into: &connections.writer)
             connections.writer.byteLimit = byteLimit
+            writeWork += max(0, context.report.commonWork - frame.count * workOfArgument)
             // Only reads count.
             (context.report.hits, context.report.misses) = (0, 0)
         } else if connections.writer.isDiscarding {
@@ -189,3 +198,8 @@ extension LoopServices {
             isFollowed: true)
     }
 }
+
+/// See ``CommandReport/commonWork``.
+private let writeWorkLimit = 1 << 30
+/// So much of it for each argument doesn't count: the size of a transaction limits that.
+private let workOfArgument = 2048

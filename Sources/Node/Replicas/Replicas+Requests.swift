@@ -68,6 +68,12 @@ extension Replicas {
         {
             return .wait(.longRequest(group))
         }
+        // To weigh a write may take long, and one that waits is tried again in each turn.
+        if services.executor.table.rows[row].mayGrow, !view.lacksRoom,
+            !hasRoom(shard, for: 0, limit: services.settings.proposalByteCount)
+        {
+            return .wait(.backlog(group))
+        }
         let growth = services.executor.estimateGrowth(
             row, request, on: shards[shard].machine, at: location,
             appliedStamp: shards[shard].appliedStamp, present: view.present)

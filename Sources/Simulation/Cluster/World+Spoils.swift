@@ -53,6 +53,13 @@ extension World {
         where replica.reason.contains("differs from that of the majority")
             && !spoiltGroups.contains(replica.group)
         {
+            // The comparison may find a learner with lost entries before its next leader does.
+            let member = nodes[node].lastID.map { Member(replica: replica.replica, node: $0) }
+            if replica.group == .directory, let member,
+                commits.mayHoldLostEntries(.directory, member)
+            {
+                continue
+            }
             violate("node \(node + 1), group \(replica.group): \(replica.reason)")
         }
     }
