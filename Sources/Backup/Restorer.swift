@@ -52,7 +52,10 @@ package final class Restorer {
         _ path: String, to access: ClusterAccess, replacesKeys: Bool,
         willBegin: (BackupSummary) -> Void, report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
-        let checked = try BackupContents.read(path)
+        var hasCollections = false
+        let checked = try BackupContents.read(path) { piece, _ throws(BackupFailure) in
+            if piece.type.isCollection { hasCollections = true }
+        }
         let caller = try ClusterCaller(access)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
@@ -62,6 +65,7 @@ package final class Restorer {
             throw .refused(reason)
         }
         try check(caller, against: checked, replacesKeys: replacesKeys)
+        if hasCollections { try checkLevel(caller) }
         willBegin(checked)
         let restorer = Restorer(
             caller, writeByteLimit: facts.writeByteLimit, without: checked.tooLarge, report: report)
@@ -74,6 +78,17 @@ package final class Restorer {
         try caller.waitForAll()
         refused += try restorer.setParameters(checked.header.parameters, where: isLate)
         return Outcome(summary: summary, refusedParameters: refused)
+    }
+
+    /// Makes sure that the cluster takes lists, sets and sorted sets, by a write that changes nothing.
+    private static func checkLevel(_ caller: ClusterCaller) throws(BackupFailure) {
+        let key = Array("martlet restore".utf8)
+        try caller.send(
+            [Array("LTRIM".utf8), key, Array("0".utf8), Array("-1".utf8)],
+            slot: SlotID(key: key.span), orDone: "WRONGTYPE",
+            about: "nothing was restored: the backup has lists, sets or sorted sets, "
+                + "which need a cluster of level \(ApplyLevel.collections)")
+        try caller.waitForAll()
     }
 
     /// Makes sure that nothing is overwritten unasked, and that the cluster's time is not behind the backup's: tokens of

@@ -198,6 +198,26 @@ def node_by_node(old):
 
 
 @suite.test
+def newer_backup(old):
+    """of a backup with a list nothing is restored into a cluster of it"""
+    def run(nodes, *words):
+        return subprocess.run([MARTLET, *words, "--connect", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}"],
+                              capture_output=True, text=True)
+
+    with harness.folder() as path:
+        harness.MARTLET = MARTLET
+        with cluster(1) as nodes, client_of(nodes, 1) as client:
+            client.mset(dict.fromkeys("abcdef", 1))
+            assert push(nodes) == b":1\r\n"
+            assert run(nodes, "backup", "--out", path / "file").returncode == 0
+        harness.MARTLET = old
+        with cluster(1) as nodes, client_of(nodes, 1) as client:
+            done = run(nodes, "restore", path / "file")
+            assert client.dbsize() == 0
+            assert done.returncode and "level 3" in done.stderr, done.stderr
+
+
+@suite.test
 def too_late(old):
     """a node that goes back after the level has risen is named as what keeps it out"""
     harness.MARTLET = MARTLET
