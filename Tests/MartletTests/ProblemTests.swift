@@ -70,6 +70,17 @@ import Testing
         }
     }
 
+    @Test("names a new node for one lost node only")
+    func spares() {
+        var report = healthy()
+        for lost in 1...2 { report.nodes[lost].state = "dead" }
+        var new = report.nodes[0]
+        (new.id, new.name) = ("bbbbbb0000000004", "db-4")
+        report.nodes.append(new)
+        let advice = report.findProblems().compactMap(\.advice)
+        #expect(advice.count { $0.hasSuffix(" db-4") } == 1)
+    }
+
     @Test("comes with a command that is taken, though two nodes have one name")
     func names() {
         var report = healthy()

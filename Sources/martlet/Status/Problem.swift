@@ -156,7 +156,7 @@ extension StatusReport {
     }
 
     private var silenceProblems: [Problem] {
-        let spare = nodes.first { $0.isAlive && !hasReplica($0.id) }
+        var spares = nodes.filter { $0.isAlive && !hasReplica($0.id) }[...]
         return nodes.filter { !$0.isAlive }.map { lost in
             let isLastToSpare = shards.contains {
                 $0.hasVoter(lost.id) && $0.missingCount(in: self) == 0
@@ -174,6 +174,7 @@ extension StatusReport {
                             + "\(commandName(of: lost)) NEW-ID")
             }
             let departure = (leaving ?? []).first { $0.node == lost.id }
+            let spare = departure?.successor == nil ? spares.popFirst() : nil
             if departure != nil, departure?.successor == nil {
                 return Problem(
                     severity: .warning,

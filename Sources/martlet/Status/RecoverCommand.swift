@@ -64,7 +64,9 @@ struct ClusterRecoverCommand: ParsableCommand {
     /// What is missing, and what it means to go on.
     static func plan(for lost: [StatusReport.Node], _ report: StatusReport) -> String {
         let count =
-            "\(report.leaderlessCount) of \(report.shards.count + 1) shards have no leader (the directory is one of them)."
+            report.shards.isEmpty
+            ? "The directory has no leader, and until it has one this server can't tell of the other shards."
+            : "\(report.leaderlessCount) of \(report.shards.count + 1) shards have no leader (the directory is one of them)."
         guard !lost.isEmpty else {
             return """
                 Every server answers. \(count)

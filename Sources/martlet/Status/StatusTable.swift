@@ -66,9 +66,13 @@ struct StatusTable {
     private var header: String {
         let cluster = report.cluster
         let id = cluster.id.map { " (\($0))" } ?? ", not founded"
+        let mayRise =
+            !report.shards.isEmpty
+            && report.nodes.allSatisfy { $0.level ?? 0 > cluster.level ?? .max }
         return "cluster \(cluster.name)\(id): \(report.nodes.count) nodes, "
             + "\(report.shards.count) shards × \(cluster.replicas) replicas, epoch \(cluster.epoch)"
             + (cluster.level.map { ", level \($0)" } ?? "")
+            + (mayRise ? " (rises unless hold-level is on)" : "")
             + (cluster.database0.map { ", plain database 0 is \($0)" } ?? "")
             + "; answered by \(name(report.node))"
     }
