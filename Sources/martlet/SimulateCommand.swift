@@ -77,6 +77,10 @@ struct SimulateCommand: ParsableCommand {
         }
         Console.print("\(report.plan)")
         for violation in report.violations { Console.print("violated: \(violation)") }
+        if report.isGood {
+            Console.print(
+                "nothing was violated; \(report.undecidedCount) histories were too hard to judge")
+        }
         Console.print("digest \(report.digest)")
         if !report.isGood { throw ExitCode.failure }
     }
@@ -84,6 +88,7 @@ struct SimulateCommand: ParsableCommand {
     private func judge(_ bug: PlantedBug, _ batch: SimulationBatch) throws {
         guard let seed = batch.tellingSeeds.min() else {
             Console.print("NOT FOUND \(bug.rawValue) in \(batch.seedCount) seeds")
+            if batch.seedCount < 500 { Console.print("Some bugs take --seeds 1..500.") }
             throw ExitCode.failure
         }
         Console.print("\(bug.rawValue) found by seed \(seed), after \(batch.seedCount) seeds")

@@ -10,7 +10,7 @@ import Topology
 final class World {
     let plan: SimulationPlan
     let bug: PlantedBug?
-    /// Whether the checkers look on; they change nothing of what happens.
+    /// Whether the checkers look on.
     let isJudged: Bool
     var random: SeededGenerator
     var queue = EventQueue<WorldEvent>()
@@ -79,7 +79,8 @@ final class World {
     init(plan: SimulationPlan, bug: PlantedBug?, isJudged: Bool, traceCapacity: Int) {
         self.plan = plan
         self.bug = bug
-        self.isJudged = isJudged
+        // After a loss only the checkers know whose directory counts, and the faults go by that one.
+        self.isJudged = isJudged || plan.durability == .periodic
         // What the plan draws and what the run draws must not be the same numbers.
         random = SeededGenerator(seed: plan.seed ^ 0x4D41_5254_4C45_5400)
         trace = Trace(capacity: traceCapacity)
