@@ -2,12 +2,12 @@
 """Redis's own Tcl units: on the plain listener of a node of three that leads nothing of database 0,
 and on the cluster listener of a node that is alone. Tests/RedisSuite/skip.txt says what is left out.
 
-usage: test_redis_suite.py [--long] [UNIT...]    (e.g. type/string; default: all)
+usage: test_redis_suite.py [--long] [UNIT...]    (e.g. type/string; default: all, the slowest only with --long)
 """
 import contextlib
 import sys
 
-from harness import CALM, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
+from harness import CALM, LONG, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
 from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit
 
 suite = Suite("redis_suite")
@@ -16,6 +16,8 @@ suite = Suite("redis_suite")
 UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
          "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
          "expire", "keyspace", "scan", "multi", "info-command", "quit"]
+# Nearly all of their time goes into random trials, of which test_collections.py and its like have shorter ones.
+SLOWEST = ["type/list-3", "bitops", "hyperloglog", "geo"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
 
@@ -89,7 +91,8 @@ def forwards(port):
 
 
 def main(arguments):
-    chosen = [word for word in arguments if word != "--long"] or UNITS
+    chosen = [word for word in arguments if word != "--long"] or [
+        unit for unit in UNITS if LONG or unit not in SLOWEST]
     if not set(chosen) <= set(UNITS):
         sys.exit(__doc__)
     check_judge()
@@ -119,7 +122,7 @@ def main(arguments):
                       for unit in chosen}
             wrong = skips.errors + skips.overdue(one.nodes[0]["plain_port"]) + [
                 f"redis-server passes no such test: {line}" for line in skips.unknown(passed)
-                if chosen == UNITS or line.split(" ")[0] in chosen]
+                if line.split(" ")[0] not in set(UNITS) - set(chosen)]
             assert not wrong, "\n".join(wrong)
 
         suite.check_all()
