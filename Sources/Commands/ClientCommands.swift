@@ -84,7 +84,7 @@ enum ClientCommands {
                 "Keeps what the connection reads from counting as used.",
                 since: "7.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "Accepted and without effect: accesses of keys are not tracked.",
+                differs: "Accepted and without effect: all reads count.",
                 body: .session(.client)),
             Command(
                 "CLIENT GETREDIR", "Answers -1: there is no client tracking.",

@@ -105,7 +105,7 @@ extension KeyCommands {
         _ context: inout ExecutionContext, _ reply: inout ReplyWriter,
         _ shown: (_ deadline: Int64, _ present: Int64) -> Int64
     ) {
-        let place = context.locate(request[1], in: keyspace)
+        let place = context.inspect(request[1], in: keyspace)
         if !place.isPresent {
             reply.integer(-2)
         } else if place.deadline == Keyspace.noDeadline {

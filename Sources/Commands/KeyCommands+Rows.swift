@@ -22,7 +22,8 @@ extension KeyCommands {
             "Counts which of the given keys exist; a key given twice counts twice.",
             since: "1.0.0", group: .generic, complexity: "O(N) for N keys.",
             flags: [.readonly, .fast], keys: "RO",
-            tips: "request_policy:multi_shard response_policy:agg_sum", body: .read(exists)),
+            tips: "request_policy:multi_shard response_policy:agg_sum",
+            body: .read(count(touches: false))),
         Command(
             "EXPIRE key seconds [condition: NX | XX | GT | LT]@7.0.0",
             "Sets a key's time to live in seconds.",
@@ -70,12 +71,11 @@ extension KeyCommands {
             flags: [.write, .fast], keys: "RW access delete, OW insert",
             body: .write(renamenx, peek: peekRenamenx, weigh: weighRename)),
         Command(
-            "TOUCH key [key ...]", "Counts which of the given keys exist.",
+            "TOUCH key [key ...]", "Notes that keys are used, and counts those that exist.",
             since: "3.2.1", group: .generic, complexity: "O(N) for N keys.",
             flags: [.readonly, .fast], keys: "RO",
             tips: "request_policy:multi_shard response_policy:agg_sum",
-            differs: "Counts only: accesses of keys are not tracked.",
-            body: .read(exists)),
+            body: .read(count(touches: true))),
         Command(
             "TTL key", "Answers a key's time to live in seconds.",
             since: "1.0.0", group: .generic, complexity: "O(1)", flags: [.readonly, .fast],

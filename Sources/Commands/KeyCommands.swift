@@ -25,23 +25,22 @@ enum KeyCommands {
         return true
     }
 
-    static let exists: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        reply.integer(count(keyspace, request, &context))
+    /// `EXISTS`, and `TOUCH`, which uses the keys.
+    static func count(touches: Bool) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            var present = 0
+            for index in 1..<request.count {
+                let place =
+                    touches
+                    ? context.locate(request[index], in: keyspace)
+                    : context.inspect(request[index], in: keyspace)
+                if place.isPresent { present += 1 }
+            }
+            reply.integer(present)
+        }
     }
 
     static let type: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        reply.simple(context.locate(request[1], in: keyspace).type?.name ?? "none")
-    }
-
-    private static func count(
-        _ keyspace: borrowing Keyspace, _ request: borrowing Request,
-        _ context: inout ExecutionContext
-    ) -> Int {
-        var present = 0
-        for index in 1..<request.count
-        where context.locate(request[index], in: keyspace).isPresent {
-            present += 1
-        }
-        return present
+        reply.simple(context.inspect(request[1], in: keyspace).type?.name ?? "none")
     }
 }

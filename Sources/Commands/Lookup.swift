@@ -4,8 +4,15 @@ import RESP
 extension ExecutionContext {
     // MARK: Hot path
 
-    /// Looks `key` up, judging its end by ``now``, and notes an end that is not certain.
+    /// Looks `key` up in order to use it.
     mutating func locate(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
+        let place = inspect(key, in: keyspace)
+        keyspace.noteUse(at: place, time: present, seed: seed)
+        return place
+    }
+
+    /// Looks `key` up, judging its end by ``now``, and notes an end that is not certain. That is no use of it.
+    mutating func inspect(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
         let judged = fault == .expiryByPresentClock ? present : now
         let place = keyspace.locate(key, slot: slot, now: judged)
         if place.end > judged, place.end <= present { report.sawUncertainDeadline = true }

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// `OBJECT` and `MEMORY`: how keys are kept.
@@ -14,7 +15,7 @@ enum ObjectCommands {
     /// A string is named after its value, whatever commands have made it; a hash after how this replica
     /// keeps it.
     static let encoding: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        let place = context.locate(request[2], in: keyspace)
+        let place = context.inspect(request[2], in: keyspace)
         switch place.type {
         case nil: reply.null()
         case .string:
@@ -34,18 +35,28 @@ enum ObjectCommands {
 
     /// No two keys share a value.
     static let refcount: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        let place = context.locate(request[2], in: keyspace)
+        let place = context.inspect(request[2], in: keyspace)
         if place.isPresent { reply.integer(1) } else { reply.null() }
     }
 
-    static let idletime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        guard context.locate(request[2], in: keyspace).isPresent else { return reply.null() }
-        throw CommandError("ERR idle times of keys are not tracked")
+    /// `OBJECT IDLETIME` and `OBJECT FREQ`. Below their level `ONCE` may keep the reply, which all replicas must agree on.
+    private static func use(
+        formerError: String, _ number: @escaping @Sendable (KeyUse, Int64) -> UInt32
+    ) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            let place = context.inspect(request[2], in: keyspace)
+            guard place.isPresent else { return reply.null() }
+            guard context.level >= ApplyLevel.collections else { throw CommandError(formerError) }
+            reply.integer(Int(number(keyspace.use(at: place), context.present)))
+        }
     }
 
-    static let freq: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        guard context.locate(request[2], in: keyspace).isPresent else { return reply.null() }
-        throw CommandError("ERR access frequencies of keys are not tracked")
+    private static let idletime = use(formerError: "ERR idle times of keys are not tracked") {
+        $0.idleSeconds(at: $1)
+    }
+
+    private static let freq = use(formerError: "ERR access frequencies of keys are not tracked") {
+        $0.frequency(at: $1)
     }
 
     // MARK: MEMORY
@@ -61,7 +72,7 @@ enum ObjectCommands {
             guard samples >= 0 else { throw .syntax }
             index += 2
         }
-        let place = context.locate(request[2], in: keyspace)
+        let place = context.inspect(request[2], in: keyspace)
         guard place.isPresent else { return reply.null() }
         let isAll = samples == 0 || samples > Int64(Int.max)
         let limit = isAll ? .max : Int(samples)
@@ -90,18 +101,21 @@ enum ObjectCommands {
                     body: .read(encoding)),
                 Command(
                     "OBJECT FREQ key",
-                    "Answers null without the key, else an error: accesses are not counted.",
+                    "Answers how often a key is used, on a logarithmic scale up to 255.",
                     since: "4.0.0", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
-                    differs: "An error for every key, whatever `maxmemory-policy` is.",
+                    differs:
+                        "Works whatever `maxmemory-policy` is. Reads count only on the leader that has"
+                        + " answered them, until it is restarted.",
                     body: .read(freq)),
                 .help(of: "OBJECT", since: "6.2.0", .generic),
                 Command(
                     "OBJECT IDLETIME key",
-                    "Answers null without the key, else an error: accesses are not timed.",
+                    "Answers for how many seconds a key has not been used.",
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
-                    differs: "An error for every key.",
+                    differs:
+                        "Reads count only on the leader that has answered them, until it is restarted.",
                     body: .read(idletime)),
                 Command(
                     "OBJECT REFCOUNT key", "Answers how many keys share the value of a key: 1.",

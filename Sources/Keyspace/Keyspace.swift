@@ -41,6 +41,8 @@ package struct Keyspace: ~Copyable {
 
     /// What each key gets that is made or changed: the low 32 bits of the index that the present entry of the log has.
     package var version: UInt32 = 0
+    /// Keys that have come with a snapshot count as used at this time.
+    package var snapshotTime: Int64 = 0
     /// What has changed, for whoever listens.
     package var changes = KeyChanges()
     /// Entries of another era have yet to be written by the snapshot under way. Without a snapshot all
@@ -223,6 +225,7 @@ package struct Keyspace: ~Copyable {
 
     mutating func link(_ entry: Entry, at place: inout Place) {
         note(.value, of: entry)
+        entry.use = place.now == .min ? .unknown : KeyUse(at: place.now)
         tables[place.table].insert(entry, hash: place.hash, secret: hashSecret)
         count(entry, by: 1)
         byteCount += Self.accountedByteCount(entry)

@@ -12,6 +12,8 @@ struct CommandRunner: ~Copyable {
     /// Writes that a peek has answered.
     private(set) var peekedCount = 0
     private var lastToken: UInt64 = 0
+    var seed: UInt64 = 0
+    var level = ApplyLevel.first
     /// Whether keys that have expired are removed before each write.
     var expiresFirst = false
 
@@ -81,7 +83,7 @@ struct CommandRunner: ~Copyable {
         guard command.acceptsCount(request.count) else {
             throw .wrongArgumentCount(command.fullName)
         }
-        var context = ExecutionContext(now: now)
+        var context = ExecutionContext(now: now, seed: seed, level: level)
         context.shard.lastToken = lastToken
         defer { lastToken = context.shard.lastToken }
         switch command.body {

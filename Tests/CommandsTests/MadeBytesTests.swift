@@ -53,7 +53,7 @@ import Testing
             ("RENAME s s", 0), ("RENAME h t", 0), ("RENAME l t", 0),
             // However a hash is kept.
             ("COPY h t", 6 + 3 * 512), ("COPY l t", 6 + 3 * 512),
-            ("SETRANGE s 2 abcdefgh", 0), ("SETRANGE s 5 a", 0), ("SETRANGE s 8 abc", 3),
+            ("SETRANGE s 2 abcde", 0), ("SETRANGE s 5 a", 0), ("SETRANGE s 6 a", 1),
             ("SETRANGE t 100 a", 100), ("SETRANGE t 100 \"\"", 0), ("SET s 1", 0),
             ("APPEND s 1", 0),
         ])

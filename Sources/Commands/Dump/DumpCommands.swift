@@ -27,8 +27,8 @@ enum DumpCommands {
             flags: [.write, .denyOOM], keys: "OW update", categories: [.keyspace, .dangerous],
             level: ApplyLevel.collections,
             differs: "Takes payloads of Redis up to 8.8 and of Valkey up to 9.1, but no arrays or"
-                + " values of modules, and always checks them fully. `IDLETIME` and `FREQ` have no"
-                + " effect. Refused: more than 128 MiB after decompression, with 16 bytes for each"
+                + " values of modules, and always checks them fully."
+                + " Refused: more than 128 MiB after decompression, with 16 bytes for each"
                 + " string or number; more than about 2 million elements of a list, 700,000 of a"
                 + " set, 500,000 of a hash or stream, 170,000 of a sorted set.",
             body: .write(restore, weigh: weighRestore)),
@@ -80,6 +80,7 @@ enum DumpCommands {
         try context.willPass(value.effort.count, of: value.effort.type)
         try context.willMake(weight(of: value, payload: request[3]))
         try value.store(as: request[1], at: &place, deadline: deadline, in: &keyspace)
+        if place.isPresent { keyspace.setUse(options.use(now: context.now), at: place) }
         reply.ok()
     }
 

@@ -1,13 +1,14 @@
 import Keyspace
 import RESP
 
-/// The arguments of `RESTORE` behind the payload. `IDLETIME` and `FREQ` are only checked: accesses are not tracked.
+/// The arguments of `RESTORE` behind the payload.
 struct RestoreOptions {
     private(set) var replaces = false
     private var isAbsolute = false
+    private var idleSeconds: Int64?
+    private var frequency: UInt8?
 
     init(parsing request: borrowing Request) throws(CommandError) {
-        var (hasIdleTime, hasFrequency) = (false, false)
         var index = 4
         while index < request.count {
             let word = request[index]
@@ -16,22 +17,26 @@ struct RestoreOptions {
                 replaces = true
             } else if word.equalsIgnoringCase("absttl") {
                 isAbsolute = true
-            } else if word.equalsIgnoringCase("idletime"), index < request.count, !hasFrequency {
-                guard try request[index].integerArgument() >= 0 else {
+            } else if word.equalsIgnoringCase("idletime"), index < request.count, frequency == nil {
+                idleSeconds = try request[index].integerArgument()
+                guard idleSeconds ?? 0 >= 0 else {
                     throw CommandError("ERR Invalid IDLETIME value, must be >= 0")
                 }
-                hasIdleTime = true
                 index += 1
-            } else if word.equalsIgnoringCase("freq"), index < request.count, !hasIdleTime {
-                guard try 0...255 ~= request[index].integerArgument() else {
+            } else if word.equalsIgnoringCase("freq"), index < request.count, idleSeconds == nil {
+                frequency = UInt8(exactly: try request[index].integerArgument())
+                guard frequency != nil else {
                     throw CommandError("ERR Invalid FREQ value, must be >= 0 and <= 255")
                 }
-                hasFrequency = true
                 index += 1
             } else {
                 throw .syntax
             }
         }
+    }
+
+    func use(now: Int64) -> KeyUse {
+        KeyUse(at: now, idleSeconds: idleSeconds ?? 0, frequency: frequency)
     }
 
     /// The deadline that the argument `ttl` stands for; it may have passed.

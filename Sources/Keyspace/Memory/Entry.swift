@@ -12,7 +12,8 @@ import Glibc
 /// 20  expiry index  UInt32  where the expiry heap holds the entry, `notInHeap` if it doesn't; of a
 ///                           field, where its former deadline is kept
 /// 24  the key, then the value
-///     mark          of a cached string, in front of the version: see ``CacheMark``
+///     mark          of a cached string, in front of the use: see ``CacheMark``
+///     use           UInt32  of a key: see ``KeyUse``
 ///     version       UInt32  of a key, the last bytes of the block: see ``Keyspace/version``; a field has none
 /// ```
 ///
@@ -29,7 +30,8 @@ import Glibc
 @safe struct Entry {
     static let headerByteCount = 24
     static let linkByteCount = 16
-    private static let versionByteCount = 4
+    /// Of a key's use and version.
+    private static let footerByteCount = 8
     static let noDeadline = Int64.max
     static let notInHeap = UInt32.max
     /// A key's byte count leaves this bit free, and the next one: no block has as many bytes.
@@ -64,7 +66,7 @@ import Glibc
 
     static func granules(forByteCount byteCount: Int) -> Int { (byteCount + 7) / 16 }
 
-    /// An entry without a deadline whose value is not written yet. A key gets its version with its place in a table.
+    /// An entry without a deadline whose value is not written yet. A key gets its use and version with its place in a table.
     static func allocate(
         key: Span<UInt8>, type: ValueType, valueByteCount: Int, capacity: Int, hasLinks: Bool,
         era: UInt32
@@ -72,7 +74,7 @@ import Glibc
         let prefix = hasLinks ? linkByteCount : 0
         let granules = granules(
             forByteCount: headerByteCount + key.count + capacity
-                + (hasLinks ? 0 : versionByteCount))
+                + (hasLinks ? 0 : footerByteCount))
         precondition(granules < 1 << 26, "an entry of \(granules) granules")
         let block = UnsafeMutableRawPointer.allocate(
             byteCount: prefix + granules * 16 + 8, alignment: 16)
@@ -88,7 +90,7 @@ import Glibc
         spare: inout SpareBlock
     ) -> Entry {
         let granules = granules(
-            forByteCount: headerByteCount + key.count + capacity + versionByteCount)
+            forByteCount: headerByteCount + key.count + capacity + footerByteCount)
         guard let block = unsafe spare.take(granules * 16 + 8) else {
             return allocate(
                 key: key, type: type, valueByteCount: valueByteCount, capacity: capacity,
@@ -181,13 +183,18 @@ import Glibc
         }
     }
     /// How many bytes a key's value may have without another block.
-    var valueCapacity: Int { fieldCapacity - Self.versionByteCount }
+    var valueCapacity: Int { fieldCapacity - Self.footerByteCount }
     /// The same for the value of a field.
     var fieldCapacity: Int { blockByteCount - Self.headerByteCount - keyByteCount }
     /// Of a key's entry: which entry of the log has changed the key last, see ``Keyspace/version``.
     var version: UInt32 {
-        get { field(at: blockByteCount - Self.versionByteCount) }
-        nonmutating set { set(newValue, at: blockByteCount - Self.versionByteCount) }
+        get { field(at: blockByteCount - 4) }
+        nonmutating set { set(newValue, at: blockByteCount - 4) }
+    }
+    /// Of a key's entry.
+    var use: KeyUse {
+        get { KeyUse(word: field(at: blockByteCount - Self.footerByteCount)) }
+        nonmutating set { set(newValue.word, at: blockByteCount - Self.footerByteCount) }
     }
     var expiryIndex: UInt32 {
         get { field(at: 20) }

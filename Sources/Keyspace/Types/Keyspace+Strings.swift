@@ -165,6 +165,7 @@ extension Keyspace {
         _ entry: Entry, with replacement: Entry, at place: borrowing Place
     ) {
         replacement.version = version
+        replacement.use = entry.use
         tables[place.table].replace(entry, with: replacement, hash: place.hash)
         expiries.replace(entry, with: replacement, hash: place.hash)
         byteCount += Self.accountedByteCount(replacement) - Self.accountedByteCount(entry)

@@ -105,6 +105,12 @@ extension StateMachine {
 
     // MARK: Snapshots
 
+    /// Says when the snapshot was taken that the keys have come from.
+    func setSnapshotTime(_ time: Int64) {
+        keyspace.snapshotTime = time
+        for database in numberedDatabases { database.keyspace.snapshotTime = time }
+    }
+
     /// Begins a snapshot of the present state.
     ///
     /// - Returns: The bytes of its first block.

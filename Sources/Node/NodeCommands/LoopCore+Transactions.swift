@@ -331,7 +331,8 @@ private let wordByteCount = 64
 
 /// Commands whose replies tell how one replica keeps its data, or go by that.
 private let repliesOfOneReplica = [
-    "object|encoding", "memory|usage", "hscan", "sscan", "zscan", "scan", "keys", "randomkey",
+    "object|encoding", "object|freq", "object|idletime", "memory|usage", "hscan", "sscan", "zscan",
+    "scan", "keys", "randomkey",
 ]
 
 /// Subcommands of `CLIENT` that only tell something of the connection itself.

@@ -47,6 +47,7 @@ extension Replicas {
     private mutating func load(_ index: ShardIndex, using services: inout LoopServices) {
         do throws(DecodingFailure) {
             try shards[index].machine.load(byteCount: services.settings.snapshotChunkByteCount)
+            shards[index].machine.setSnapshotTime(shards[index].appliedStamp)
         } catch {
             hasFailed = true
             services.outbox.add(

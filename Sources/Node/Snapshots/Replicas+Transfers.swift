@@ -370,6 +370,7 @@ extension Replicas {
         dropPartlyApplied(of: index, using: &services)
         forgetWaiters(of: index, using: &services)
         machine.install(received.reader)
+        machine.setSnapshotTime(metadata.stamp)
         shards[index].appliedIndex = metadata.index
         shards[index].appliedTerm = metadata.term
         shards[index].appliedStamp = max(shards[index].appliedStamp, metadata.stamp)
