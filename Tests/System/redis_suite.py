@@ -18,7 +18,9 @@ FOLDER = ROOT / "Tests/RedisSuite"
 VERSION = "7.0.15"
 OPTIONS = [
     "--ignore-encoding", "--ignore-digest", "--durable",
-    "--tags", "-needs:debug -needs:repl -slow"]
+    "--tags", "-needs:debug -needs:repl"]
+# Of these the suite calls all tests slow. Of other units such tests are left out.
+ALL_SLOW = ["type/list-2", "querybuf"]
 
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 STATUS = re.compile(r"\[(?:\d+/\d+ )?([A-Za-z]+)\]: (.*)")
@@ -118,6 +120,7 @@ def run_unit(suite, unit, port, flags, skipped=(), environment=None, timeout=300
         # The suite's own processes meet on one of the 32 ports before the base port.
         process = subprocess.Popen(
             ["./runtest", "--host", "127.0.0.1", "--port", str(port), *flags, *OPTIONS,
+             *([] if unit in ALL_SLOW else ["--tags", "-slow"]),
              "--baseport", str(free_base_port() + 32), "--timeout", str(timeout),
              "--skipfile", file.name, "--single", f"unit/{unit}"],
             cwd=suite, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -193,3 +196,16 @@ def suite_with(unit, source):
             os.symlink(f"{original}/{name}", f"{path}/{name}")
         os.symlink(source, f"{path}/tests/unit/{unit}.tcl")
         yield path
+
+
+@contextlib.contextmanager
+def suite_for(unit):
+    """The suite, or a copy in which a unit runs that wants a server of its own but doesn't need one."""
+    if unit != "info":
+        yield fetch()
+        return
+    with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
+        copy.write(original.read().replace('"external:skip"', ""))
+        copy.flush()
+        with suite_with(unit, copy.name) as path:
+            yield path

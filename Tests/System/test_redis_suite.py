@@ -8,16 +8,19 @@ import contextlib
 import sys
 
 from harness import CALM, LONG, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
-from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit
+from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit, suite_for
 
 suite = Suite("redis_suite")
 
 # protocol is the first, since some of the others leave limits as they changed them.
 UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
          "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
-         "expire", "keyspace", "scan", "multi", "info-command", "quit"]
+         "expire", "keyspace", "scan", "multi", "info-command", "quit", "type/list-2", "latency-monitor", "info",
+         "querybuf", "pause"]
 # Nearly all of their time goes into random trials, of which test_collections.py and its like have shorter ones.
-SLOWEST = ["type/list-3", "bitops", "hyperloglog", "geo"]
+SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo"]
+# These look at what a node has counted, which is what it has done itself. So they get a node that forwards nothing.
+COUNTING = ["latency-monitor", "info"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
 
@@ -33,10 +36,11 @@ class Setup:
 
     def check(self, unit, skips):
         skipped = skips.names.get(unit, [])
-        theirs = run_unit(fetch(), unit, self.redis_port, self.flags)
-        self.passed[unit] = theirs.passed
-        assert not self.hangs, "an earlier unit hung on this listener"
-        ours, problems = self.run(unit, skipped)
+        with suite_for(unit) as folder:
+            theirs = run_unit(folder, unit, self.redis_port, self.flags)
+            self.passed[unit] = theirs.passed
+            assert not self.hangs, "an earlier unit hung on this listener"
+            ours, problems = self.run(folder, unit, skipped)
         self.hangs = ours.timed_out
         problems += judge(ours, theirs, skipped) + [
             f"node {node['number']} is {node['state']}"
@@ -54,8 +58,8 @@ class Cluster(Setup):
 
     name, flags = "cluster", ["--cluster-mode"]
 
-    def run(self, unit, skipped):
-        return run_unit(fetch(), unit, self.nodes.nodes[0]["cluster_port"], self.flags, skipped), []
+    def run(self, folder, unit, skipped):
+        return run_unit(folder, unit, self.nodes.nodes[0]["cluster_port"], self.flags, skipped), []
 
 
 class Plain(Setup):
@@ -65,10 +69,16 @@ class Plain(Setup):
     # After a CONFIG SET, other nodes may still refuse writes for a moment.
     flags = ["--singledb", "--tags", "-needs:config-maxmemory"]
 
-    def run(self, unit, skipped):
+    def __init__(self, nodes, redis_port, alone):
+        super().__init__(nodes, redis_port)
+        self.alone = alone
+
+    def run(self, folder, unit, skipped):
+        if unit in COUNTING:
+            return run_unit(folder, unit, self.alone.nodes[0]["plain_port"], self.flags, skipped), []
         port = wait_until(self.forwarding_port, 20, "a node that forwards everything")
         before = forwards(port)
-        ours = run_unit(fetch(), unit, port, self.flags, skipped)
+        ours = run_unit(folder, unit, port, self.flags, skipped)
         count = forwards(port) - before
         return ours, [] if count else ["no request was forwarded to another node"]
 
@@ -105,7 +115,7 @@ def main(arguments):
         for nodes in (three, one):
             nodes.wait_ready()
         setups = [
-            Plain(three, stack.enter_context(redis_server())[0]),
+            Plain(three, stack.enter_context(redis_server())[0], one),
             Cluster(one, stack.enter_context(redis_cluster_node()))]
 
         for setup in setups:

@@ -104,6 +104,12 @@ package struct CommandCalls: Sendable {
         return endsRun || runCount == run.count ? endRun() : 0
     }
 
+    /// Counts a call that has no time of its own.
+    mutating func count(_ row: Int, failed: Bool) {
+        counts[row].calls += 1
+        if failed { counts[row].failed += 1 }
+    }
+
     /// A subrequest, or another part of a split command, was executed since the last call, or since
     /// ``begin()``. It doesn't count as a call.
     ///

@@ -204,9 +204,10 @@ extension LoopCore {
         let index = requester.session
         if services.connections[index].transaction.hasFailed {
             services.connections[index].transaction.end()
-            return services.refuse(
+            _ = services.refuse(
                 requester,
                 CommandError("EXECABORT Transaction discarded because of previous errors."))
+            return .executed
         }
         guard services.connections[index].transaction.concernsShard else {
             let replies = answerNodeCommands(of: index, now: now)

@@ -368,7 +368,7 @@ extension Replicas {
         let waiter = machine.waitingReads[place.number]
         let client = machine.waitingReads.client(of: place.number)
         machine.waitingReads.remove(place.number)
-        answerUnblocked(client, place, ending, using: &services)
+        answerUnblocked(client, waiter, place, ending, using: &services)
         guard ending == .timeOut, let waiter, let ticket = client.map(ReplyTicket.init(decoding:))
         else { return }
         readNow(waiter, on: place.shard, for: ticket, now: now, using: &services)
@@ -425,10 +425,10 @@ extension Replicas {
             return serveWaiters(
                 for: keys, on: shard, context: &context, now: now, using: &services)
         }
-        let client = machine.waiters.client(of: number)
+        let (client, waiter) = (machine.waiters.client(of: number), machine.waiters[number])
         if ending == .gone { machine.waiters.drop(number) } else { machine.waiters.remove(number) }
         answerUnblocked(
-            client, WaitingPlace(shard: shard, number: number, isRead: false), ending,
+            client, waiter, WaitingPlace(shard: shard, number: number, isRead: false), ending,
             using: &services)
         serveWaiters(for: keys, on: shard, context: &context, now: now, using: &services)
     }
@@ -450,12 +450,17 @@ extension Replicas {
     }
 
     private mutating func answerUnblocked(
-        _ client: [UInt8]?, _ place: WaitingPlace, _ ending: WaitEnding,
-        using services: inout LoopServices
+        _ client: [UInt8]?, _ waiter: WaiterQueue.Waiter?, _ place: WaitingPlace,
+        _ ending: WaitEnding, using services: inout LoopServices
     ) {
         guard let ticket = client.map(ReplyTicket.init(decoding:)) else { return }
         noteEnd(of: place, for: ticket, using: &services)
-        if ending == .error { services.fail(ticket, CommandError.unblockedByClient.text) }
+        guard ending == .error else { return }
+        services.fail(ticket, CommandError.unblockedByClient.text)
+        var frame = RequestFrame()
+        if let waiter, let row = services.executor.parseKept(waiter.request.span, into: &frame) {
+            services.executor.calls.count(row, failed: true)
+        }
     }
 
     /// Ends the waits whose time is over, and those of clients that are gone.
