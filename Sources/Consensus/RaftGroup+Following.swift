@@ -16,7 +16,8 @@ extension RaftGroup {
             return
         }
         if message.term == term, let leader, leader.replica != message.from.replica,
-            reject(message.from, "it leads term \(term), as \(leader) does", into: &effects)
+            reject(
+                message.from, "it leads term \(term), as node \(leader.node) does", into: &effects)
         {
             return
         }

@@ -70,6 +70,16 @@ import Testing
         }
     }
 
+    @Test("is a node that was given up and is back, and two that contradict each other")
+    func afterRecovery() {
+        var report = healthy()
+        report.leaving = [.init(node: report.nodes[1].id, successor: nil, replicas: 2)]
+        report.warnings = ["node 1 is refused, as they contradict each other: it leads term 3"]
+        let problems = report.findProblems()
+        #expect(problems.map(\.severity) == [.critical, .warning])
+        #expect(problems.last?.advice?.hasPrefix("Stop it.") == true)
+    }
+
     @Test("names a new node for one lost node only")
     func spares() {
         var report = healthy()

@@ -303,8 +303,9 @@ extension HomeCore {
                 + "node, and then: martlet cluster replace \(node) NEW-ID"
         case .contradiction:
             "node \(label(node)) is refused until it is started again. One of the two has lost data, as "
-                + "they contradict each other: \(linkBook.contradictions[node]?.text ?? ""). Replace the one "
-                + "that several nodes refuse; after a recovery, those that were given up then"
+                + "they contradict each other: \(linkBook.contradictions[node]?.text ?? ""). If nodes were "
+                + "given up by martlet cluster recover, stop those at once: both sides may confirm writes. "
+                + "Otherwise replace the node that several others refuse"
         // The one is over soon, or the node ends by itself; the other has a line of its own.
         case .otherProcess, .mutual: nil
         }

@@ -23,7 +23,10 @@ struct RuntimeStatusSource: StatusSource {
         let age = SystemClock.now().boot.milliseconds(since: startedAt.boot)
         if age < Self.startMilliseconds, report.cluster.id != nil, !report.missing.isEmpty {
             let start = Problem(
-                severity: .critical, what: "This node isn't ready yet: it has just started",
+                severity: .critical,
+                what:
+                    "This node has just started, and isn't ready yet: "
+                    + report.missing.joined(separator: "; "),
                 since: startedAt.wallMilliseconds)
             report.problems = [start] + report.findProblems(isStarting: true)
             return report

@@ -74,7 +74,9 @@ struct AdminClient: Sendable {
     private func post(_ request: some Encodable, to path: String) async throws {
         let (status, body) = try await get(path, posting: try JSONEncoder().encode(request))
         guard status != 404 else {
-            throw CommandFailure(.unavailable, "the release that runs at \(address) can't do this")
+            throw CommandFailure(
+                .unavailable,
+                "the release that runs at \(address) can't do this: upgrade that server first")
         }
         guard status == 202 else { throw failure(path, status, body) }
     }

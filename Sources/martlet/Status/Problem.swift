@@ -254,6 +254,9 @@ extension StatusReport {
                 return Problem(
                     severity: isRefusing ? .critical : .warning, what: text, advice: memoryAdvice)
             }
+            if text.firstRange(of: " contradict each other") != nil {
+                return Problem(severity: .critical, what: text)
+            }
             let isSlow = text.firstRange(of: " is slow: ") != nil
             return Problem(
                 severity: .warning, what: text,
@@ -303,6 +306,16 @@ extension StatusReport {
                     + "disk of that machine.")
         }
         let leaving = (leaving ?? []).map { departure in
+            if departure.successor == nil, departure.replicas > 0,
+                let back = nodes.first(where: { $0.id == departure.node && $0.isAlive })
+            {
+                return Problem(
+                    severity: .warning,
+                    what: "\(back.shownName) was given up, and runs again with its old data folder",
+                    advice:
+                        "Stop it. Start an empty server, and let that take its place: martlet cluster "
+                        + "replace \(commandName(of: back)) NEW-ID")
+            }
             let successor = departure.successor.map { ", and \(shownName($0)) takes its place" }
             return Problem(
                 severity: .note,

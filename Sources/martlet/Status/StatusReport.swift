@@ -213,7 +213,9 @@ struct StatusReport: Codable, Equatable, Sendable {
         if !leaderless.isEmpty { reasons.append(sentence(onLeaderless: leaderless)) }
         if let behind {
             let entries =
-                behind.compactMap(\.entries).max().map { ", by up to \($0) entries" } ?? ""
+                behind.compactMap(\.entries).filter { $0 > 0 }.max().map {
+                    ", by up to \($0) entries"
+                } ?? ""
             reasons.append(
                 "this node is behind the leader of \(Self.list(behind.map(\.shard)))\(entries)")
         }
