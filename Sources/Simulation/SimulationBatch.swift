@@ -63,7 +63,8 @@ package struct SimulationBatch: Sendable {
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
             "\(marks.elections) elections, \(marks.crashes) crashes, \(marks.powerCuts) power cuts, "
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
-            "marks: " + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
+            "faults and rare paths that were met: "
+                + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
         ]
     }
 

@@ -69,6 +69,7 @@ struct SimulateCommand: ParsableCommand {
         if let bug { return try judge(bug, batch) }
         for fault in batch.faults { Console.print("FAILED \(fault)") }
         if !batch.faults.isEmpty { throw ExitCode.failure }
+        Console.print("nothing was violated")
     }
 
     private func show(_ seed: UInt64) throws {
@@ -97,7 +98,7 @@ struct SimulateCommand: ParsableCommand {
 
 extension PlantedBug: ExpressibleByArgument {}
 
-/// `FIRST..LAST`, both included.
+/// `FIRST..LAST`, both included, or one seed.
 struct SeedRange: ExpressibleByArgument {
     let first: UInt64
     let last: UInt64
@@ -108,6 +109,10 @@ struct SeedRange: ExpressibleByArgument {
     }
 
     init?(argument: String) {
+        if let seed = UInt64(argument), seed < .max {
+            self.init(first: seed, last: seed)
+            return
+        }
         guard let dots = argument.firstRange(of: ".."),
             let first = UInt64(argument[..<dots.lowerBound]),
             let last = UInt64(argument[dots.upperBound...]), first <= last, last < .max
