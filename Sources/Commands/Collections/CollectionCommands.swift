@@ -94,7 +94,8 @@ extension ExecutionContext {
         guard count * cost <= Self.passLimit else {
             throw CommandError(
                 "ERR the command would work on \(count) elements while all other clients wait; "
-                    + "the most is \(Self.passLimit / cost). Nothing was done")
+                    + "the most is \(Self.passLimit / cost). Nothing was done: work on fewer at a time"
+            )
         }
         report.add(commonWork: count * cost)
     }
