@@ -1,0 +1,202 @@
+// The engine's state, and what its files offer each other.
+//
+// An engine is one mapping, the arena, at a multiple of 4 GiB. So the lower 32 bits of an object's address are the same
+// on every replica, and the upper ones lead to its engine.
+//
+//   | engine | base: libraries | program's code | library's data | what the run makes ...  | output ... |
+//            |<------------- frozen ----------->|
+//                              |<------- program's image ------->|
+#ifndef CLUA_ENGINE_H
+#define CLUA_ENGINE_H
+
+#include <setjmp.h>
+
+#include "CLua.h"
+#include "layouts.h"
+
+#define ARENA_ALIGNMENT ((uintptr_t)1 << 32)
+#define HEAP_OFFSET ((size_t)4096)
+#define OUTPUT_OFFSET ((size_t)1280 << 20)
+#define ARENA_BYTE_COUNT (2 * OUTPUT_OFFSET)
+#define SIZE_CLASS_COUNT 128
+#define RECENT_REGION_COUNT 64
+#define HEAD_CAPACITY 768
+// So many bytes are copied, compared or hashed for one unit of work.
+#define BYTES_PER_UNIT 32
+// Instructions between two calls of the hook that counts them.
+#define HOOK_INTERVAL 256
+
+typedef struct {
+  String **buckets;
+  uint32_t bucket_count;
+  uint32_t count;
+} StringSet;
+
+// Each string is in one set. Only the last one changes during a run.
+enum { BASE_STRINGS, CODE_STRINGS, NEW_STRINGS, STRING_SET_COUNT };
+
+// The fields that give a table a meaning of its own in a reply.
+typedef enum {
+  FIELD_ERR,
+  FIELD_OK,
+  FIELD_DOUBLE,
+  FIELD_BIG_NUMBER,
+  FIELD_VERBATIM_STRING,
+  FIELD_FORMAT,
+  FIELD_STRING,
+  FIELD_MAP,
+  FIELD_SET,
+  FIELD_IGNORE_ERROR_STATS,
+  FIELD_COUNT,
+} Field;
+
+// A function that a library has registered. Its texts are in the library's data.
+typedef struct {
+  Value callback;
+  martlet_lua_function description;
+} Registration;
+
+// What begins as zeros in each run.
+typedef struct {
+  // The first free block of each size, as an offset in the arena.
+  uint32_t free_blocks[SIZE_CLASS_COUNT];
+  // A model of the processor's cache (tables.c).
+  uint16_t recent_regions[RECENT_REGION_COUNT];
+  _Alignas(16) char settings[MARTLET_LUA_SETTINGS_BYTE_COUNT];
+  martlet_lua_host host;
+  uint64_t random_state;
+  bool uses_resp3;
+  // While a library is loaded: its functions' names in lower case, as keys; else NULL.
+  Table *function_names;
+  martlet_lua_buffer registrations;
+} RunState;
+
+struct martlet_lua {
+  int64_t work_left;
+  char *frozen_end;
+  char *heap_top;
+  char *heap_limit;
+  StringSet strings[STRING_SET_COUNT];
+  RunState run;
+
+  // A request for the host, or the reply. It is outside the heap, so that it outlasts the heap's pages.
+  size_t output_count;
+  size_t output_capacity;
+  // How far pages may have been touched.
+  char *heap_peak;
+  size_t output_peak;
+
+  jmp_buf stop_point;
+  martlet_lua_ending ending;
+
+  lua_State *L;
+  char *base_end;
+  Table *script_globals;
+  Table *load_globals;
+  Table *function_globals;
+  // The globals of every library's functions: a copy of one of the two above.
+  Table *library_globals;
+  Value *keys_slot;
+  Value *arguments_slot;
+  Value error_handler;
+  String *fields[FIELD_COUNT];
+
+  // Programs are numbered from 1. The code of the resident one is still in the arena.
+  uint64_t program_count;
+  uint64_t resident_program;
+  // The main coroutine with the shared state, and its first frame, as each run finds them.
+  size_t head_count;
+  char head[HEAD_CAPACITY];
+  Frame first_frame;
+};
+
+// ---- Work (costs.c)
+
+// The engine whose script this thread is running; NULL outside of scripts, and while the host is called.
+extern _Thread_local martlet_lua *martlet_lua_running;
+
+// Ends the run at once, past every pcall.
+_Noreturn void martlet_lua_stop(martlet_lua *engine, martlet_lua_ending ending);
+void martlet_lua_count_instructions(lua_State *L, lua_Debug *event);
+
+static inline martlet_lua *engine_of(const void *object) {
+  return (martlet_lua *)((uintptr_t)object & ~(ARENA_ALIGNMENT - 1));
+}
+
+static inline void spend(martlet_lua *engine, int64_t units) {
+  engine->work_left -= units;
+  if (engine->work_left < 0) martlet_lua_stop(engine, MARTLET_LUA_OUT_OF_WORK);
+}
+
+static inline void push_value(lua_State *L, Value value) { *L->top++ = value; }
+static inline Value string_value(String *string) { return (Value){.string = string, .tag = LUA_TSTRING}; }
+static inline Value table_value(Table *table) { return (Value){.table = table, .tag = LUA_TTABLE}; }
+
+// ---- Memory (arena.c)
+
+martlet_lua *martlet_lua_map_arena(void);
+// Memory that is never given back during the run.
+void *martlet_lua_take(martlet_lua *engine, size_t count);
+// A `lua_Alloc`. It ends the run instead of failing.
+void *martlet_lua_reallocate(void *engine, void *block, size_t old_count, size_t count);
+// Give pages back to the system if many were used.
+void martlet_lua_trim_heap(martlet_lua *engine);
+void martlet_lua_trim_output(martlet_lua *engine);
+
+// ---- Tables (tables.c)
+
+// A table in the state that appending `count` values to an empty one leaves it in, but all nil.
+Table *martlet_lua_new_list(lua_State *L, size_t count);
+// Writes the first key and value from `position` on into `pair`, and moves past them. Begins at 0.
+bool martlet_lua_next_pair(Table *table, size_t *position, Value pair[2]);
+void martlet_lua_check_writable(lua_State *L, const Table *table);
+
+// ---- Numbers (numbers.c)
+
+// Returns the length: at most 20.
+int martlet_lua_write_integer(int64_t number, char *text);
+
+// ---- Libraries
+
+// Makes all tables of globals (globals.c).
+void martlet_lua_build_globals(lua_State *L);
+// Bound or replace stock functions in the current globals (standard.c, mathematics.c).
+void martlet_lua_adapt_standard(lua_State *L);
+void martlet_lua_adapt_mathematics(lua_State *L);
+// Sets a field of the table on top to a function that may run the present one by `martlet_lua_call_stock`.
+void martlet_lua_guard(lua_State *L, const char *name, lua_CFunction guard);
+int martlet_lua_call_stock(lua_State *L);
+// As `luaL_loadbuffer`, and counts the work (standard.c).
+int martlet_lua_load(lua_State *L, const char *text, size_t count, const char *name);
+
+// Who sees a `redis` table.
+typedef enum { FOR_LOADING, FOR_FUNCTIONS, FOR_SCRIPTS } Audience;
+void martlet_lua_push_redis(lua_State *L, Audience audience);
+// Pushes {err = "CODE text"}. A text of one word gets the code ERR (redis.c).
+void martlet_lua_push_error(lua_State *L, const char *text, size_t count);
+// Raises such a table; `text` begins with its code.
+int martlet_lua_raise(lua_State *L, const char *text);
+// Pushes a table with one field, whose value it pops.
+void martlet_lua_wrap_in_field(lua_State *L, Field field);
+
+// Functions of `redis` (commands.c, functions.c).
+int martlet_lua_call(lua_State *L);
+int martlet_lua_protected_call(lua_State *L);
+int martlet_lua_check_command(lua_State *L);
+int martlet_lua_register_function(lua_State *L);
+
+// ---- Output (replies.c)
+
+static inline martlet_lua_bytes output_of(const martlet_lua *engine) {
+  return (martlet_lua_bytes){(const uint8_t *)engine + OUTPUT_OFFSET, engine->output_count};
+}
+
+void martlet_lua_write(martlet_lua *engine, const char *bytes, size_t count);
+// Writes a type, a number and a line end.
+void martlet_lua_write_head(martlet_lua *engine, char type, int64_t number);
+void martlet_lua_write_bulk(martlet_lua *engine, const char *bytes, size_t count);
+// Writes spaces in place of CR and LF.
+void martlet_lua_write_in_line(martlet_lua *engine, const char *bytes, size_t count);
+void martlet_lua_write_reply(martlet_lua *engine, const Value *value, int version);
+
+#endif

@@ -1,0 +1,191 @@
+// How Lua 5.1.5 lays out its objects on 64-bit machines, and those of its inner functions that the engine calls.
+//
+// Debian installs no headers for these. `martlet_lua_open` checks them against the library that was linked.
+#ifndef CLUA_LAYOUTS_H
+#define CLUA_LAYOUTS_H
+
+#include "libraries.h"
+
+// The start of every object. `next` links strings of one bucket, open upvalues, or else all objects.
+#define OBJECT_HEAD(type) \
+  struct type *next;      \
+  uint8_t tag;            \
+  uint8_t marks
+
+// Its bytes follow, then a zero.
+typedef struct String {
+  OBJECT_HEAD(String);
+  uint8_t keyword;
+  uint32_t hash;
+  size_t count;
+} String;
+
+typedef struct {
+  union {
+    void *object;
+    String *string;
+    struct Table *table;
+    struct Closure *closure;
+    double number;
+    int boolean;
+  };
+  int tag;
+} Value;
+
+typedef struct Node {
+  Value value;
+  Value key;
+  struct Node *next;
+} Node;
+
+typedef struct Table {
+  OBJECT_HEAD(Table);
+  // A set bit says that a metamethod is missing; bit 0 is for `__index`.
+  uint8_t missing_methods;
+  uint8_t node_bits;
+  struct Table *metatable;
+  Value *array;
+  Node *nodes;
+  // No node from here on is free.
+  Node *free_end;
+  void *gray;
+  int array_count;
+} Table;
+
+typedef struct Userdata {
+  OBJECT_HEAD(Userdata);
+  Table *metatable;
+  Table *environment;
+  size_t count;
+} Userdata;
+
+typedef struct Prototype {
+  OBJECT_HEAD(Prototype);
+  Value *constants;
+  uint32_t *code;
+  void *other_lists[5];
+  int upvalue_name_count;
+  int constant_count;
+  int code_count;
+  int other_counts[5];
+  void *gray;
+  uint8_t upvalue_count;
+  uint8_t parameter_count;
+  uint8_t is_variadic;
+  uint8_t register_count;
+} Prototype;
+
+typedef struct Closure {
+  OBJECT_HEAD(Closure);
+  uint8_t is_c;
+  uint8_t upvalue_count;
+  void *gray;
+  Table *environment;
+  // Unless `is_c`.
+  Prototype *prototype;
+} Closure;
+
+typedef struct Upvalue {
+  OBJECT_HEAD(Upvalue);
+  Value *slot;
+} Upvalue;
+
+typedef struct {
+  Value *base;
+  Value *function;
+  Value *top;
+  const uint32_t *instruction;
+  int result_count;
+  int tail_call_count;
+} Frame;
+
+// What all coroutines share; only its first fields.
+typedef struct {
+  void *string_table[2];
+  lua_Alloc allocate;
+  void *context;
+  uint8_t white;
+  uint8_t phase;
+  int sweep_index;
+  Table *newest_object;
+} Shared;
+
+struct lua_State {
+  OBJECT_HEAD(lua_State);
+  uint8_t status;
+  Value *top;
+  Value *base;
+  Shared *shared;
+  Frame *frame;
+  const uint32_t *instruction;
+  Value *stack_end;
+  Value *stack;
+  Frame *frames_end;
+  Frame *frames;
+  int stack_count;
+  int frame_count;
+  uint16_t c_call_counts[2];
+  uint8_t hook_mask;
+  uint8_t allows_hook;
+  int hook_interval;
+  int hook_countdown;
+  lua_Hook hook;
+  Value globals;
+  Value environment;
+  Upvalue *open_upvalues;
+};
+
+// The compiler's state for one function; only its first fields.
+typedef struct Compilation {
+  Prototype *prototype;
+  Table *constants;
+  struct Compilation *outer;
+  void *lexer;
+  lua_State *L;
+  void *block;
+  int next_instruction;
+  int last_target;
+  int pending_jumps;
+  int other_counts[3];
+  int16_t variable_count;
+  uint8_t active_variable_count;
+} Compilation;
+
+typedef struct {
+  int position[3];
+  double tokens[4];
+  Compilation *compilation;
+  lua_State *L;
+} Lexer;
+
+typedef struct {
+  int kind;
+  double content;
+  int jumps_if_true;
+  int jumps_if_false;
+} Expression;
+
+static inline const char *bytes_of(const String *string) { return (const char *)(string + 1); }
+
+extern const Value luaO_nilobject_;
+void luaC_link(lua_State *L, void *object, uint8_t tag);
+_Noreturn void luaG_runerror(lua_State *L, const char *format, ...);
+Prototype *luaY_parser(lua_State *L, void *input, void *buffer, const char *name);
+
+// Defined in interning.c and tables.c, so that the linker leaves out Lua's lstring.o and ltable.o.
+String *luaS_newlstr(lua_State *L, const char *bytes, size_t count);
+void luaS_resize(lua_State *L, int count);
+Userdata *luaS_newudata(lua_State *L, size_t count, Table *environment);
+Table *luaH_new(lua_State *L, int array_count, int node_count);
+void luaH_free(lua_State *L, Table *table);
+void luaH_resizearray(lua_State *L, Table *table, int count);
+const Value *luaH_get(Table *table, const Value *key);
+const Value *luaH_getnum(Table *table, int key);
+const Value *luaH_getstr(Table *table, String *key);
+Value *luaH_set(lua_State *L, Table *table, const Value *key);
+Value *luaH_setnum(lua_State *L, Table *table, int key);
+Value *luaH_setstr(lua_State *L, Table *table, String *key);
+int luaH_next(lua_State *L, Table *table, Value *pair);
+int luaH_getn(Table *table);
+
+#endif

@@ -1,0 +1,207 @@
+import CLua
+import Glibc
+import Primitives
+package import RESP
+
+/// Runs scripts, one at a time. How one ends depends on its arguments and on what its commands answer, and on nothing that the
+/// engine has done before (docs/decisions/0047).
+///
+/// Safe because no address that it gives to C, or gets from there, is used after the call.
+@safe package final class LuaEngine {
+    /// Why a text can't be compiled: an error reply.
+    package struct Refusal: Error {
+        package let text: String
+    }
+
+    /// What is run, and under which limit.
+    package struct Job {
+        package var program: LuaProgram
+        /// Which function of a library.
+        package var function: Int
+        package var keyCount: Int
+        package var seed: UInt64
+        /// In units: each is an instruction of Lua's machine, or takes as long.
+        package var workLimit: Int
+        /// Only for a planted bug: the script gets one more argument of so many bytes, which moves its tables.
+        package var padding: Int?
+
+        package init(
+            _ program: LuaProgram, function: Int, keyCount: Int, seed: UInt64, workLimit: Int
+        ) {
+            self.program = program
+            self.function = function
+            self.keyCount = keyCount
+            self.seed = seed
+            self.workLimit = workLimit
+        }
+    }
+
+    package enum Ending: Sendable {
+        /// It has returned, or raised an error. Its reply is written.
+        case answered
+        case outOfWork
+        case outOfMemory
+    }
+
+    /// Does a command for a script: gets the request, writes the reply, and returns how many units that took.
+    package typealias Call = (Span<UInt8>, inout ReplyWriter) -> Int
+
+    /// The most memory that a script may take beside its arguments, in bytes.
+    package static let memoryLimit = 64 << 20
+    /// Compiled texts are kept up to these limits, and then all are dropped.
+    private static let keptLimits = (count: 4096, byteCount: 64 << 20)
+    /// Of `redis.log`, until they are taken.
+    private static let messageLimits = (count: 16, byteCount: 1024)
+
+    /// Made with the first script.
+    private var state: OpaquePointer?
+    private var programs = SortedMap<ScriptID, LuaProgram>()
+    private var keptByteCount = 0
+    private var words: [martlet_lua_bytes] = unsafe []
+    private var answer = ReplyWriter()
+    private let hasCommand: (Span<UInt8>) -> Bool
+    /// What scripts have logged as a notice or a warning.
+    package var messages: [(isWarning: Bool, text: [UInt8])] = []
+    /// Units that compiling has taken; the caller may reset it.
+    package var compileWork = 0
+
+    package init(hasCommand: @escaping (Span<UInt8>) -> Bool) { self.hasCommand = hasCommand }
+
+    deinit { if let state = unsafe state { unsafe martlet_lua_close(state) } }
+
+    private func open() -> OpaquePointer {
+        if let state = unsafe state { return unsafe state }
+        // An error reply would make this replica differ from the others.
+        guard let opened = unsafe martlet_lua_open() else { fatalError("no memory for scripts") }
+        unsafe state = opened
+        return unsafe opened
+    }
+
+    // MARK: Compile
+
+    /// Compiles a text, unless that is done already.
+    package func program(of source: LuaSource) throws(Refusal) -> LuaProgram {
+        // Two texts can be made that have the same SHA-1.
+        if let kept = programs[source.id], kept.text.count == source.text.count {
+            let text = kept.text
+            if text.span.isIdentical(to: source.text.span) { return kept }
+            if unsafe memcmp(text, source.text, text.count) == 0 {
+                kept.text = source.text
+                return kept
+            }
+        }
+        let name = source.id.digits
+        let result = unsafe martlet_lua_compile(
+            open(), martlet_lua_bytes(source.text.span.extracting(source.start...)),
+            martlet_lua_bytes(name.span), source.isLibrary)
+        withExtendedLifetime((name, source)) {}
+        let work = unsafe Int(result.work)
+        compileWork += work
+        guard let compiled = unsafe result.program else {
+            throw Refusal(text: unsafe String(decoding: result.error.buffer, as: UTF8.self))
+        }
+        if programs.count >= Self.keptLimits.count || keptByteCount >= Self.keptLimits.byteCount {
+            programs.removeAll()
+            keptByteCount = 0
+        }
+        let program = unsafe LuaProgram(compiled, of: source.text, work: work)
+        programs[source.id] = program
+        keptByteCount += program.byteCount + source.text.count
+        return program
+    }
+
+    // MARK: Run
+
+    /// Runs a script.
+    ///
+    /// - Parameters:
+    ///   - job: What to run.
+    ///   - request: Such as `EVAL`: its keys and other arguments begin with the fourth word.
+    ///   - reply: Gets the script's reply, unless a limit has ended it.
+    ///   - call: Does the script's commands.
+    /// - Returns: How it has ended, and the units that it took. Both are the same on all replicas.
+    package func run(
+        _ job: Job, _ request: borrowing Request, into reply: inout ReplyWriter, call: Call
+    ) -> (ending: Ending, work: Int) {
+        precondition(
+            job.function < max(1, job.program.functionCount) && job.keyCount <= request.count - 3,
+            "function \(job.function) with \(job.keyCount) keys")
+        unsafe words.removeAll(keepingCapacity: words.capacity <= 1024)
+        for index in 3..<request.count { unsafe words.append(martlet_lua_bytes(request[index])) }
+        let padding = job.padding.map { [UInt8](repeating: 0, count: $0) }
+        if let padding { unsafe words.append(martlet_lua_bytes(padding.span)) }
+        let hasRoom = reply.bytes.count < reply.byteLimit
+        let version = reply.isDiscarding || !hasRoom ? 0 : Int32(reply.version.rawValue)
+        let result = withoutActuallyEscaping(call) { call in
+            var host = Host(engine: self, call: call)
+            return unsafe withUnsafeMutablePointer(to: &host) { host in
+                unsafe words.withUnsafeBufferPointer { words in
+                    var request = unsafe martlet_lua_request(
+                        program: job.program.compiled, function: job.function,
+                        words: words.baseAddress, word_count: words.count, key_count: job.keyCount,
+                        seed: job.seed, work_limit: Int64(job.workLimit), version: version,
+                        host: Host.functions(host))
+                    return unsafe martlet_lua_run(open(), &request)
+                }
+            }
+        }
+        withExtendedLifetime((job, padding)) {}
+        if answer.bytes.capacity > 1 << 20 { answer.bytes = [] }
+        let work = unsafe Int(result.work)
+        if unsafe result.ending == MARTLET_LUA_OUT_OF_WORK { return (.outOfWork, work) }
+        if unsafe result.ending == MARTLET_LUA_OUT_OF_MEMORY { return (.outOfMemory, work) }
+        let written = unsafe result.reply.buffer
+        unsafe reply.relay(written.span)
+        return (.answered, work)
+    }
+
+    /// What C calls back while a script runs.
+    private struct Host {
+        let engine: LuaEngine
+        let call: Call
+
+        static func functions(_ host: UnsafeMutablePointer<Host>) -> martlet_lua_host {
+            unsafe martlet_lua_host(
+                context: host,
+                call: { context, request, version in
+                    unsafe Host.at(context).pointee.answer(request.buffer, version: version)
+                },
+                has_command: { context, name in
+                    let name = unsafe name.buffer
+                    return unsafe Host.at(context).pointee.engine.hasCommand(name.span)
+                },
+                log: { context, level, text in
+                    unsafe Host.at(context).pointee.log(text.buffer, level: level)
+                })
+        }
+
+        private static func at(_ context: UnsafeMutableRawPointer?) -> UnsafeMutablePointer<Host> {
+            guard let context = unsafe context else { preconditionFailure("a call without a host") }
+            return unsafe context.assumingMemoryBound(to: Host.self)
+        }
+
+        private func answer(
+            _ request: UnsafeBufferPointer<UInt8>, version: Int32
+        ) -> martlet_lua_answer {
+            engine.answer.bytes.removeAll(keepingCapacity: true)
+            engine.answer.begin(version: version == 3 ? .three : .two, countsErrors: false)
+            engine.answer.byteLimit = LuaEngine.memoryLimit
+            var work = unsafe call(request.span, &engine.answer)
+            if engine.answer.isTooLong {
+                engine.answer.replaceTooLong(
+                    by: "ERR the reply is too long for a script: more than 64 MiB")
+                work += LuaEngine.memoryLimit / 8
+            }
+            // The engine keeps them until the next call.
+            let bytes = engine.answer.bytes
+            return unsafe martlet_lua_answer(
+                reply: martlet_lua_bytes(bytes.span), work: Int64(work))
+        }
+
+        private func log(_ text: UnsafeBufferPointer<UInt8>, level: Int32) {
+            guard level >= 2, engine.messages.count < LuaEngine.messageLimits.count else { return }
+            unsafe engine.messages.append(
+                (level > 2, [UInt8](text.prefix(LuaEngine.messageLimits.byteCount))))
+        }
+    }
+}
