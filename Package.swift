@@ -43,6 +43,16 @@ let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-colle
 let containers: Target.Dependency = .product(
     name: "BasicContainers", package: "swift-collections")
 
+/// Debian's Lua 5.1 is linked in. Calls of these functions go through `Sources/CLua`, which counts their work.
+let wrapped = [
+    "luaD_precall", "luaD_poscall", "luaD_call", "luaD_throw", "lua_resume", "luaF_findupval",
+    "luaU_undump", "luaX_next", "luaK_concat", "luaK_patchtohere", "luaK_infix", "luaO_str2d",
+    "strcoll", "pow", "__sprintf_chk",
+]
+let lua: [LinkerSetting] =
+    [.unsafeFlags(wrapped.flatMap { ["-Xlinker", "--wrap=\($0)"] })]
+    + [":liblua5.1-bitop.a", ":liblua5.1.a", "crypto", "m"].map { .linkedLibrary($0) }
+
 let package = Package(
     name: "martlet",
     products: [
@@ -65,11 +75,13 @@ let package = Package(
             name: "CXXHash", pkgConfig: "libxxhash", providers: [.apt(["libxxhash-dev"])]),
         .target(name: "CPrimitives"),
         .target(name: "CCrashMarker"),
+        .target(name: "CLua", linkerSettings: lua),
         core("Primitives", ["CPrimitives"]),
         core("RESP", ["Primitives"]),
         core("HTTP", []),
         core("Keyspace", ["Primitives", "RESP", "CPrimitives", "CXXHash"]),
-        core("Commands", ["Primitives", "RESP", "Keyspace"]),
+        core("Lua", ["Primitives", "RESP", "CLua"]),
+        core("Commands", ["Primitives", "RESP", "Keyspace", "Lua"]),
         core("Consensus", ["Primitives", deque]),
         core("Gossip", ["Primitives"]),
         core("Topology", ["Primitives"]),
@@ -78,7 +90,7 @@ let package = Package(
             "Node",
             [
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
-                "Journal", deque, heap, containers,
+                "Journal", "Lua", deque, heap, containers,
             ]),
         core(
             "Simulation",
@@ -108,7 +120,9 @@ let package = Package(
             swiftSettings: strict),
         .target(
             name: "Backup",
-            dependencies: ["Primitives", "RESP", "Keyspace", "Node", "EventLoop", "Client"],
+            dependencies: [
+                "Primitives", "RESP", "Keyspace", "Commands", "Node", "EventLoop", "Client",
+            ],
             swiftSettings: strict),
         .target(
             name: "Settings",
@@ -128,12 +142,13 @@ let package = Package(
             name: "FuzzTargets",
             dependencies: [
                 "Primitives", "RESP", "HTTP", "Keyspace", "Commands", "Consensus", "Gossip",
-                "Topology", "Journal", "Node", "Runtime", "Client",
+                "Topology", "Journal", "Node", "Runtime", "Client", "Lua",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
-        tests("FuzzTests", ["FuzzTargets"], exclude: ["Corpus"]),
+        tests("FuzzTests", ["FuzzTargets", "Primitives"], exclude: ["Corpus"]),
         tests("PrimitivesTests", ["Primitives", "CPrimitives"]),
         tests("RESPTests", ["RESP", "Primitives"], exclude: ["Scripts"]),
+        tests("LuaTests", ["Lua", "RESP"], exclude: ["Scripts"]),
         tests("KeyspaceTests", ["Keyspace", "RESP", "Primitives"], computesMuch: true),
         tests(
             "CommandsTests", ["Commands", "Keyspace", "RESP", "Primitives"],

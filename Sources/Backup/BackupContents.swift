@@ -1,3 +1,4 @@
+import Commands
 import EventLoop
 import Glibc
 package import Keyspace
@@ -20,6 +21,10 @@ package struct BackupSummary: Equatable, Sendable {
     /// Sharded streams that lack partitions, and how many partitions belong to no stream.
     package internal(set) var incompleteStreams: [[UInt8]] = []
     package internal(set) var leftoverPartitionCount = 0
+    /// The texts that `SCRIPT LOAD` has brought to any shard.
+    package private(set) var scripts = Set<[UInt8]>()
+    /// The newest that a shard has.
+    var libraries = StoredLibraries()
     /// Bytes of the large value of each database whose pieces come.
     fileprivate var largeByteCounts = SortedMap<DatabaseID, Int>()
 
@@ -28,7 +33,24 @@ package struct BackupSummary: Equatable, Sendable {
         package var name: [UInt8]
     }
 
+    /// What a backup has of ``Libraries``.
+    struct StoredLibraries: Equatable, Sendable {
+        var version: UInt64 = 0
+        var count = 0
+        /// For `FUNCTION RESTORE`.
+        var payload: [UInt8] = []
+    }
+
+    package var libraryCount: Int { libraries.count }
     package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
+
+    fileprivate mutating func add(_ store: ScriptStore) {
+        scripts.formUnion(store.loadedTexts)
+        guard store.libraries.version > libraries.version else { return }
+        libraries = StoredLibraries(
+            version: store.libraries.version, count: store.libraries.count,
+            payload: store.libraries.payload)
+    }
 
     mutating func count(_ piece: SnapshotPieces.Piece, in database: DatabaseID) {
         if !piece.isFirst || !piece.isLast {
@@ -90,6 +112,7 @@ package enum BackupContents {
                     streams.take(piece, in: database)
                     try visit(piece, database)
                 }
+                if let scripts = shard?.scripts.take() { summary.add(scripts) }
                 continue
             }
             throw .damaged("its parts are out of order before byte \(reader.offset)")
@@ -106,6 +129,8 @@ private struct ShardReader {
     private var databases = SortedMap<DatabaseID, SnapshotPieces>()
     /// The first block holds what belongs to no key.
     private var isBehindFirstBlock = false
+    /// Those of the first block, until they are taken.
+    var scripts: ScriptStore?
 
     init(_ shard: BackupShard) {
         self.shard = shard
@@ -131,6 +156,9 @@ private struct ShardReader {
                 for piece in try pieces(of: database, in: block.dropFirst()) {
                     try visit(piece, database)
                 }
+            } else {
+                scripts = try? ShardHead.scripts(in: blocks.pending, at: block)
+                if scripts == nil { throw damaged("first block") }
             }
             isBehindFirstBlock = true
         }

@@ -67,17 +67,49 @@ package final class Restorer {
         try check(caller, against: checked, replacesKeys: replacesKeys)
         if hasCollections { try checkLevel(caller) }
         willBegin(checked)
+        try restoreScripts(of: checked, caller)
         let restorer = Restorer(
             caller, writeByteLimit: facts.writeByteLimit, without: checked.tooLarge, report: report)
         // With it, the cluster may refuse what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in name == "maxmemory" }
         var refused = try restorer.setParameters(checked.header.parameters) { !isLate($0) }
-        let summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
-            try restorer.write(piece, to: database)
+        let summary: BackupSummary
+        do throws(BackupFailure) {
+            summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
+                try restorer.write(piece, to: database)
+            }
+            try caller.waitForAll()
+        } catch {
+            guard case .unavailable(let cause) = error else { throw error }
+            throw .unavailable(
+                "\(cause)\nThe restore is not complete: keys are missing, and a large one may hold only "
+                    + "some of its bytes, as a string. Mend the cause, and run it again with --replace."
+            )
         }
-        try caller.waitForAll()
         refused += try restorer.setParameters(checked.header.parameters, where: isLate)
         return Outcome(summary: summary, refusedParameters: refused)
+    }
+
+    /// Before any key: a cluster of a lower level refuses them.
+    private static func restoreScripts(
+        of backup: BackupSummary, _ caller: ClusterCaller
+    ) throws(BackupFailure) {
+        func words(_ line: String) -> [[UInt8]] {
+            line.split(separator: " ").map { Array($0.utf8) }
+        }
+        var requests = backup.scripts.map { words("SCRIPT LOAD") + [$0] }
+        if backup.libraryCount > 0 {
+            requests.append(
+                words("FUNCTION RESTORE") + [backup.libraries.payload] + words("REPLACE"))
+        }
+        for request in requests {
+            guard case .error(let error) = try caller.ask(request, slot: SlotID(0)) else {
+                continue
+            }
+            throw .unavailable(
+                "no key was restored: the backup has scripts or functions, which need a cluster of "
+                    + "level \(ApplyLevel.scripts) with room for them: \(error)")
+        }
     }
 
     /// Makes sure that the cluster takes lists, sets and sorted sets, by a write that changes nothing.

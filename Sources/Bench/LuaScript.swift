@@ -1,4 +1,4 @@
-/// What users of Redis run where Martlet has a command. Each is loaded by a load of its own before it is measured.
+/// What users of Redis run, most of it where Martlet has a command too. Each is loaded by a load of its own before it is measured.
 enum LuaScript: CaseIterable {
     /// Frees a lock that is still the caller's.
     case release
@@ -6,6 +6,8 @@ enum LuaScript: CaseIterable {
     case fixedWindow
     /// Counts in two windows, of which the older one counts less and less: nearly exact.
     case slidingWindow
+    /// Calls a hundred commands.
+    case loop
 
     var text: String {
         switch self {
@@ -21,6 +23,7 @@ enum LuaScript: CaseIterable {
                 + "local count = redis.call('GET', KEYS[1] .. window) or 0 "
                 + "if before * (1 - now % ARGV[1] / ARGV[1]) + count + 1 > tonumber(ARGV[2]) then return 0 end "
                 + "redis.call('INCR', KEYS[1] .. window) redis.call('PEXPIRE', KEYS[1] .. window, 2 * ARGV[1]) return 1"
+        case .loop: "for i = 1, 100 do redis.call('SET', KEYS[1], ARGV[1]) end return 1"
         }
     }
 
@@ -30,6 +33,7 @@ enum LuaScript: CaseIterable {
         case .release: "6fbe84d1140fd2047394924af9d845b83c070bec"
         case .fixedWindow: "48c498783e0713464295b58efbb06f20970fe481"
         case .slidingWindow: "4acf86ef97645fbd49a67054d6e7ecb64fcbf825"
+        case .loop: "52925013a6a1048ae122151b040957d951a0d990"
         }
     }
 }

@@ -28,6 +28,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     /// The same by scripts.
     case windowScript = "window-script"
     case slidingScript = "sliding-script"
+    /// A script with a hundred `SET`s.
+    case loopScript = "loop-script"
     /// Loads the scripts.
     case scripts
     case lpush
@@ -58,7 +60,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .xadd: "add:"
         case .xrange, .xreadgroup, .xadd100: "str:"
         case .multi: "mul:"
-        case .lock, .lockScript, .scripts: "lck:"
+        case .lock, .lockScript, .loopScript, .scripts: "lck:"
         case .rate, .windowScript, .slidingScript: "lim:"
         case .lpush: "psh:"
         case .rpop, .lrange, .list100: "lst:"
@@ -74,7 +76,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .hget: .hset
         case .hgetall: .hset10
         case .xrange, .xreadgroup: .xadd100
-        case .lockScript, .windowScript, .slidingScript: .scripts
+        case .lockScript, .windowScript, .slidingScript, .loopScript: .scripts
         case .rpop, .lrange: .list100
         case .sadd, .sismember: .set100
         case .zadd, .zrange, .zrangebyscore: .zset100
@@ -125,6 +127,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .windowScript: [["EVALSHA", LuaScript.fixedWindow.name, "1", key, "60000"]]
         case .slidingScript:
             [["EVALSHA", LuaScript.slidingWindow.name, "1", key, "60000", "1000000000"]]
+        case .loopScript: [["EVALSHA", LuaScript.loop.name, "1", key, value]]
         case .scripts: LuaScript.allCases.map { ["SCRIPT", "LOAD", $0.text] }
         case .lpush: [["LPUSH", key, value]]
         case .rpop: [["RPOP", key], ["LPUSH", key, value]]
@@ -173,7 +176,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .lock, .windowScript: ":"
         case .lockScript: "+OK\r\n:"
         case .rate: "*4\r\n:1\r\n:"
-        case .slidingScript, .sismember: ":1\r\n"
+        case .slidingScript, .loopScript, .sismember: ":1\r\n"
         case .scripts: LuaScript.allCases.map { Self.bulk($0.name) }.joined()
         case .rpop: Self.bulk(value) + ":100\r\n"
         case .lrange: "*100\r\n" + String(repeating: Self.bulk(value), count: 100)
@@ -205,7 +208,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .windowScript: .number(1...Int.max)
         case .lockScript: .number(0...1)
         case .ping, .set, .get, .hget, .hgetall, .xrange, .xreadgroup, .xadd100, .multi,
-            .slidingScript, .scripts, .rpop, .lrange, .sadd, .sismember, .zadd, .zrange,
+            .slidingScript, .loopScript, .scripts, .rpop, .lrange, .sadd, .sismember, .zadd,
+            .zrange,
             .zrangebyscore, .list100, .set100, .zset100:
             nil
         }

@@ -40,26 +40,6 @@ enum AdminCommands {
                 .help(of: "CONFIG"),
             ]),
         .container(
-            "FUNCTION", "Commands about functions, of which there are none yet.",
-            since: "7.0.0", group: .scripting, body: .function,
-            [
-                Command(
-                    "FUNCTION FLUSH [async: ASYNC | SYNC]", "Deletes all functions.",
-                    since: "7.0.0", group: .scripting, complexity: "O(N) for N functions.",
-                    flags: [.write, .noScript],
-                    tips: "request_policy:all_shards response_policy:all_succeeded",
-                    differs: "There are no functions to delete.",
-                    body: .session(.function)),
-                Command(
-                    "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]",
-                    "Describes all functions.",
-                    since: "7.0.0", group: .scripting, complexity: "O(N) for N functions.",
-                    flags: [.noScript], tips: "nondeterministic_output_order",
-                    differs: "There are no functions to list.",
-                    body: .session(.function)),
-                .help(of: "FUNCTION", since: "7.0.0", .scripting),
-            ]),
-        .container(
             "SLOWLOG", "Commands about the commands that took long.",
             since: "2.2.12", group: .server, body: .slowlog,
             [

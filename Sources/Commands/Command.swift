@@ -37,6 +37,8 @@ package final class Command: Sendable {
         /// `peekCount` arguments on.
         case write(
             WriteBody, peek: PeekBody? = nil, peekCount: Int = 0, weigh: WeighBody? = nil)
+        /// Run with the shard's scripts; a read if its flags say so.
+        case script(ScriptCommand)
         /// Run by the node.
         case session(SessionCommand)
     }

@@ -34,13 +34,18 @@ package struct CommandFlags: OptionSet, Sendable {
     /// Its reply has what it takes away from others, or marks as taken: however long it is, it is sent. `COMMAND`
     /// doesn't report it.
     package static let handsOut = CommandFlags(rawValue: 1 << 17)
+    package static let skipMonitor = CommandFlags(rawValue: 1 << 18)
+    /// A request may name no key.
+    package static let noMandatoryKeys = CommandFlags(rawValue: 1 << 19)
 
     /// In the order in which Redis lists them.
     static let names: [(flag: CommandFlags, name: String)] = [
         (.write, "write"), (.readonly, "readonly"), (.denyOOM, "denyoom"), (.admin, "admin"),
         (.noScript, "noscript"), (.blocking, "blocking"), (.loading, "loading"),
-        (.stale, "stale"), (.skipSlowlog, "skip_slowlog"), (.fast, "fast"), (.noAuth, "no_auth"),
-        (.noAsyncLoading, "no_async_loading"), (.noMulti, "no_multi"),
+        (.stale, "stale"), (.skipMonitor, "skip_monitor"), (.skipSlowlog, "skip_slowlog"),
+        (.fast, "fast"), (.noAuth, "no_auth"),
+        (.noMandatoryKeys, "no_mandatory_keys"), (.noAsyncLoading, "no_async_loading"),
+        (.noMulti, "no_multi"),
         (.movableKeys, "movablekeys"), (.allowBusy, "allow_busy"),
     ]
 
@@ -94,7 +99,7 @@ package struct CommandCategories: OptionSet, Sendable {
     init(impliedBy flags: CommandFlags) {
         self = flags.contains(.fast) ? .fast : .slow
         if flags.contains(.write) { insert(.write) }
-        if flags.contains(.readonly) { insert(.read) }
+        if flags.contains(.readonly), !flags.contains(.noMandatoryKeys) { insert(.read) }
         if flags.contains(.admin) { formUnion([.admin, .dangerous]) }
         if flags.contains(.blocking) { insert(.blocking) }
     }

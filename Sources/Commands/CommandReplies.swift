@@ -336,6 +336,7 @@ package enum CommandReplies {
             throw CommandError("ERR Invalid number of arguments specified for command")
         }
         guard let indices = command.keys.positions.indices(in: request, after: 2) else {
+            if command.flags.contains(.noMandatoryKeys) { return reply.array(0) }
             throw CommandError("ERR Invalid arguments specified for command")
         }
         reply.array(indices.count)

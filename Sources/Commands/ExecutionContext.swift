@@ -24,6 +24,9 @@ package struct ExecutionContext: Sendable {
     /// Only for ``CommandFlags/coordinates``, and for a command that has waited.
     package var shard = ShardContext()
     package var report = CommandReport()
+    package var scriptTerms = ScriptTerms()
+    /// Whether a script has called the command.
+    package var isInScript = false
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
     package private(set) var madeByteCount = 0
@@ -98,7 +101,7 @@ package struct CommandReport: Sendable {
     /// What the command had to do beside writing its reply, in bytes worked on, of which 256 take about as long
     /// as a small command: much of it ends the loop's turn. Of a write it may differ from replica to replica.
     package var work = 0
-    /// The largest part of ``work`` that is the same on all replicas. By it a transaction's writes are limited.
+    /// The largest part of ``work`` that is the same on all replicas. By it scripts, and a transaction's writes, are limited.
     package var commonWork = 0
     /// Set by a blocking command that can't be served yet, instead of a reply.
     package var wait: Wait?
@@ -167,4 +170,8 @@ package enum KeyspaceFault: UInt8, Sendable {
     case movedMemberStays = 13
     /// A member of a sorted set keeps its score when it is given a lower one.
     case lowerScoreIgnored = 14
+    /// A script's tables lie elsewhere on each replica, and `pairs` goes by their addresses.
+    case scriptOrderByAddress = 15
+    /// How much a script may do depends on the replica's clock.
+    case scriptLimitByClock = 16
 }

@@ -118,7 +118,7 @@ enum HashCommands {
         var place = try context.locateHash(of: request, in: keyspace)
         var value = ExtendedFloat.zero
         if place.isPresent, let text = keyspace.field(request[2], at: place) {
-            context.report.work += FloatText.work(on: text)
+            context.report.add(commonWork: FloatText.work(on: text))
             guard let number = ExtendedFloat(parsing: text) else {
                 throw CommandError("ERR hash value is not a float")
             }
@@ -127,7 +127,7 @@ enum HashCommands {
         let sum = value + increment
         guard sum.isFinite else { throw .notFinite }
         let text = sum.text
-        context.report.work += FloatText.work(on: text.bytes)
+        context.report.add(commonWork: FloatText.work(on: text.bytes))
         keyspace.setField(
             request[2], to: text.bytes, deadline: nil, of: request[1], at: &place)
         reply.bulk(text.bytes)

@@ -100,6 +100,11 @@ package struct KeyPositions: Sendable {
         return indices
     }
 
+    /// Whether the request says where its keys are; a script's may have none.
+    package func areNamed(in request: borrowing Request) -> Bool {
+        first > 0 && range(in: request, after: 0) != nil
+    }
+
     /// From the first key to the last, with what is between them; `nil` when the request doesn't say where they
     /// are.
     func range(in request: borrowing Request, after start: Int) -> Range<Int>? {

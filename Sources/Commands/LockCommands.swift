@@ -171,7 +171,7 @@ enum LockCommands {
         guard place.isPresent else { return LockValue() }
         let bytes = keyspace.bytes(at: place)
         // They are looked through twice.
-        context.report.work += bytes.count / 2
+        context.report.add(commonWork: bytes.count / 2)
         var lock = LockValue(bytes)
         lock.removeEnded(now: context.now)
         if LockValue.earliestEnd(of: lock.bytes.span) <= context.present {

@@ -24,7 +24,8 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case flushdb
     case debug
     case config
-    case function
+    /// `SCRIPT` and `FUNCTION`.
+    case scripts
     case slowlog
     case latency
     case lolwut

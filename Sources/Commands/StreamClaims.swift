@@ -126,7 +126,7 @@ extension Stream {
             }
             return true
         }
-        context.report.work += passedCount * Self.workByEntry
+        context.report.add(commonWork: passedCount * Self.workByEntry)
         for id in walk.gone { _ = self[group: group].removePending(id) }
         var consumer: Int?
         for id in walk.claimed {

@@ -56,7 +56,7 @@ extension StreamCommands {
             }
             return found.count < options.count
         }
-        context.report.work += passedCount * 64
+        context.report.add(commonWork: passedCount * 64)
         reply.array(found.count)
         for (id, pending) in found {
             reply.array(4)

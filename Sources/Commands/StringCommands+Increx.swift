@@ -60,7 +60,7 @@ extension StringCommands {
             let bounds = try floatBounds(options, request)
             var old = ExtendedFloat.zero
             if place.isPresent {
-                context.report.work += FloatText.work(on: keyspace.string(at: place))
+                context.report.add(commonWork: FloatText.work(on: keyspace.string(at: place)))
                 old = try ExtendedFloat.argument(keyspace.string(at: place))
             }
             guard old.isFinite else { throw CommandError("ERR value cannot be Infinity") }
@@ -69,7 +69,8 @@ extension StringCommands {
             guard let sum else { throw CommandError("ERR applied increment would be Infinity") }
             let text = [UInt8](copying: sum.value.text.bytes)
             let applied = [UInt8](copying: sum.applied.text.bytes)
-            context.report.work += FloatText.work(on: text.span) + FloatText.work(on: applied.span)
+            context.report.add(
+                commonWork: FloatText.work(on: text.span) + FloatText.work(on: applied.span))
             reply.array(2)
             reply.double(String(decoding: text, as: UTF8.self))
             reply.double(String(decoding: applied, as: UTF8.self))

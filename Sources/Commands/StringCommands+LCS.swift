@@ -49,7 +49,7 @@ extension StringCommands {
             throw CommandError(
                 "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
         }
-        context.report.work += wordCount * MemoryLayout<UInt64>.size
+        context.report.add(commonWork: wordCount * MemoryLayout<UInt64>.size)
         let found = LongestCommonSubsequence(
             of: one, and: other, tracesBack: !options.answersLength)
         if options.answersLength { return reply.integer(found.byteCount) }

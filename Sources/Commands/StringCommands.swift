@@ -99,13 +99,13 @@ enum StringCommands {
         var place = try context.locate(request[1], of: .string, in: keyspace)
         var value = ExtendedFloat.zero
         if place.isPresent {
-            context.report.work += FloatText.work(on: keyspace.string(at: place))
+            context.report.add(commonWork: FloatText.work(on: keyspace.string(at: place)))
             value = try ExtendedFloat.argument(keyspace.string(at: place))
         }
         let sum = value + (try ExtendedFloat.argument(request[2]))
         guard sum.isFinite else { throw .notFinite }
         let text = sum.text
-        context.report.work += FloatText.work(on: text.bytes)
+        context.report.add(commonWork: FloatText.work(on: text.bytes))
         keyspace.setString(
             text.bytes, of: request[1], at: &place,
             deadline: place.isPresent ? place.deadline : Keyspace.noDeadline)

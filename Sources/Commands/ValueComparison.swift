@@ -69,7 +69,7 @@ struct ValueComparison: Equatable {
         _ context: inout ExecutionContext
     ) -> String {
         // Sixteen bytes are hashed in the time in which one is worked on elsewhere.
-        context.report.work += keyspace.string(at: place).count / 16
+        context.report.add(commonWork: keyspace.string(at: place).count / 16)
         return hexadecimal(keyspace.digest(at: place), digitCount: digestDigitCount)
     }
 }

@@ -15,6 +15,8 @@ package enum ApplyLevel {
     /// Lists, sets and sorted sets, in the log and in snapshots; the commands on bitmaps, HyperLogLogs and places,
     /// `SORT`, `DUMP` and `RESTORE`.
     package static let collections: UInt16 = 3
+    /// Scripts and functions, in the log and in snapshots. What a script's work counts for belongs to the level too.
+    package static let scripts: UInt16 = 4
     /// The highest that this build knows.
-    package static let newest: UInt16 = 3
+    package static let newest: UInt16 = 4
 }

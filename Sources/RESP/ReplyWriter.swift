@@ -224,6 +224,20 @@ package struct ReplyWriter: ~Copyable, Sendable {
         if !isDiscarding { bytes.append(copying: reply) }
     }
 
+    /// A whole reply that was made elsewhere, under the rules for one that is written here. Empty if there was no room for it.
+    package mutating func relay(_ reply: Span<UInt8>) {
+        if isDiscarding { return }
+        guard !reply.isEmpty, bytes.count + reply.count <= byteLimit else {
+            isTooLong = true
+            return
+        }
+        if countsErrors, reply[0] == UInt8(ascii: "-") {
+            let line = reply.extracting(1..<reply.count - 2).extracting(first: 64)
+            countError(String(decoding: [UInt8](copying: line), as: UTF8.self))
+        }
+        bytes.append(copying: reply)
+    }
+
     private mutating func line(_ type: Unicode.Scalar, _ text: String) {
         if isDiscarding { return }
         bytes.append(UInt8(ascii: type))

@@ -178,6 +178,7 @@ extension World {
             schedule(.fault(number), after: fault.time)
         }
         scheduleUpgrades()
+        changeScriptWorkLimit()
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)
         }

@@ -195,10 +195,14 @@ struct RestoreCommand: ParsableCommand {
             ])
         }
         let header = summary.header
+        let scripts =
+            summary.scripts.isEmpty && summary.libraryCount == 0
+            ? ""
+            : ", \(summary.scripts.count) scripts, \(summary.libraryCount) libraries of functions"
         let time = Date(timeIntervalSince1970: Double(header.time) / 1000)
         return """
             \(file): cluster '\(header.clusterName)', \(time.formatted(.iso8601)), by Martlet \(header.version)
-            \(summary.shards.count) shards, \(summary.keyCount) keys
+            \(summary.shards.count) shards, \(summary.keyCount) keys\(scripts)
             \(table.text)
             """
     }

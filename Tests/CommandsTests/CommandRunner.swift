@@ -90,6 +90,7 @@ struct CommandRunner: ~Copyable {
         case .read(let body): try body(keyspace, request, &context, &reply)
         case .write(let body, let peek, _, _):
             try write(body, peek, request, &context, &reply)
+        case .script: reply.error("ERR the runner has no scripts")
         case .session(let session):
             guard session == .backupWrite, case .write(let body)? = command.wholeBody else {
                 return try run(session, request, &reply)

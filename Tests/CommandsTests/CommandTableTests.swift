@@ -35,6 +35,7 @@ import Testing
         switch command.body {
         case .read: #expect(command.flags.contains(.readonly) && hasKeys)
         case .write: #expect(command.flags.contains(.write) && hasKeys)
+        case .script: #expect(hasKeys)
         case .session: #expect(!hasKeys || name == "watch")
         }
     }

@@ -34,6 +34,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case blockTree
     /// The payload of `RESTORE`.
     case dump
+    /// What a script gives to cjson, cmsgpack, struct and Lua's patterns, and its own text.
+    case script
 
     /// Runs one input.
     ///
@@ -57,6 +59,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .home: try HomeFuzz.run(&input)
         case .blockTree: try BlockTreeFuzz.run(&input)
         case .dump: try DumpFuzz.run(&input)
+        case .script: try ScriptFuzz.run(&input)
         }
     }
 
@@ -78,6 +81,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .home: HomeFuzz.seeds
         case .blockTree: BlockTreeFuzz.seeds
         case .dump: DumpFuzz.seeds
+        case .script: ScriptFuzz.seeds
         }
     }
 }

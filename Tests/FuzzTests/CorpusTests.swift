@@ -1,5 +1,6 @@
 import Foundation
 import FuzzTargets
+import Primitives
 import Testing
 
 /// Every input that the fuzzer has kept, and every one that it has found something with.
@@ -19,6 +20,25 @@ import Testing
             #expect(throws: Never.self, "\(target)/\(file.lastPathComponent)") {
                 try target.run(bytes)
             }
+        }
+    }
+
+    @Test("for scripts holds with bytes that are changed, dropped and doubled", arguments: 0..<4)
+    func changed(seed: Int) {
+        var generator = SeededGenerator(seed: UInt64(seed))
+        let seeds = FuzzTarget.script.seeds
+        for _ in 0..<1500 {
+            var bytes = seeds[generator.below(seeds.count)]
+            for _ in 0...generator.below(4) {
+                let place = 1 + generator.below(bytes.count - 1)
+                switch generator.below(4) {
+                case 0: bytes[place] = UInt8(generator.below(256))
+                case 1: bytes[place] = bytes[generator.below(bytes.count)]
+                case 2: bytes.insert(contentsOf: bytes[place...].prefix(8), at: place)
+                default: bytes.remove(at: place)
+                }
+            }
+            #expect(throws: Never.self, "\(bytes)") { try FuzzTarget.script.run(bytes) }
         }
     }
 

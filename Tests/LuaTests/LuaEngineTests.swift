@@ -34,7 +34,8 @@ import Testing
         } catch {
             return End(reply: Array("-\(error.text)".utf8))
         }
-        var (bytes, frame) = ([UInt8](), RequestFrame())
+        var bytes: [UInt8] = []
+        var frame = RequestFrame()
         bytes.append(request: [[], [], []])
         _ = try RequestParser().parse(bytes.span, into: &frame)
         var reply = ReplyWriter(isDiscarding: !isAnswered)

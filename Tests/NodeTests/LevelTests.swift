@@ -109,7 +109,8 @@ import Topology
         "an entry that isn't understood is never left out",
         arguments: [
             // The kind of the command, its name, and the level of the entry.
-            (EntryPayload.headerByteCount + 6, UInt8(128)),
+            (EntryPayload.headerByteCount + 6, UInt8(129)),
+            (EntryPayload.headerByteCount + 6, EntryCommandKind.scriptTerms.rawValue),
             (EntryPayload.headerByteCount + EntryPayload.commandHeaderByteCount + 8, UInt8(0x58)),
             (1, UInt8(ApplyLevel.newest + 1)), (0, 9),
         ])

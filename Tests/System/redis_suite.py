@@ -139,7 +139,7 @@ def run_unit(suite, unit, port, flags, skipped=(), environment=None, timeout=300
 class Skips:
     """The tests that are left out.
 
-    One a line: its unit, a blank, and its name as the suite prints it. A line `# until WORD...`
+    One a line: its unit, a blank, and its name as the suite prints it; `cluster:UNIT` for that listener only. A line `# until WORD...`
     begins a group that waits for commands (or subcommands, COMMAND|SUBCOMMAND), a line
     `# because TEXT` one that is left out for good. Other lines that begin with `#` are comments."""
 
@@ -173,7 +173,7 @@ class Skips:
 
         - Parameter passed: the names that it passes, by unit."""
         return [f"{unit} {name}" for unit, names in self.names.items() for name in names
-                if name not in passed.get(unit, ())]
+                if name not in passed.get(unit.split(":")[-1], ())]
 
     def overdue(self, port):
         """The groups whose commands the server on `port` has, all of them."""

@@ -16,7 +16,7 @@ suite = Suite("redis_suite")
 UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
          "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
          "expire", "keyspace", "scan", "multi", "info-command", "quit", "type/list-2", "latency-monitor", "info",
-         "querybuf", "pause"]
+         "querybuf", "pause", "scripting", "functions"]
 # Nearly all of their time goes into random trials, of which test_collections.py and its like have shorter ones.
 SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo"]
 # These look at what a node has counted, which is what it has done itself. So they get a node that forwards nothing.
@@ -35,7 +35,7 @@ class Setup:
         self.hangs = False
 
     def check(self, unit, skips):
-        skipped = skips.names.get(unit, [])
+        skipped = skips.names.get(unit, []) + skips.names.get(f"{self.name}:{unit}", [])
         with suite_for(unit) as folder:
             theirs = run_unit(folder, unit, self.redis_port, self.flags)
             self.passed[unit] = theirs.passed
@@ -114,6 +114,9 @@ def main(arguments):
         one = stack.enter_context(cluster(1, [PERIODIC]))
         for nodes in (three, one):
             nodes.wait_ready()
+            # Some scripts of the units make 100,000 calls.
+            with nodes.connect() as client:
+                assert client.run("CONFIG", "SET", "script-work-limit", 50_000_000) == b"+OK\r\n"
         setups = [
             Plain(three, stack.enter_context(redis_server())[0], one),
             Cluster(one, stack.enter_context(redis_cluster_node()))]
@@ -132,7 +135,7 @@ def main(arguments):
                       for unit in chosen}
             wrong = skips.errors + skips.overdue(one.nodes[0]["plain_port"]) + [
                 f"redis-server passes no such test: {line}" for line in skips.unknown(passed)
-                if line.split(" ")[0] not in set(UNITS) - set(chosen)]
+                if line.split(" ")[0].split(":")[-1] not in set(UNITS) - set(chosen)]
             assert not wrong, "\n".join(wrong)
 
         suite.check_all()

@@ -223,7 +223,7 @@ def too_late(old):
     harness.MARTLET = MARTLET
     with cluster(3) as nodes:
         nodes.wait_ready()
-        wait_until(lambda: levels(nodes)["cluster"] == 3, 20, "the level rises")
+        wait_until(lambda: levels(nodes)["cluster"] == 4, 20, "the level rises")
         nodes.kill(2)
         harness.MARTLET = old
         nodes.restart(2)

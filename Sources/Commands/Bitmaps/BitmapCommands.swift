@@ -62,7 +62,7 @@ enum BitmapCommands {
         if start < 0, start > end { return reply.integer(0) }
         let value = keyspace.string(at: place)
         let bits = bits(from: start, through: end, unit: try unit(at: 4, of: request), of: value)
-        context.report.work += bits.count / 8
+        context.report.add(commonWork: bits.count / 8)
         reply.integer(value.countOnes(in: bits))
     }
 
@@ -78,7 +78,7 @@ enum BitmapCommands {
         let value = keyspace.string(at: place)
         let bits = bits(from: start, through: end ?? -1, unit: unit, of: value)
         let found = value.firstOffset(of: bit == 1, in: bits)
-        context.report.work += ((found ?? bits.upperBound) - bits.lowerBound) / 8
+        context.report.add(commonWork: ((found ?? bits.upperBound) - bits.lowerBound) / 8)
         // A range without an end goes on into the zeros behind the string.
         reply.integer(found ?? (bit == 0 && end == nil && !bits.isEmpty ? bits.upperBound : -1))
     }

@@ -83,9 +83,9 @@ enum SortCommands {
         var options = try SortOptions(parsing: request, stores: stores, in: context.database)
         let place = context.locate(request[1], in: keyspace)
         guard place.type?.isCollection ?? true else { throw .wrongType }
-        // A set has no order to keep or to reverse. Redis stores its members sorted by their bytes.
+        // A set has no order to keep or to reverse. Redis stores its members, and gives them to scripts, sorted by their bytes.
         if place.type == .set, !options.sorts {
-            if stores {
+            if stores || context.isInScript {
                 (options.sorts, options.isByBytes, options.weight) = (true, true, .element)
             } else {
                 options.isDescending = false

@@ -38,7 +38,7 @@ enum DumpCommands {
     private static let byteLimit = ExecutionContext.madeByteLimit / workPerByte
     private static let workPerByte = 4
     /// Of the version and the checksum.
-    private static let footerByteCount = 10
+    static let footerByteCount = 10
 
     private static let dump: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = context.locate(request[1], in: keyspace)
@@ -62,7 +62,7 @@ enum DumpCommands {
         case .sharding: throw context.foundShardedStream(request[1])
         case .lock, .rate, .once: throw .notDumpable("a key of the type \(type.name)")
         }
-        context.report.work += writer.bytes.count * workPerByte
+        context.report.add(commonWork: writer.bytes.count * workPerByte)
         try writer.end()
         reply.bulk(writer.bytes)
     }
@@ -101,20 +101,27 @@ enum DumpCommands {
     private static func read(
         _ payload: Span<UInt8>, verifiesChecksum: Bool, _ context: inout ExecutionContext
     ) throws(CommandError) -> RDBValue {
-        guard payload.count >= footerByteCount else { throw .wrongFooter }
         guard payload.count <= byteLimit else { throw .valueTooLarge(byteLimit: byteLimit) }
         var value = RDBValue(byteLimit: byteLimit)
         defer { context.report.add(commonWork: max(payload.count, value.byteCount) * workPerByte) }
-        var footer = RDBReader(payload.extracting(last: footerByteCount))
-        let (version, checksum) = (UInt16(try footer.littleEndian(2)), try footer.littleEndian(8))
-        guard RDBType.knows(version: version) else { throw .wrongFooter }
-        if verifiesChecksum, checksum != crc64(payload.extracting(droppingLast: 8)) {
-            throw .wrongFooter
-        }
+        let version = try checkFooter(of: payload, verifiesChecksum: verifiesChecksum)
         var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
         try value.read(RDBType(reader.byte(), version: version), from: &reader)
         guard reader.isAtEnd, !value.isEmpty else { throw .badFormat }
         return value
+    }
+
+    /// - Returns: The payload's version.
+    static func checkFooter(
+        of payload: Span<UInt8>, verifiesChecksum: Bool
+    ) throws(CommandError) -> UInt16 {
+        guard payload.count >= footerByteCount else { throw .wrongFooter }
+        var footer = RDBReader(payload.extracting(last: footerByteCount))
+        let (version, checksum) = (UInt16(try footer.littleEndian(2)), try footer.littleEndian(8))
+        guard RDBType.knows(version: version),
+            !verifiesChecksum || checksum == crc64(payload.extracting(droppingLast: 8))
+        else { throw .wrongFooter }
+        return version
     }
 }
 

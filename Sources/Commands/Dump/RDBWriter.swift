@@ -17,9 +17,7 @@ struct RDBWriter {
     mutating func end() throws(CommandError) {
         guard !isTooLarge else { throw .valueTooLarge(byteLimit: byteLimit) }
         bytes[0] = type.rawValue
-        bytes.append(littleEndian: type.version)
-        let checksum = crc64(bytes.span)
-        bytes.append(littleEndian: checksum)
+        bytes.appendFooter(version: type.version)
     }
 
     mutating func collection(_ elements: Elements, as type: RDBType) {
@@ -64,6 +62,8 @@ struct RDBWriter {
         }
     }
 
+    mutating func byte(_ byte: UInt8) { bytes.append(byte) }
+
     mutating func count(_ count: Int) { length(UInt64(count)) }
 
     mutating func time(_ milliseconds: Int64) { bytes.append(littleEndian: milliseconds) }
@@ -100,5 +100,14 @@ struct RDBWriter {
             bytes.append(0xC2)
             bytes.append(littleEndian: number)
         }
+    }
+}
+
+extension [UInt8] {
+    /// Ends a payload with its version and the checksum of all before.
+    mutating func appendFooter(version: UInt16) {
+        append(littleEndian: version)
+        let checksum = crc64(span)
+        append(littleEndian: checksum)
     }
 }

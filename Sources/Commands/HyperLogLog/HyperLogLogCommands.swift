@@ -55,7 +55,7 @@ enum HyperLogLogCommands {
         let string = keyspace.string(at: place)
         switch try HyperLogLog.form(of: string) {
         case .sparse:
-            context.report.work += HyperLogLog.work(toRead: string, .sparse)
+            context.report.add(commonWork: HyperLogLog.work(toRead: string, .sparse))
             return try SparseRegisters.raising(string, to: registers).map(Change.string)
         case .dense:
             registers.removeAll { $0.value <= DenseRegisters.value(at: $0.index, of: string) }
@@ -92,7 +92,7 @@ enum HyperLogLogCommands {
         guard place.isPresent else { return reply.integer(0) }
         let string = keyspace.string(at: place)
         let form = try HyperLogLog.form(of: string)
-        context.report.work += HyperLogLog.work(toRead: string, form)
+        context.report.add(commonWork: HyperLogLog.work(toRead: string, form))
         switch form {
         case .dense: DenseRegisters.read(string) { histogram.add($1, at: $0) }
         case .sparse:

@@ -148,7 +148,9 @@ package enum ParameterTable {
 
     private static let events = [
         Parameter("notify-keyspace-events", .eventClasses, ""),
-        Parameter("lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000"),
+        Parameter(
+            "lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000",
+            note: "`script-work-limit` ends a script."),
         Parameter(
             "acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels"),
     ]
@@ -177,6 +179,12 @@ package enum ParameterTable {
             note:
                 "Whether the cluster stays at its level once all nodes run a newer release, so that they can go back to the "
                 + "earlier one. Redis has no such parameter."),
+        Parameter(
+            "script-work-limit", .integer(1000...100_000_000), "\(ScriptTerms.usualWorkLimit)",
+            .works,
+            note:
+                "How many units of work a script may do before it is ended; a million take about 5 ms. Redis has no such "
+                + "parameter."),
         Parameter(
             "min-replicas-to-write", alias: "min-slaves-to-write", .integer(count), "0",
             note: "A majority of a shard's replicas has every write that is acknowledged."),

@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import Lua
 import Primitives
 import RESP
 
@@ -27,6 +28,9 @@ struct CommandExecutor: ~Copyable {
     var dataByteCount = 0
     private let loop: (index: Int, count: Int)
     let fault: KeyspaceFault?
+    let lua = LuaEngine { CommandTable.standard.find($0) != nil }
+    /// For scripts that this node has run as their leader.
+    private(set) var scriptWorkLimit = ScriptTerms.usualWorkLimit
 
     init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
@@ -49,6 +53,8 @@ struct CommandExecutor: ~Copyable {
             case .movedElementLost: .movedElementLost
             case .movedMemberStays: .movedMemberStays
             case .lowerScoreIgnored: .lowerScoreIgnored
+            case .scriptOrderByAddress: .scriptOrderByAddress
+            case .scriptLimitByClock: .scriptLimitByClock
             default: nil
             }
         calls.adopt(LoopParameters())
@@ -61,9 +67,11 @@ struct CommandExecutor: ~Copyable {
     mutating func readContext(
         at location: KeyLocation, index: LogIndex, appliedStamp: Int64, present: Int64
     ) -> ExecutionContext {
-        ExecutionContext(
+        var context = ExecutionContext(
             now: appliedStamp, present: present, index: index.rawValue, seed: readSeeds.next(),
             database: location.database, slot: location.slot, fault: fault)
+        context.scriptTerms.workLimit = scriptWorkLimit
+        return context
     }
 
     /// Prepares the context of an entry for a read that is bound to a position among its commands; `isLast` if that
@@ -72,6 +80,7 @@ struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, forReadAt location: KeyLocation, isLast: Bool
     ) {
         if !isLast { context.index -= 1 }
+        context.scriptTerms = ScriptTerms(workLimit: scriptWorkLimit)
         context.begin(in: location.database, slot: location.slot, seed: readSeeds.next())
     }
 
@@ -80,11 +89,17 @@ struct CommandExecutor: ~Copyable {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
-        guard let body = table.reads[row] else { preconditionFailure("a read without a body") }
         context.level = machine.level
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
-            try machine.read(body, request, &context, &reply)
+            if let body = table.reads[row] {
+                try machine.read(body, request, &context, &reply)
+            } else {
+                guard let script = table.rows[row].script else {
+                    preconditionFailure("a read without a body")
+                }
+                try run(script, request, isRead: true, on: machine, &context, into: &reply)
+            }
         } catch {
             reply.replace(by: error)
         }
@@ -98,11 +113,16 @@ struct CommandExecutor: ~Copyable {
     ) {
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         let byteLimit = reply.byteLimit
-        if table.rows[row].handsOut { reply.byteLimit = reply.bytes.count + handedOutByteLimit }
+        if table.rows[row].handsOut, !context.isInScript {
+            reply.byteLimit = reply.bytes.count + handedOutByteLimit
+        }
         defer { reply.byteLimit = byteLimit }
         do throws(CommandError) {
             guard let body = table.writes[row] else {
-                throw CommandError("ERR an entry holds a command that does not write")
+                guard let script = table.rows[row].script else {
+                    throw CommandError("ERR an entry holds a command that does not write")
+                }
+                return try run(script, request, isRead: false, on: machine, &context, into: &reply)
             }
             let found = shardedStream(
                 in: request, row: row, of: machine, in: context.database, now: context.now)
@@ -162,7 +182,14 @@ struct CommandExecutor: ~Copyable {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
-        guard let body = table.dryRuns[row] else { return false }
+        guard let body = table.dryRuns[row] else {
+            guard let script = table.rows[row].script, onlyReads(script, request, on: machine)
+            else {
+                return false
+            }
+            read(row, request, on: machine, &context, into: &reply)
+            return !context.report.sawUncertainDeadline && !reply.isTooLong
+        }
         context.level = machine.level
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         var isFinal: Bool
@@ -356,14 +383,10 @@ struct CommandExecutor: ~Copyable {
     /// Takes over parameters that `CONFIG SET` changes.
     mutating func adopt(_ parameters: LoopParameters) {
         calls.adopt(parameters)
+        scriptWorkLimit = parameters.scriptWorkLimit
         slowLogCount = parameters.slowLogCount
         slowLog.trim(to: slowLogCount)
     }
-}
-
-extension CommandError {
-    static let outOfMemory = CommandError(
-        "OOM command not allowed when used memory > 'maxmemory'.")
 }
 
 extension ReplyWriter {

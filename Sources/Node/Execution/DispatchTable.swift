@@ -51,7 +51,7 @@ struct DispatchTable: Sendable {
         var isOnce: Bool
         /// See ``CommandFlags/condition``.
         var isCondition: Bool
-        /// With fewer arguments ``DispatchTable/dryRuns`` can't answer it.
+        /// With fewer arguments ``DispatchTable/dryRuns`` can't answer it; very many if it has none.
         var dryRunCount: Int16
         /// Whether a write may make much more than its request brings.
         var mayGrow: Bool
@@ -60,6 +60,14 @@ struct DispatchTable: Sendable {
         /// How it is done when its keys lie in several slots; `nil`: it isn't.
         var splitting: Splitting?
         var shardedUse: ShardedUse
+        /// Of a command that has no body of its own.
+        var script: ScriptCommand?
+        /// Whether it needs ``ScriptTerms``: it runs a script, or is a transaction that may.
+        var mayRunScript: Bool
+        /// Whether a script may call it.
+        var runsInScripts: Bool
+        /// Whether its reply tells how one replica keeps its data, or goes by that.
+        var differsByReplica: Bool
 
         func acceptsCount(_ count: Int) -> Bool {
             arity >= 0 ? count == Int(arity) : count >= -Int(arity)
@@ -96,9 +104,12 @@ struct DispatchTable: Sendable {
                     return .one(hint)
                 }
                 if let shardSlot, shardKind != nil { return .one(shardSlot) }
+                if script != nil, !keys.areNamed(in: request) {
+                    return .one(shardSlot ?? SlotID(0))
+                }
                 return keys.slot(of: request)
             }
-            return shardKind != nil || keys.first > 0 && keys.first < request.count
+            return shardKind != nil || script != nil || keys.first > 0 && keys.first < request.count
                 ? .one(slot) : .none
         }
     }
@@ -131,7 +142,9 @@ struct DispatchTable: Sendable {
     private(set) var writes: [WriteBody?] = []
     private(set) var dryRuns: [PeekBody?] = []
     private(set) var growthEstimates: [WeighBody?] = []
-    /// Where the rows of ``PartitionRequests`` are.
+    /// See ``ScriptWalks``.
+    private(set) var scriptWalks: [ReadBody?] = []
+    /// Where the rows of ``PartitionRequests`` and ``StoreRequests`` are.
     private var partitionRows = 0..<0
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
     private(set) var firstTransactionRow = 0
@@ -144,7 +157,7 @@ struct DispatchTable: Sendable {
             rows[index].subcommands = Int16(first)..<Int16(rows.count)
         }
         let firstPartitionRow = rows.count
-        for row in PartitionRequests.rows { append(row) }
+        for row in PartitionRequests.rows + StoreRequests.rows { append(row) }
         partitionRows = firstPartitionRow..<rows.count
         firstTransactionRow = rows.count
         for name in TransactionRequest.Name.allCases { append(name, table) }
@@ -164,17 +177,22 @@ struct DispatchTable: Sendable {
         row.arity = -2
         row.mayGrow = name == .growing
         row.isBrief = false
+        row.dryRunCount = name.isWrite ? 0 : .max
+        row.mayRunScript = name.isWrite
         rows.append(row)
         commands.append(commands[origin])
         reads.append(name == .watch ? TransactionRequest.watch : nil)
         writes.append(nil)
         dryRuns.append(name.isWrite ? TransactionRequest.peek : nil)
         growthEstimates.append(nil)
+        scriptWalks.append(nil)
     }
 
     private mutating func append(_ command: Command) {
         let kind: Kind
-        var peekCount = 0
+        let isRead = command.flags.contains(.readonly)
+        var peekCount = Int(Int16.max)
+        var (script, runsScript): (ScriptCommand?, Bool) = (nil, false)
         var bodies: (read: ReadBody?, write: WriteBody?, peek: PeekBody?, weigh: WeighBody?)
         switch command.body {
         case .session(let session): kind = .session(session)
@@ -183,10 +201,14 @@ struct DispatchTable: Sendable {
             bodies.read = body
         case .write(let body, let peek, let count, let weigh):
             kind = .write
-            peekCount = count
+            if peek != nil { peekCount = count }
             bodies.write = body
             bodies.peek = peek
             bodies.weigh = weigh
+        case .script(let command):
+            script = command
+            kind = isRead ? .read : .write
+            if case .run = command { (runsScript, peekCount) = (true, 0) }
         }
         var shardKind: Kind?
         switch command.wholeBody {
@@ -216,12 +238,16 @@ struct DispatchTable: Sendable {
                 isCondition: command.flags.contains(.condition), dryRunCount: Int16(peekCount),
                 mayGrow: bodies.weigh != nil,
                 needsMemory: command.flags.contains(.denyOOM),
-                splitting: Splitting(command), shardedUse: ShardedUse(of: command)))
+                splitting: Splitting(command), shardedUse: ShardedUse(of: command), script: script,
+                mayRunScript: runsScript,
+                runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
+                differsByReplica: repliesOfOneReplica.contains(command.fullName)))
         commands.append(command)
         reads.append(bodies.read)
         writes.append(bodies.write)
         dryRuns.append(bodies.peek)
         growthEstimates.append(bodies.weigh)
+        scriptWalks.append(ScriptWalks.body(of: command))
     }
 
     // MARK: Hot path
@@ -245,13 +271,16 @@ struct DispatchTable: Sendable {
         TransactionRequest.Name(word).map(row)
     }
 
-    /// The row of the ``PartitionRequests`` that `word` names.
+    /// The row of the ``PartitionRequests`` or ``StoreRequests`` that `word` names.
     func partitionRow(_ word: Span<UInt8>) -> Int? {
         partitionRows.first { word.equalsIgnoringCase(text: commands[$0].name) }
     }
 
     /// Whether only nodes can ask for it, of a sharded stream's own key or of a partition.
     func isOfPartitions(_ row: Int) -> Bool { partitionRows.contains(row) }
+
+    /// Whether it is in the command table.
+    func isOfClients(_ row: Int) -> Bool { row < partitionRows.lowerBound }
 
     func row(of name: TransactionRequest.Name) -> Int { firstTransactionRow + name.place }
 
@@ -263,3 +292,8 @@ struct DispatchTable: Sendable {
         commands[row].subcommandIndex(word).map { Int(rows[row].subcommands.lowerBound) + $0 }
     }
 }
+
+private let repliesOfOneReplica = [
+    "object|encoding", "object|freq", "object|idletime", "memory|usage", "hscan", "sscan", "zscan",
+    "scan", "keys", "randomkey",
+]

@@ -1,3 +1,4 @@
+import Commands
 import Keyspace
 import Primitives
 
@@ -11,8 +12,8 @@ extension StateMachine {
         numberedDatabases.reduce(keyspace.byteCount) { $0 + $1.keyspace.byteCount }
     }
 
-    /// What the data takes in memory: keys, values, and about 17 bytes for each key in the tables of keys.
-    var memoryByteCount: Int { keyspaceByteCount + 17 * keyCount }
+    /// What the data takes in memory: keys, values, about 17 bytes for each key in the tables of keys, and scripts.
+    var memoryByteCount: Int { keyspaceByteCount + 17 * keyCount + scripts.byteCount }
 
     /// No key's deadline is earlier; `nil` when no key has one.
     var earliestDeadlineBound: Int64? {
@@ -124,7 +125,9 @@ extension StateMachine {
             slots.encode(into: &bytes)
             waiters.encode(into: &bytes)
             bytes.append(littleEndian: lastToken)
-            if !requestInParts.isEmpty, !missesParts { requestInParts.encode(into: &bytes) }
+            let parts = missesParts ? RequestInParts() : requestInParts
+            if !parts.isEmpty || !scripts.isEmpty { parts.encode(into: &bytes) }
+            if !scripts.isEmpty { scripts.encode(into: &bytes) }
             return bytes
         }
     }

@@ -39,6 +39,8 @@ final class StateMachine {
     var lastToken: UInt64 = 0
     /// What has come of a request that is too long for one entry; part of the replicated state.
     var requestInParts = RequestInParts()
+    /// Part of the replicated state.
+    var scripts = ScriptStore()
     /// Memory for what that request will store; no part of the state.
     var spare = SpareBlock()
     /// Reads that wait here, on the leader; no part of the state.
@@ -146,6 +148,7 @@ final class StateMachine {
         lastToken = 0
         level = ApplyLevel.first
         requestInParts = RequestInParts()
+        scripts = ScriptStore()
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }
@@ -167,7 +170,8 @@ final class StateMachine {
 
     /// Of what belongs to a shard's state and is in no database.
     var stateHashBesideKeys: UInt64 {
-        var hash = slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash
+        var hash =
+            slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
         return lastToken == 0 ? hash : hash ^ SplitMix64.mix(lastToken)
     }

@@ -293,6 +293,16 @@ extension LoopCore {
             ? .accepted : .acceptedThenWait
     }
 
+    /// The same, where what is asked next depends on the replies.
+    mutating func take(
+        _ step: PartitionStep, row: Int, for client: SessionIndex, now: Moment
+    ) -> Disposition {
+        let ticket = services.connections.reserveReply(for: Requester(client))
+        let work = PartitionWork(step: step, request: [], location: .none, keyIndex: 0)
+        take(work, of: Split(sessions: [], ticket: ticket, rule: .same, row: row), now: now)
+        return .acceptedThenWait
+    }
+
     /// Sends subrequests in a session of their own.
     private mutating func ask(
         _ subrequests: [Subrequest], _ rule: Split.Rule, version: RESPVersion, row: Int,
@@ -573,7 +583,7 @@ extension LoopCore {
 }
 
 extension Subrequest {
-    fileprivate init(_ request: PartitionRequest) {
+    init(_ request: PartitionRequest) {
         self.init(location: KeyLocation(sharded: request.slot), words: request.words)
     }
 }

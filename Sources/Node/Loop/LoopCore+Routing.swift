@@ -103,7 +103,7 @@ extension LoopCore {
     }
 
     /// Does a request that is no command's: another loop or node may send a transaction, or what it needs of a sharded
-    /// stream.
+    /// stream or of a shard's scripts.
     private mutating func routeOther(
         _ request: borrowing Request, for requester: Requester, row: inout Int, now: Moment
     ) -> Disposition {
@@ -114,7 +114,9 @@ extension LoopCore {
         }
         if !services.connections[requester.session].hasSocket,
             let found = services.executor.table.partitionRow(request[0]),
-            case .one(let slot) = services.executor.table.rows[found].keys.slot(of: request)
+            case .one(let slot) = services.executor.table.rows[found].slot(
+                of: request, in: .sharded, else: services.connections[requester.session].shardSlot,
+                hint: nil)
         {
             row = found
             return send(

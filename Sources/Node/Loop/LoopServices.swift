@@ -1,4 +1,5 @@
 import Commands
+import Lua
 import Primitives
 import RESP
 
@@ -46,9 +47,19 @@ struct LoopServices: ~Copyable {
     var isTurnSpent: Bool { workInTurn >= settings.turnWorkByteCount }
 
     mutating func endTurn() {
+        if !executor.lua.messages.isEmpty { logForScripts() }
         workOfLastTurn = workInTurn
         executor.workInTurn = 0
         connections.replyByteCountInTurn = 0
+    }
+
+    /// In quotes, so that a script can't make up lines of the log.
+    private mutating func logForScripts() {
+        for (isWarning, text) in executor.lua.messages {
+            let quoted = String(decoding: text, as: UTF8.self).debugDescription
+            outbox.log(isWarning ? .warning : .info, "a script says: \(quoted)")
+        }
+        executor.lua.messages.removeAll()
     }
 
     /// Ends a reply that was written into the connections' writer.

@@ -132,6 +132,10 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case movedMemberStays
     /// A member of a sorted set keeps its score when it is given a lower one.
     case lowerScoreIgnored
+    /// A script's tables lie elsewhere on each replica, and `pairs` goes by their addresses.
+    case scriptOrderByAddress
+    /// How much a script may do depends on the replica's clock.
+    case scriptLimitByClock
     /// The cluster's apply level rises though some nodes don't know the next one.
     case levelRaisedEarly
     /// The same, and a replica leaves out entries of a level that it doesn't know.

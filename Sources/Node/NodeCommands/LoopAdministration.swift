@@ -1,3 +1,4 @@
+import Commands
 import Keyspace
 import Primitives
 
@@ -41,4 +42,5 @@ struct LoopParameters: Equatable, Sendable {
     var latencyMilliseconds = 0
     var tracksLatency = true
     var compactLimits = CompactLimits()
+    var scriptWorkLimit = ScriptTerms.usualWorkLimit
 }

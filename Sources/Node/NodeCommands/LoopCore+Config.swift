@@ -209,56 +209,13 @@ extension LoopCore {
             slowLogCount: min(number("slowlog-max-len"), slowLogLimit),
             latencyMilliseconds: number("latency-monitor-threshold"),
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
-            compactLimits: limits)
+            compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")))
         replicas.adopt(administration.parameters.compactLimits)
         replicas.memory.limit = number("maxmemory")
         replicas.watchMemory(using: &services)
         services.executor.adopt(administration.parameters)
         noteClientLimit()
         answerChanges()
-    }
-
-    // MARK: Functions
-
-    /// `FUNCTION`: there are no functions yet, so there is nothing to flush or to list.
-    mutating func function(_ request: borrowing Request) throws(CommandError) {
-        switch text(request[1]).uppercased() {
-        case "FLUSH":
-            guard request.count <= 3 else {
-                throw UnknownCommand.subcommandSyntaxError(for: request, container: "function")
-            }
-            if request.count == 3 {
-                let mode = text(request[2]).uppercased()
-                guard mode == "SYNC" || mode == "ASYNC" else {
-                    throw CommandError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
-                }
-            }
-            services.connections.writer.ok()
-        case "LIST":
-            try checkListOptions(request)
-            services.connections.writer.array(0)
-        default: throw UnknownCommand.subcommandError(for: request, container: "function")
-        }
-    }
-
-    private func checkListOptions(_ request: borrowing Request) throws(CommandError) {
-        var hasName = false
-        var hasCode = false
-        var position = 2
-        while position < request.count {
-            let option = text(request[position])
-            switch option.uppercased() {
-            case "WITHCODE" where !hasCode: hasCode = true
-            case "LIBRARYNAME" where !hasName:
-                guard position + 1 < request.count else {
-                    throw CommandError("ERR library name argument was not given")
-                }
-                hasName = true
-                position += 1
-            default: throw CommandError("ERR Unknown argument \(option)")
-            }
-            position += 1
-        }
     }
 }
 

@@ -26,6 +26,7 @@ extension LoopCore {
         case .debug: return debug(request, row: row, for: requester, now: now)
         case .client: return client(request, from: index, now: now)
         case .config: return config(request, from: index, now: now)
+        case .scripts: return scripts(request, row: row, for: requester, now: now)
         case .slowlog: return slowlog(request, from: index, now: now)
         case .latency: return latency(request, from: index, now: now)
         case .cluster where !isStandaloneClient && isAboutKeysInSlot(request):
@@ -69,13 +70,12 @@ extension LoopCore {
         case .help:
             CommandReplies.help(
                 request, from: CommandTable.standard, into: &services.connections.writer)
-        case .function: try function(request)
         case .lolwut: try lolwut(request)
         case .multi, .exec, .discard, .unwatch: try changeTransaction(command, index)
         case .client: try ownClient(request, index, now: now)
         case .wait: try answerWait(request, index)
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
-            .randomkey, .scan, .watch, .backupShard, .backupRead, .backupWrite:
+            .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }

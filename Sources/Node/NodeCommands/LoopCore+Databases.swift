@@ -3,8 +3,8 @@ import Keyspace
 import Primitives
 import RESP
 
-/// Commands without keys that concern whole databases, such as `DBSIZE` and `SCAN`, `WAIT` and `INFO`, and what a
-/// backup needs (`BACKUP.…`).
+/// Commands without keys that concern whole databases, such as `DBSIZE` and `SCAN`, `WAIT` and `INFO`; `SCRIPT` and
+/// `FUNCTION`; and what a backup needs (`BACKUP.…`).
 extension LoopCore {
     // MARK: On the cluster listener: the shards that this node leads
 
@@ -174,6 +174,35 @@ extension LoopCore {
             })
         else { return slot...slot }
         return SlotID(range.lowerBound)...SlotID(range.upperBound)
+    }
+
+    // MARK: Scripts
+
+    /// `SCRIPT` and `FUNCTION`, which shards do (``StorePlan``).
+    mutating func scripts(
+        _ request: borrowing Request, row: Int, for requester: Requester, now: Moment
+    ) -> Disposition {
+        let (index, command) = (requester.session, services.executor.table.commands[row])
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        do throws(CommandError) {
+            guard services.cluster.directory.level >= ApplyLevel.scripts else {
+                let answer = try StorePlan.answerWithoutFunctions(request, command)
+                let reply = services.connections.beginReply(to: requester)
+                services.connections.writer.write(answer)
+                services.endReply(reply)
+                return .executed
+            }
+            let slots = shardLocations.map(\.slot)
+            guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
+            let own = services.connections[index].database.slot
+            switch try StorePlan(request, command, slots: slots, own: own) {
+            case .one(let part):
+                return split([Subrequest(part)], .same, row: row, for: index, now: now)
+            case .steps(let step): return take(step, row: row, for: index, now: now)
+            }
+        } catch {
+            return services.refuse(requester, error)
+        }
     }
 
     // MARK: Backups

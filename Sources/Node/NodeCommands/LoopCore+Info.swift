@@ -115,6 +115,9 @@ extension LoopCore {
             section.add("total_system_memory", host.memoryByteCount)
             section.add("total_system_memory_human", Self.human(host.memoryByteCount))
         }
+        section.add("number_of_cached_scripts", report.scriptCount)
+        section.add("number_of_functions", report.functionCount)
+        section.add("number_of_libraries", report.libraryCount)
         section.add("maxmemory", report.memoryLimit)
         section.add("maxmemory_human", Self.human(report.memoryLimit))
         section.add("maxmemory_policy", value(ofParameter: "maxmemory-policy"))

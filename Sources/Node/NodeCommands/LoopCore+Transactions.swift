@@ -46,8 +46,12 @@ extension LoopCore {
             return answerQueued(requester)
         }
         let database = services.connections[index].database
+        // A script without keys runs where the other commands do.
+        let otherwise =
+            services.executor.table.rows[row].script == nil
+            ? nil : services.connections[index].transaction.location?.slot
         switch services.executor.table.rows[row].slot(
-            of: request, in: database, else: nil, hint: hint)
+            of: request, in: database, else: otherwise, hint: hint)
         {
         case .one(let slot):
             let location = KeyLocation(slot: slot, database: database)
@@ -141,7 +145,7 @@ extension LoopCore {
             }
         }
         let name = services.executor.table.commands[row].fullName
-        guard repliesOfOneReplica.contains(name) else { return nil }
+        guard services.executor.table.rows[row].differsByReplica else { return nil }
         return CommandError(
             "ERR '\(name)' can't be queued after ONCE: each server has a reply of its own, and one is kept"
         )
@@ -329,12 +333,6 @@ extension LoopCore {
 
 /// More than a ``TransactionRequest`` has beside a queued command or key, its own beginning included.
 private let wordByteCount = 64
-
-/// Commands whose replies tell how one replica keeps its data, or go by that.
-private let repliesOfOneReplica = [
-    "object|encoding", "object|freq", "object|idletime", "memory|usage", "hscan", "sscan", "zscan",
-    "scan", "keys", "randomkey",
-]
 
 /// Subcommands of `CLIENT` that only tell something of the connection itself.
 private let ownFacts = [

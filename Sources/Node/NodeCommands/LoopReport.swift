@@ -31,6 +31,8 @@ package struct LoopReport: Sendable {
     var memoryByteCount = 0
     /// Of the whole node, see ``MemoryWatch/limit``; every loop reports the same.
     var memoryLimit = 0
+    /// Of the replica that has most.
+    var (scriptCount, functionCount, libraryCount) = (0, 0, 0)
     var segmentCount = 0
     /// What is wrong with the disk; of several loops, the worst.
     var hindrance = Hindrance.none
@@ -53,6 +55,12 @@ package struct LoopReport: Sendable {
     var changeCount = 0
     /// Of the process.
     var usage: ProcessUsage?
+
+    mutating func noteScripts(_ scripts: Int, _ functions: Int, _ libraries: Int) {
+        scriptCount = max(scriptCount, scripts)
+        functionCount = max(functionCount, functions)
+        libraryCount = max(libraryCount, libraries)
+    }
 
     mutating func add(_ other: Self) {
         statistics.connections += other.statistics.connections
@@ -97,6 +105,7 @@ package struct LoopReport: Sendable {
         keyspaceByteCount += other.keyspaceByteCount
         memoryByteCount += other.memoryByteCount
         memoryLimit = max(memoryLimit, other.memoryLimit)
+        noteScripts(other.scriptCount, other.functionCount, other.libraryCount)
         segmentCount += other.segmentCount
         if other.hindrance.rawValue > hindrance.rawValue { hindrance = other.hindrance }
         statistics.fullDisks += other.statistics.fullDisks

@@ -20,6 +20,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case part = 32
     /// Run the request whose parts came before; there are no request bytes.
     case joined = 64
+    /// The entry's scripts behind it go by the ``ScriptTerms`` that take the place of the request.
+    case scriptTerms = 128
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

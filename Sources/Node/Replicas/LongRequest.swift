@@ -12,6 +12,8 @@ struct LongRequest: Sendable {
     let operation: PendingOperation
     /// See ``Batch/growth``.
     let growth: Int
+    /// Whether memory was full when it came.
+    let isMemoryFull: Bool
     /// The term in which its parts were sent: the first entry of another one removes them.
     var term = Term.zero
     var sentByteCount = 0
@@ -71,6 +73,7 @@ extension Replicas {
         _ request: LongRequest, on shard: ShardIndex, using services: inout LoopServices
     ) {
         let operation = request.operation
+        appendScriptTerms(isMemoryFull: request.isMemoryFull, to: shard, using: &services)
         appendCommand(
             Span<UInt8>(), at: operation.location, kind: .joined, to: shard, using: &services)
         shards[shard].open.hasPart = true

@@ -256,6 +256,13 @@ extension Replicas {
                 case .checkState:
                     beginStateCheck(of: applying.shard, at: applying.entry.index, now: now)
                 case .part: machine.takePart(bytes.extracting(command.request))
+                case .scriptTerms:
+                    guard let terms = ScriptTerms(bytes.extracting(command.request)) else {
+                        applying.number -= 1
+                        applying.unknown = "its command \(applying.number) can't be read"
+                        break commands
+                    }
+                    applying.context.scriptTerms = terms
                 case .endWait:
                     applyEndOfWait(
                         bytes.extracting(command.request), on: applying.shard,

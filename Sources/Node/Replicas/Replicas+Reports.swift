@@ -1,3 +1,4 @@
+import Commands
 import Consensus
 import Primitives
 
@@ -80,6 +81,9 @@ extension Replicas {
             report.hostedGroupCount += 1
             report.keyspaceByteCount += shards[shard].machine.keyspaceByteCount
             report.memoryByteCount += shards[shard].machine.memoryByteCount
+            let scripts = shards[shard].machine.scripts
+            report.noteScripts(
+                scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
             if !shards[shard].machine.isReady { report.isLoading = true }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
             report.queues.proposalByteCount +=

@@ -88,8 +88,7 @@ extension Replicas {
             return .wait(.round(group))
         }
         let mayDryRun =
-            services.executor.table.dryRuns[row] != nil
-            && request.count >= services.executor.table.rows[row].dryRunCount
+            request.count >= services.executor.table.rows[row].dryRunCount
             && now.boot < view.readableUntil
             && !isBehindOwnWrite(requester.session, shard, services)
         if mayDryRun,
@@ -98,9 +97,8 @@ extension Replicas {
             services.statistics.dryRuns += 1
             return .executed
         }
-        if request.bytes.count + growth >= view.memoryLeft - memory.awaitedGrowth,
-            let error = services.executor.memoryError(row, request)
-        {
+        let isMemoryFull = request.bytes.count + growth >= view.memoryLeft - memory.awaitedGrowth
+        if isMemoryFull, let error = services.executor.memoryError(row, request) {
             // It may be done already. Then its replies are kept, and can be looked up soon.
             if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
             services.statistics.memoryRefusals += 1
@@ -118,8 +116,11 @@ extension Replicas {
             begin(
                 LongRequest(
                     bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
-                    operation: operation, growth: growth), on: shard)
+                    operation: operation, growth: growth, isMemoryFull: isMemoryFull), on: shard)
             return .accepted
+        }
+        if services.executor.table.rows[row].mayRunScript {
+            appendScriptTerms(isMemoryFull: isMemoryFull, to: shard, using: &services)
         }
         append(request.bytes, at: location, to: shard, operation, using: &services)
         shards[shard].open.growth += growth
@@ -135,6 +136,20 @@ extension Replicas {
         appendCommand(request, at: location, kind: kind, to: shard, using: &services)
         let number = shards[shard].append(operation)
         services.connections[operation.ticket.session.index].noteWrite(number, to: shard)
+    }
+
+    /// Tells the replicas what the next write's scripts go by, unless the open batch has said that.
+    mutating func appendScriptTerms(
+        isMemoryFull: Bool, to shard: ShardIndex, using services: inout LoopServices
+    ) {
+        let terms = ScriptTerms(
+            workLimit: services.executor.scriptWorkLimit, isMemoryFull: isMemoryFull)
+        guard terms != shards[shard].open.scriptTerms,
+            shards[shard].machine.level >= ApplyLevel.scripts
+        else { return }
+        let bytes = terms.bytes
+        appendCommand(bytes.span, at: .none, kind: .scriptTerms, to: shard, using: &services)
+        shards[shard].open.scriptTerms = terms
     }
 
     /// Adds a command to the payload of the shard's open batch.

@@ -1,3 +1,4 @@
+import Commands
 import Consensus
 import Primitives
 import RESP
@@ -41,6 +42,8 @@ struct Batch: Sendable {
     var isExpiring = false
     /// Whether one of the commands is a part of a long request, or has it run.
     var hasPart = false
+    /// What a script goes by that is added now.
+    var scriptTerms = ScriptTerms()
 
     var isEmpty: Bool { commandCount == 0 && operations.isEmpty }
 

@@ -1,5 +1,6 @@
+package import Commands
 import Keyspace
-import Primitives
+package import Primitives
 import Topology
 
 /// A replica's state as a file and on its way to a follower.
@@ -14,8 +15,8 @@ import Topology
 ///
 /// A checksum is the CRC-32C of everything up to the end of its header or block, without the checksums; so
 /// the last one covers the whole file. A shard's first block holds its slots (``ServedSlots``), the
-/// requests that wait (``WaiterQueue``), the last token (UInt64) and, from apply level 2 on, what has come of a long
-/// request (``RequestInParts``). Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
+/// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 2 on what has come of a long
+/// request (``RequestInParts``), and from level 4 on its scripts (``ScriptStore``). Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
 /// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
 enum SnapshotFile {
@@ -23,6 +24,34 @@ enum SnapshotFile {
     static let headerByteCount = 15
     static let blockHeaderByteCount = 8
     static let maxBlockByteCount = 1 << 28
+}
+
+/// What a shard's first block holds. It ends early where the rest is empty.
+package struct ShardHead: ~Copyable {
+    /// `nil` until it is read.
+    fileprivate var slots: ServedSlots?
+    fileprivate var waiters = WaiterQueue()
+    fileprivate var lastToken: UInt64 = 0
+    fileprivate var requestInParts = RequestInParts()
+    fileprivate var scripts = ScriptStore()
+
+    fileprivate init() {}
+
+    package static func scripts(
+        in bytes: [UInt8], at block: Range<Int>
+    ) throws(DecodingFailure) -> ScriptStore {
+        try ShardHead(bytes, in: block).scripts
+    }
+
+    fileprivate init(_ bytes: [UInt8], in block: Range<Int>) throws(DecodingFailure) {
+        var reader = ByteReader(bytes, in: block)
+        slots = try ServedSlots(reading: &reader)
+        if !reader.isAtEnd { waiters = try WaiterQueue(reading: &reader, of: bytes) }
+        if !reader.isAtEnd { lastToken = try reader.read(UInt64.self, "last token") }
+        if !reader.isAtEnd { requestInParts = try RequestInParts(reading: &reader) }
+        if !reader.isAtEnd { scripts = try ScriptStore(reading: &reader) }
+        try reader.expectEnd("slots, waiters, token, a request in parts and scripts")
+    }
 }
 
 /// Makes the bytes of a snapshot file, part by part.
@@ -82,10 +111,7 @@ final class SnapshotFileReader {
     private struct State: ~Copyable {
         let kind: StateMachine.Kind
         var directory: DirectoryState?
-        var slots: ServedSlots?
-        var waiters = WaiterQueue()
-        var lastToken: UInt64 = 0
-        var requestInParts = RequestInParts()
+        var head = ShardHead()
         let hashSecret: UInt64
         let compactLimits: CompactLimits
         var keyspace: SnapshotDecoder
@@ -147,15 +173,7 @@ final class SnapshotFileReader {
                 throw DecodingFailure(what: "second state", offset: block.lowerBound)
             }
             state.directory = try DirectoryState(decoding: Array(bytes[block]))
-        case .shard where state.slots == nil:
-            var reader = ByteReader(bytes, in: block)
-            state.slots = try ServedSlots(reading: &reader)
-            // Before there were commands that wait, a file had no more here.
-            if !reader.isAtEnd { state.waiters = try WaiterQueue(reading: &reader, of: bytes) }
-            // The same before there were tokens.
-            if !reader.isAtEnd { state.lastToken = try reader.read(UInt64.self, "last token") }
-            if !reader.isAtEnd { state.requestInParts = try RequestInParts(reading: &reader) }
-            try reader.expectEnd("slots, waiters, token and a request in parts")
+        case .shard where state.head.slots == nil: state.head = try ShardHead(bytes, in: block)
         case .shard: try takeRecords(bytes, block)
         }
     }
@@ -187,12 +205,13 @@ final class SnapshotFileReader {
     func finish(into machine: StateMachine) {
         precondition(isComplete, "half a snapshot is used")
         if let directory = state.directory { machine.directory = directory }
-        if let slots = state.slots {
+        if let slots = state.head.slots {
             machine.slots = slots
-            swap(&machine.waiters, &state.waiters)
-            machine.lastToken = state.lastToken
+            swap(&machine.waiters, &state.head.waiters)
+            machine.lastToken = state.head.lastToken
             machine.level = blocks.level
-            machine.requestInParts = state.requestInParts
+            machine.requestInParts = state.head.requestInParts
+            machine.scripts = state.head.scripts
             state.keyspace.finish(into: &machine.keyspace)
             for (number, database) in machine.numberedDatabases.enumerated() {
                 if let reader = state.numbered[number] {

@@ -50,6 +50,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case movedElementLost = "moved-element-lost"
     case movedMemberStays = "moved-member-stays"
     case lowerScoreIgnored = "lower-score-ignored"
+    case scriptOrderByAddress = "script-order-by-address"
+    case scriptLimitByClock = "script-limit-by-clock"
 
     /// What the bug does, in one line.
     package var summary: String {
@@ -108,6 +110,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .movedElementLost: "an element that a waiting BLMOVE takes is lost"
         case .movedMemberStays: "SMOVE leaves the member in its source too"
         case .lowerScoreIgnored: "a member keeps its score when it is given a lower one"
+        case .scriptOrderByAddress: "the order of a script's table goes by addresses that differ"
+        case .scriptLimitByClock: "how much a script may do depends on the replica's clock"
         }
     }
 
@@ -168,6 +172,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .movedElementLost: .node(.movedElementLost)
         case .movedMemberStays: .node(.movedMemberStays)
         case .lowerScoreIgnored: .node(.lowerScoreIgnored)
+        case .scriptOrderByAddress: .node(.scriptOrderByAddress)
+        case .scriptLimitByClock: .node(.scriptLimitByClock)
         }
     }
 

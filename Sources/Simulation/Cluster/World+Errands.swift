@@ -14,6 +14,7 @@ extension World {
         case 5: quarantineSomeReplicas()
         case 6: replaceSomeNode()
         case 7: spoilSomeReplica()
+        case 8: changeScriptWorkLimit()
         default: writeToDirectory()
         }
     }
@@ -49,6 +50,16 @@ extension World {
             PreferredLeader(shard: group, node: node)
         ])
         for index in nodes.indices { post(.proposeDirectory(command), to: index) }
+    }
+
+    /// Nodes hear of it at different places of their shards' logs.
+    func changeScriptWorkLimit() {
+        let limit = random.choice(of: ScriptDrawer.workLimits)
+        guard let node = directory.nodes.keys.first else { return }
+        let change = ParameterChange(
+            node: node, mark: ParameterChangeMark(process: now, number: 1),
+            values: [ParameterValue("script-work-limit", "\(limit)")])
+        for index in nodes.indices { post(.proposeDirectory(.setParameters(change)), to: index) }
     }
 
     private func post(_ message: CoreMessage, to node: Int) {

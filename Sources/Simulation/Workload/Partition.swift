@@ -111,7 +111,8 @@ package struct Partition: Sendable {
         case .set: return .collection(.onSets(&generator))
         case .zset: return .collection(.onSortedSet(&generator))
         case .anything:
-            return .any(RequestDrawer.draw(keys: names, serial: serial, &generator))
+            let draw = generator.chance(percent: 25) ? ScriptDrawer.draw : RequestDrawer.draw
+            return .any(draw(names, serial, &generator))
         }
     }
 

@@ -5,15 +5,17 @@ import Primitives
 ///
 /// Many of them fail, as their keys hold other types. What counts is that all replicas do the same with them.
 struct RequestDrawer {
-    /// All that is done on keys.
+    /// All that is done on keys; scripts are the ``ScriptDrawer``'s.
     static let commands: [Command] = {
         let table = CommandTable.standard
         let rows = (0..<table.count).flatMap { index in
             table[index].subcommands.isEmpty ? [table[index]] : table[index].subcommands
         }
         return rows.filter { command in
-            if case .session = command.body { return false }
-            return !command.keys.flags.isEmpty
+            switch command.body {
+            case .read, .write: !command.keys.flags.isEmpty
+            case .session, .script: false
+            }
         }
     }()
 

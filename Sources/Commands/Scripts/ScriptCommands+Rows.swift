@@ -1,0 +1,109 @@
+import Primitives
+
+/// The rows of `EVAL`, `FCALL`, `SCRIPT` and `FUNCTION`.
+enum ScriptCommands {
+    static let rows: [Command] = [
+        run(
+            "EVAL script", .text, "Runs a Lua script, which nobody sees half done.", since: "2.6.0",
+            differs: limit + " Its text is kept by the shard of its keys only."),
+        run("EVALSHA sha1", .id, "Runs a script that is loaded.", since: "2.6.0"),
+        run(
+            "EVAL_RO script", .text, "Runs a Lua script that only reads.",
+            differs: "Its text is not kept for `EVALSHA_RO`: use `SCRIPT LOAD`."),
+        run("EVALSHA_RO sha1", .id, "Runs a script that is loaded and only reads."),
+        run(
+            "FCALL function", .function, "Runs a function of a library.",
+            differs: limit + " A library's local variables begin anew with each call."),
+        run("FCALL_RO function", .function, "Runs a function that has the flag no-writes."),
+        .container(
+            "SCRIPT", "Commands about the scripts that are kept.", since: "2.6.0",
+            group: .scripting, body: .scripts,
+            [
+                subcommand(
+                    "SCRIPT EXISTS sha1 [sha1 ...]", "Answers which scripts EVALSHA would find.",
+                    since: "2.6.0",
+                    tips: "request_policy:all_shards response_policy:agg_logical_and",
+                    differs:
+                        "In the sharded database it answers 1 only if all shards have the script."
+                ),
+                subcommand(
+                    "SCRIPT FLUSH [sync: ASYNC | SYNC]@6.2.0", "Removes all scripts.",
+                    since: "2.6.0", tips: allNodes),
+                .help(of: "SCRIPT", since: "5.0.0", .scripting),
+                subcommand(
+                    "SCRIPT KILL", kill, since: "2.6.0", flags: .allowBusy, tips: oneShard,
+                    differs: neverBusy),
+                subcommand(
+                    "SCRIPT LOAD script", "Keeps a script, and answers its SHA-1.", since: "2.6.0",
+                    flags: .stale, tips: allNodes,
+                    differs: "It is kept on all nodes, through restarts, and in backups."),
+            ]),
+        .container(
+            "FUNCTION", "Commands about libraries of functions.", since: "7.0.0", group: .scripting,
+            body: .scripts,
+            [
+                subcommand(
+                    "FUNCTION DELETE library-name", "Removes a library.", flags: .write,
+                    tips: allShards),
+                subcommand("FUNCTION DUMP", "Answers all libraries, for FUNCTION RESTORE."),
+                subcommand(
+                    "FUNCTION FLUSH [async: ASYNC | SYNC]", "Removes all libraries.", flags: .write,
+                    tips: allShards, level: ApplyLevel.first),
+                .help(of: "FUNCTION", since: "7.0.0", .scripting),
+                subcommand(
+                    "FUNCTION KILL", kill, flags: .allowBusy, tips: oneShard, differs: neverBusy),
+                subcommand(
+                    "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]",
+                    "Describes libraries and their functions.",
+                    tips: "nondeterministic_output_order", level: ApplyLevel.first),
+                subcommand(
+                    "FUNCTION LOAD [REPLACE] function-code",
+                    "Adds a library, and answers its name.",
+                    flags: [.write, .denyOOM], tips: allShards,
+                    differs:
+                        "One node loads it for the whole cluster. A client that sends it to each"
+                        + " node needs `REPLACE`."),
+                subcommand(
+                    "FUNCTION RESTORE serialized-value [policy: FLUSH | APPEND | REPLACE]",
+                    "Adds the libraries that FUNCTION DUMP has answered.",
+                    flags: [.write, .denyOOM], tips: allShards),
+                subcommand(
+                    "FUNCTION STATS", "Counts libraries and functions.", flags: .allowBusy,
+                    tips:
+                        "nondeterministic_output request_policy:all_shards response_policy:special"
+                ),
+            ]),
+    ]
+
+    private static let limit = "It is ended when it has done `script-work-limit` units of work."
+    private static let kill = "Answers that no script is running."
+    private static let neverBusy =
+        "Always `NOTBUSY`: a script that takes long is ended by `script-work-limit`."
+    private static let allNodes = "request_policy:all_nodes response_policy:all_succeeded"
+    private static let allShards = "request_policy:all_shards response_policy:all_succeeded"
+    private static let oneShard = "request_policy:all_shards response_policy:one_succeeded"
+
+    private static func run(
+        _ beginning: String, _ form: ScriptCommand.Form, _ summary: String, since: String = "7.0.0",
+        differs: String? = nil
+    ) -> Command {
+        let isRead = beginning.split(separator: " ")[0].hasSuffix("_RO")
+        let flags: CommandFlags = [.noScript, .stale, .skipMonitor, .noMandatoryKeys, .movableKeys]
+        return Command(
+            beginning + " numkeys [key [key ...]] [arg [arg ...]]", summary, since: since,
+            group: .scripting, complexity: "Depends on the script.",
+            flags: flags.union(isRead ? .readonly : []),
+            keys: isRead ? "RO access" : "RW access update", level: ApplyLevel.scripts,
+            differs: differs, body: .script(.run(form)))
+    }
+
+    private static func subcommand(
+        _ line: String, _ summary: String, since: String = "7.0.0", flags: CommandFlags = [],
+        tips: String = "", level: UInt16 = ApplyLevel.scripts, differs: String? = nil
+    ) -> Command {
+        Command(
+            line, summary, since: since, group: .scripting,
+            complexity: "O(N) for N bytes of scripts.", flags: flags.union(.noScript), tips: tips,
+            level: level, differs: differs, body: .session(.scripts))
+    }
+}

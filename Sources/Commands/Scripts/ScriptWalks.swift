@@ -1,0 +1,98 @@
+import Keyspace
+import Primitives
+import RESP
+
+/// `SCAN`, `KEYS` and their like in a script. Outside one, their pages and their order go by how a replica keeps its data. Here
+/// each answers everything at once, in an order that all replicas have.
+package enum ScriptWalks {
+    /// In units of a script's work.
+    private static let workOfElement = 16
+
+    /// What runs a command in a script in the place of its own body.
+    package static func body(of command: Command) -> ReadBody? {
+        switch command.fullName {
+        case "keys": keys
+        case "scan": scan
+        case "randomkey": randomkey
+        case "hscan": scan(.hash)
+        case "sscan": scan(.set)
+        case "zscan": scan(.sortedSet)
+        default: nil
+        }
+    }
+
+    private static func willPass(_ count: Int, _ context: inout ExecutionContext)
+        throws(CommandError)
+    {
+        let limit = Int(context.scriptTerms.workLimit) / workOfElement
+        guard count <= limit else {
+            throw CommandError(
+                "ERR in a script the command passes all \(count) elements at once, and "
+                    + "script-work-limit allows \(limit): send it outside the script")
+        }
+        context.report.add(commonWork: count * workOfElement * ScriptTerms.workOfUnit)
+    }
+
+    private static func sortedKeys(
+        _ filter: ScanFilter, in keyspace: borrowing Keyspace, _ context: inout ExecutionContext
+    ) throws(CommandError) -> [[UInt8]] {
+        try willPass(keyspace.keyCount, &context)
+        context.noteUncertainDeadlines(in: keyspace)
+        var budget = ScanBudget(keyCount: .max)
+        var keys: [[UInt8]] = []
+        _ = keyspace.scan(
+            from: .beginning, budget: &budget, filter: filter, now: context.now, into: &keys)
+        try willPass(keyspace.keyCount + 4 * keys.count, &context)
+        return keys.sorted { $0.span.order(to: $1.span) < 0 }
+    }
+
+    private static let keys: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let filter = ScanFilter(pattern: try GlobPattern(argument: request[1]))
+        ScanRequest.answer(keys: try sortedKeys(filter, in: keyspace, &context), into: &reply)
+    }
+
+    private static let scan: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let keys = try sortedKeys(ScanRequest(parsing: request).filter, in: keyspace, &context)
+        ScanRequest.answer(next: nil, keys: keys, into: &reply)
+    }
+
+    private static let randomkey: ReadBody = { keyspace, _, context, reply throws(CommandError) in
+        let keys = try sortedKeys(ScanFilter(pattern: nil), in: keyspace, &context)
+        var generator = SeededGenerator(seed: context.seed)
+        if keys.isEmpty { reply.null() } else { reply.bulk(keys[generator.below(keys.count)]) }
+    }
+
+    private static func scan(_ type: ValueType) -> ReadBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            guard ScanRequest.cursorNumber(request[2]) != nil else { throw .invalidCursor }
+            let place =
+                type == .hash
+                ? try context.locateFields(request[1], in: keyspace)
+                : try context.locate(request[1], of: type, in: keyspace)
+            guard place.isPresent else {
+                return ScanRequest.answer(next: 0, found: [], into: &reply)
+            }
+            let options = try FieldScanOptions(parsing: request, from: 3)
+            var found: [[UInt8]] = []
+            if type == .hash {
+                try willPass(keyspace.fieldCount(at: place), &context)
+                keyspace.forEachField(at: place) { name, value in
+                    guard options.matches(name) else { return }
+                    found.append([UInt8](copying: name))
+                    if options.withValues { found.append([UInt8](copying: value)) }
+                }
+            } else {
+                guard options.withValues else { throw .syntax }
+                let elements = keyspace.elements(at: place)
+                try willPass(elements.count, &context)
+                elements.forEach(at: elements.positions) { member, score in
+                    guard options.matches(member) else { return true }
+                    found.append([UInt8](copying: member))
+                    if type == .sortedSet { found.append(DoubleText.write(score)) }
+                    return true
+                }
+            }
+            ScanRequest.answer(next: 0, found: found, into: &reply)
+        }
+    }
+}

@@ -1,0 +1,133 @@
+package import Primitives
+package import RESP
+
+/// How the client's node does `SCRIPT` and `FUNCTION`, with ``StoreRequests``.
+package enum StorePlan: Sendable {
+    /// One shard is asked, and its reply is the command's.
+    case one(PartitionRequest)
+    case steps(PartitionStep)
+
+    /// Its shard decides on changes of functions.
+    private static let firstSlot = SlotID(0)
+    /// How often a request is sent that may be done twice.
+    private static let attemptLimit = 3
+
+    /// - Parameters:
+    ///   - request: A subcommand of `SCRIPT` or `FUNCTION`, with as many arguments as its row asks for.
+    ///   - command: Its row.
+    ///   - slots: One of each shard.
+    ///   - own: That of the connection's database; `nil` for the sharded one.
+    /// - Throws: The error to answer.
+    package init(
+        _ request: borrowing Request, _ command: Command, slots: [SlotID], own: SlotID?
+    ) throws(CommandError) {
+        try Self.check(request, command)
+        let words = (1..<request.count).map { request.copy($0) }
+        switch command.fullName {
+        case "script|exists":
+            let asked = own.map { [$0] } ?? slots
+            self = .steps(
+                .ask(asked.map { .init(.readScripts, words, $0) }) {
+                    replies, _ in .answer(Self.inAll(replies))
+                })
+        case "script|load", "script|flush":
+            self = .steps(Self.repeating(slots.map { .init(.writeScripts, words, $0) }) { $0 })
+        case "function|list", "function|dump", "function|stats":
+            self = .one(.init(.readFunctions, words, own ?? Self.firstSlot))
+        default:
+            let name: StoreRequests.Name =
+                command.flags.contains(.denyOOM) ? .addFunctions : .writeFunctions
+            self = .steps(Self.change(.init(name, words, Self.firstSlot), then: slots))
+        }
+    }
+
+    /// Refuses what no shard has to see.
+    private static func check(_ request: borrowing Request, _ command: Command) throws(CommandError)
+    {
+        if command.name == "kill" {
+            throw CommandError("NOTBUSY No scripts in execution right now.")
+        }
+        guard command.name == "flush", request.count > 2 else { return }
+        let isOfScripts = command.fullName == "script|flush"
+        if request.count > 3, !isOfScripts {
+            throw UnknownCommand.subcommandSyntaxError(for: request, container: "function")
+        }
+        guard request.count == 3,
+            request[2].equalsIgnoringCase("sync") || request[2].equalsIgnoringCase("async")
+        else {
+            throw CommandError(
+                isOfScripts
+                    ? "ERR SCRIPT FLUSH only support SYNC|ASYNC option"
+                    : "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+        }
+    }
+
+    /// The reply to `FUNCTION FLUSH` or `FUNCTION LIST` in a cluster whose level allows no functions.
+    package static func answerWithoutFunctions(
+        _ request: borrowing Request, _ command: Command
+    ) throws(CommandError) -> Reply {
+        try check(request, command)
+        if command.name == "flush" { return .simple("OK") }
+        var unused = ReplyWriter(isDiscarding: true)
+        try FunctionReplies.list(Libraries(), request, &unused)
+        return .array([])
+    }
+
+    /// A script exists if each of the shards has it.
+    private static func inAll(_ replies: [Reply]) -> Reply {
+        if let failure = replies.first(where: { $0.elements == nil }) { return failure }
+        let lists = replies.compactMap(\.elements)
+        return .array(
+            lists[0].indices.map { index in
+                .integer(lists.allSatisfy { $0[index].number == 1 } ? 1 : 0)
+            })
+    }
+
+    /// Has the first shard make a change, and all take over what it has then. They do so after an error too: it may be that of a
+    /// second attempt, whose first one didn't reach them.
+    private static func change(_ request: PartitionRequest, then slots: [SlotID]) -> PartitionStep {
+        .ask([request, .init(.readFunctions, [Array("copy".utf8)], firstSlot)]) { replies, _ in
+            let conclude: @Sendable (Reply) -> Reply = { spread in
+                spread.errorText == nil || replies[0].errorText != nil ? replies[0] : .partlyDone
+            }
+            guard case .bulk(let copy) = replies[1] else { return .answer(conclude(replies[1])) }
+            let words = [Array("adopt".utf8), copy]
+            return repeating(slots.map { .init(.writeFunctions, words, $0) }, conclude: conclude)
+        }
+    }
+
+    /// Sends requests that have one reply, and again those that met a change of leaders.
+    private static func repeating(
+        _ requests: [PartitionRequest], attempt: Int = 1, areSomeDone: Bool = false,
+        conclude: @escaping @Sendable (Reply) -> Reply
+    ) -> PartitionStep {
+        .ask(requests) { replies, _ in
+            let failed = zip(requests, replies).filter { $1.errorText != nil }
+            guard let first = failed.first?.1 else { return .answer(conclude(replies[0])) }
+            let errors = replies.compactMap(\.errorText)
+            let areSomeDone =
+                areSomeDone || failed.count < replies.count
+                || errors.contains { $0.hasPrefix("UNCERTAIN") }
+            guard attempt < attemptLimit,
+                errors.allSatisfy({ $0.hasPrefix("UNCERTAIN") || $0.hasPrefix("TRYAGAIN") })
+            else { return .answer(conclude(areSomeDone ? .partlyDone : first)) }
+            return repeating(
+                failed.map(\.0), attempt: attempt + 1, areSomeDone: areSomeDone, conclude: conclude)
+        }
+    }
+}
+
+extension PartitionRequest {
+    fileprivate init(_ name: StoreRequests.Name, _ words: [[UInt8]], _ slot: SlotID) {
+        self.init(slot: slot, words: [Array(name.rawValue.utf8)] + words)
+    }
+}
+
+extension Reply {
+    fileprivate static let partlyDone = Reply.error(
+        "UNCERTAIN some shards may have the change and others not: send the command again")
+
+    fileprivate var errorText: String? {
+        if case .error(let text) = self { text } else { nil }
+    }
+}

@@ -1,0 +1,223 @@
+import Commands
+import Keyspace
+import Lua
+import Primitives
+import RESP
+
+/// Scripts, and the commands that they call. All replicas run a script that may write, and its reads too: nothing here may go by
+/// what only one of them knows.
+extension CommandExecutor {
+    /// What the commands of one script have in common.
+    private struct ScriptRun {
+        let seed: UInt64
+        let mayWrite: Bool
+        /// Until it has written: then it may go on, so that it doesn't stay half done.
+        var lacksMemory: Bool
+        /// Whether this node has the client.
+        let counts: Bool
+        var callCount: UInt64 = 0
+        var hits = 0
+        var misses = 0
+    }
+
+    /// Does a command that has no body of its own; `isRead` if it isn't in the log as a write.
+    @inline(never)
+    mutating func run(
+        _ command: ScriptCommand, _ request: borrowing Request, isRead: Bool,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        defer {
+            context.report.work += lua.compileWork * ScriptTerms.workOfUnit
+            lua.compileWork = 0
+        }
+        switch command {
+        case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, &reply)
+        case .functions:
+            try StoreRequests.functions(request, &machine.scripts, lua, now: context.now, &reply)
+        case .run(let form):
+            let call = try ScriptCall(form, request, in: machine.scripts)
+            let program = try lua.compile(call.source)
+            if !isRead, let script = call.evaluated {
+                machine.scripts.noteUse(of: script, at: context.index)
+            }
+            try run(call, program, request, isRead: isRead, on: machine, &context, into: &reply)
+        }
+    }
+
+    /// Whether a request that may write can be done as a read: it fails, or names a script that is kept and says `no-writes`.
+    @inline(never)
+    func onlyReads(_ command: ScriptCommand, _ request: borrowing Request, on machine: StateMachine)
+        -> Bool
+    {
+        guard case .run(let form) = command, ScriptCall.mayOnlyRead(form, request) else {
+            return false
+        }
+        guard let call = try? ScriptCall(form, request, in: machine.scripts) else { return true }
+        return call.flags.contains(.noWrites) && (form != .text || call.evaluated == nil)
+    }
+
+    private mutating func run(
+        _ call: ScriptCall, _ program: LuaProgram, _ request: borrowing Request, isRead: Bool,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        var script = ScriptRun(
+            seed: SplitMix64.mix(context.seed),
+            mayWrite: !isRead && !call.flags.contains(.noWrites),
+            lacksMemory: try call.admit(asRead: isRead, context), counts: !reply.isDiscarding)
+        let limit = Int(context.scriptTerms.workLimit)
+        var job = LuaEngine.Job(
+            program, function: call.function, keyCount: call.keyCount, seed: script.seed,
+            workLimit: limit)
+        plantFault(in: &job)
+        let (mayWait, lua) = (context.mayWait, lua)
+        (context.mayWait, context.isInScript) = (false, true)
+        let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
+            self.call(bytes, from: &script, on: machine, &context, into: &answer)
+        }
+        (context.mayWait, context.isInScript) = (mayWait, false)
+        if reply.isDiscarding { lua.messages.removeAll() }
+        (context.report.hits, context.report.misses) = (script.hits, script.misses)
+        context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+        context.report.commonWork = context.report.work
+        switch ending {
+        case .answered: break
+        case .outOfWork: throw .scriptEnded("done \(limit) units of work (script-work-limit)")
+        case .outOfMemory: throw .scriptEnded("taken \(LuaEngine.memoryLimit >> 20) MiB of memory")
+        }
+    }
+
+    private func plantFault(in job: inout LuaEngine.Job) {
+        if fault == .scriptLimitByClock {
+            job.workLimit -= Int(present.wallMilliseconds.magnitude % 100) * job.workLimit / 200
+        }
+        if fault == .scriptOrderByAddress { job.padding = Int(present.wallMilliseconds & 255) * 16 }
+    }
+
+    // MARK: redis.call
+
+    /// Does a command for a script, and returns how many units that took.
+    private mutating func call(
+        _ bytes: Span<UInt8>, from script: inout ScriptRun, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) -> Int {
+        script.callCount += 1
+        context.begin(
+            in: context.database, slot: context.slot ?? SlotID(0),
+            seed: SplitMix64.mix(script.seed &+ script.callCount))
+        let madeBefore = context.madeByteCount
+        var frame = RequestFrame()
+        let row = parseKept(bytes, into: &frame)
+        let request = Request(bytes: bytes, frame: frame)
+        do throws(CommandError) {
+            guard let row, table.isOfClients(row) else {
+                throw CommandError("ERR Unknown Redis command called from script")
+            }
+            try check(request, row, from: script, context)
+            try call(request, row, from: &script, on: machine, &context, into: &reply)
+            if script.counts {
+                calls.count(row, failed: reply.bytes.first == UInt8(ascii: "-"))
+            }
+        } catch {
+            reply.error(error.text)
+            if script.counts, let row { calls.rejected(row) }
+        }
+        let work = context.report.commonWork + context.madeByteCount - madeBefore
+        return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
+    }
+
+    /// - Throws: Why the script may not do that.
+    private func check(
+        _ request: borrowing Request, _ index: Int, from script: borrowing ScriptRun,
+        _ context: borrowing ExecutionContext
+    ) throws(CommandError) {
+        let row = table.rows[index]
+        guard row.acceptsCount(request.count) else {
+            throw CommandError("ERR Wrong number of args calling Redis command from script")
+        }
+        guard row.runsInScripts else { throw .notInScripts }
+        if row.differsByReplica, table.scriptWalks[index] == nil {
+            throw CommandError(
+                "\(CommandError.notInScripts.text): each server has a reply of its own")
+        }
+        if row.kind(onOneShard: true).isWrite {
+            guard script.mayWrite else {
+                throw CommandError("ERR Write commands are not allowed from read-only scripts.")
+            }
+            if script.lacksMemory, row.needsMemory { throw .outOfMemory }
+        }
+        if row.isBlocking, row.isOfStreams, table.mayWait(request, index) {
+            let name = String(decoding: request.copy(0), as: UTF8.self)
+            throw CommandError("ERR \(name) command is not allowed with BLOCK option from scripts")
+        }
+        if request.count > 1, PartitionKey.isOne(request[1]) { throw .keyOfPartition }
+        guard context.database.isSharded else { return }
+        if row.shardKind != nil {
+            throw CommandError("\(CommandError.notInScripts.text): it concerns several shards")
+        }
+        let verdict = row.keys.slot(of: request)
+        guard verdict == .none || verdict == context.slot.map(SlotVerdict.one) else {
+            throw CommandError(
+                "ERR Script attempted to access a non local key in a cluster node: pass a key in "
+                    + "KEYS, and give all keys of the script one tag, as in {tag}key")
+        }
+    }
+
+    private mutating func call(
+        _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        switch table.rows[row].kind(onOneShard: true) {
+        case .write:
+            script.lacksMemory = false
+            write(row, request, on: machine, &context, into: &reply)
+        case .read:
+            if let walk = table.scriptWalks[row] {
+                try machine.read(walk, request, &context, &reply)
+            } else {
+                let workBefore = workInTurn
+                read(row, request, on: machine, &context, into: &reply)
+                // It is among the script's units.
+                workInTurn = workBefore
+            }
+            script.hits += context.report.hits
+            script.misses += context.report.misses
+        case .session(let command): try Self.answer(command, request, context, into: &reply)
+        }
+    }
+
+    /// The commands of the node that a shard can answer too.
+    private static func answer(
+        _ command: SessionCommand, _ request: borrowing Request,
+        _ context: borrowing ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        switch command {
+        case .ping where request.count == 1: reply.simple("PONG")
+        case .ping where request.count > 2: throw .wrongArgumentCount("ping")
+        case .ping, .echo: reply.bulk(request[1])
+        case .time:
+            reply.array(2)
+            reply.bulk("\(context.present / 1000)")
+            reply.bulk("\(context.present % 1000 * 1000)")
+        case .select:
+            guard let number = request[1].decimalInteger() else { throw .notInteger }
+            guard number == context.database.number ?? 0 else {
+                throw CommandError(
+                    "ERR a script can't SELECT another database: all its keys are in one")
+            }
+            reply.ok()
+        default: throw .notInScripts
+        }
+    }
+}
+
+/// In units: what a small command takes, and each of its arguments.
+private let (workOfCall, workOfArgument) = (30, 10)
+
+extension CommandError {
+    fileprivate static let notInScripts = CommandError(
+        "ERR This Redis command is not allowed from script")
+
+    fileprivate static func scriptEnded(_ after: String) -> CommandError {
+        CommandError("ERR the script was ended when it had \(after). What it has written stays")
+    }
+}

@@ -1,0 +1,200 @@
+import Primitives
+import Testing
+import Topology
+
+@testable import Node
+
+/// Node 0 leads at first.
+@Suite("Scripts and functions") struct ScriptTests {
+    private static let library = """
+        #!lua name=counting
+        local calls = 0
+        redis.register_function('count', function(keys)
+          calls = calls + 1
+          return redis.call('INCRBY', keys[1], calls)
+        end)
+        """
+    /// Of `return 1`.
+    private static let one = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+
+    private func rig(_ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }) throws
+        -> ClusterRig
+    {
+        let rig = try ClusterRig(adjust: adjust)
+        rig.link()
+        rig.propose(
+            .setLevels(
+                (0..<3).map { NodeLevel(node: ClusterRig.nodeID($0), level: ApplyLevel.scripts) }))
+        rig.advance(milliseconds: 300)
+        return rig
+    }
+
+    private func ask(_ rig: ClusterRig, _ words: String..., node: Int = 0) -> String {
+        rig.run([words], on: rig.connect(node, .plain))
+    }
+
+    private func expectEqualStates(_ rig: ClusterRig) {
+        rig.advance(milliseconds: 1000)
+        for group: UInt32 in [1, 2] {
+            let hashes = (0..<3).map { rig.stateHash($0, group: group) }
+            #expect(hashes[0] != nil && hashes.allSatisfy { $0 == hashes[0] }, "group \(group)")
+        }
+    }
+
+    private func set(_ name: String, to value: String, on rig: ClusterRig) {
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue(name, value)])
+        rig.propose(.setParameters(change))
+    }
+
+    @Test("all replicas end a script where the leader's limit says, and keep what it has written")
+    func limit() throws {
+        let rig = try rig()
+        // Node 2 runs it before it hears of the limit.
+        rig.delivers = { _, to, message in to != 2 || message.group != .directory }
+        set("script-work-limit", to: "20000", on: rig)
+        let reply = ask(rig, "EVAL", "while true do redis.call('INCR', 'n') end", "0")
+        #expect(reply.hasPrefix("-ERR the script was ended when it had done 20000 units"))
+        #expect(ask(rig, "EVAL", "return redis.call('GET', 'n') + 0 > 50", "0") == ":1\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("followers do a script's reads too, whatever their limit for replies is")
+    func reads() throws {
+        let rig = try rig { node, settings in if node == 2 { settings.replyByteCount = 100 } }
+        _ = ask(rig, "SET", "a", String(repeating: "x", count: 1000))
+        let script =
+            "redis.call('SET', 'b', redis.call('GET', 'a') .. redis.call('TIME')[2] .. math.random())"
+        #expect(ask(rig, "EVAL", script, "0", node: 1) == "$-1\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("a replica that has read a snapshot knows the scripts, and walks keys in the same order")
+    func snapshot() throws {
+        let rig = try rig { _, settings in settings.limits.entryCacheByteCount = 4096 }
+        rig.delivers = { from, to, _ in from != 2 && to != 2 }
+        #expect(ask(rig, "SCRIPT", "LOAD", "return 1") == "$40\r\n\(Self.one)\r\n")
+        #expect(ask(rig, "FUNCTION", "LOAD", Self.library) == "$8\r\ncounting\r\n")
+        let fill = """
+            for i = 1, 600 do redis.call('SET', 'k' .. i, ARGV[1]) redis.call('HSET', 'h', i, i) end
+            for i = 1, 590 do redis.call('DEL', 'k' .. i) redis.call('HDEL', 'h', i) end
+            """
+        for _ in 0..<12 { _ = ask(rig, "EVAL", fill, "0", String(repeating: "v", count: 2000)) }
+        rig.advance(milliseconds: 100)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 1000)
+        #expect(rig.counters(2).snapshotsInstalled >= 1)
+        let walk = """
+            redis.call('SET', 'seen', cjson.encode{redis.call('KEYS', '*'), redis.call('SCAN', 0),
+              redis.call('HSCAN', 'h', 0, 'COUNT', 2), redis.call('RANDOMKEY')})
+            """
+        #expect(ask(rig, "EVAL", walk, "0") == "$-1\r\n")
+        #expect(ask(rig, "EVALSHA", Self.one, "0") == ":1\r\n")
+        // A library's own variables begin anew.
+        #expect(ask(rig, "FCALL", "count", "1", "n") == ":1\r\n")
+        #expect(ask(rig, "FCALL", "count", "1", "n") == ":2\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("what only one replica knows is refused") func ownReplies() throws {
+        let reply = ask(try rig(), "EVAL", "return redis.call('OBJECT', 'IDLETIME', 'a')", "0")
+        #expect(reply.contains("each server has a reply of its own"))
+    }
+
+    @Test("who waits for a key is served when the script has ended") func waiters() throws {
+        let rig = try rig()
+        let waiting = rig.connect(1, .plain)
+        #expect(rig.run([["BZPOPMIN", "z", "0"]], on: waiting) == "")
+        let script =
+            "redis.call('ZADD', 'z', 2, 'b') redis.call('ZADD', 'z', 1, 'a') return redis.call('ZCARD', 'z')"
+        #expect(ask(rig, "EVAL", script, "0") == ":2\r\n")
+        #expect(rig.take(waiting).contains("$1\r\na\r\n"))
+        expectEqualStates(rig)
+    }
+
+    @Test("our own commands work, without waiting") func own() throws {
+        let rig = try rig()
+        let script = """
+            local first = redis.call('LOCK.ACQUIRE', 'l', 'ann', 5000)
+            return {first > 0, redis.call('LOCK.ACQUIRE', 'l', 'bob', 5000, 'WAIT', 9000) == false,
+              redis.call('RATE.LIMIT', 'r', 1, 60000)[1], redis.call('RATE.LIMIT', 'r', 1, 60000)[1]}
+            """
+        #expect(ask(rig, "EVAL", script, "0") == "*4\r\n:1\r\n:1\r\n:1\r\n:0\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("in the sharded database a script stays in its slot") func slot() throws {
+        let rig = try rig()
+        let client = rig.connect(0)
+        let script = "redis.call('SET', '{b}other', 1) redis.call('SET', ARGV[1], 1)"
+        #expect(rig.run([["EVAL", script, "1", "{b}", "{b}more"]], on: client) == "$-1\r\n")
+        #expect(rig.run([["EVAL", script, "1", "{b}", "a"]], on: client).contains("one tag"))
+    }
+
+    @Test("all replicas go by whether the leader's memory was full") func memory() throws {
+        let rig = try rig()
+        _ = ask(rig, "SET", "a", "1")
+        rig.delivers = { _, to, message in to != 2 || message.group != .directory }
+        set("maxmemory", to: "1", on: rig)
+        rig.advance(milliseconds: 100)
+        #expect(ask(rig, "EVAL", "redis.call('SET', 'b', 1)", "0").hasPrefix("-OOM"))
+        let freesFirst = "redis.call('DEL', 'a') return redis.call('SET', 'b', 1)"
+        #expect(ask(rig, "EVAL", freesFirst, "0") == "+OK\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("a script that says no-writes costs no entry") func onlyReads() throws {
+        let rig = try rig()
+        let script = "#!lua flags=no-writes\nreturn redis.call('EXISTS', 'a')"
+        let id = ask(rig, "SCRIPT", "LOAD", script).split(separator: "\r\n")[1]
+        let before = rig.counters(0).commandsApplied
+        #expect(ask(rig, "EVALSHA", String(id), "0") == ":0\r\n")
+        #expect(rig.counters(0).commandsApplied == before)
+    }
+
+    @Test("of the texts that EVAL brings, those used last stay; loaded ones all do")
+    func forgets() throws {
+        let rig = try rig()
+        let client = rig.connect(0, .plain)
+        _ = ask(rig, "SCRIPT", "LOAD", "return 1")
+        let texts = (2..<700).flatMap {
+            [["EVAL", "return \($0)", "0"], ["EVAL", "return 2", "0"]]
+        }
+        for text in texts { _ = rig.run([text], on: client) }
+        let (two, three) = (
+            "7f923f79fe76194c868d7e1d0820de36700eb649", "09d3822de862f46d784e6a36848b4f0736dda47a"
+        )
+        #expect(ask(rig, "SCRIPT", "EXISTS", Self.one, two, three) == "*3\r\n:1\r\n:1\r\n:0\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test(
+        "a change of functions that has missed a shard says so, and a second attempt brings it there"
+    )
+    func secondAttempt() throws {
+        let rig = try rig()
+        let (client, other) = (rig.connect(0, .plain), rig.connect(0))
+        rig.delivers = { _, _, message in message.group != GroupID(2) }
+        var reply = rig.run([["FUNCTION", "LOAD", Self.library]], on: client)
+        for _ in 0..<60 where reply.isEmpty {
+            rig.advance(milliseconds: 1000)
+            reply = rig.take(client)
+        }
+        #expect(reply.hasPrefix("-UNCERTAIN"))
+        rig.delivers = { _, _, _ in true }
+        rig.lead(1, group: 2)
+        rig.lead(0, group: 2)
+        rig.advance(milliseconds: 1000)
+        #expect(ask(rig, "FUNCTION", "LOAD", Self.library).contains("already exists"))
+        #expect(rig.run([["FCALL", "count", "1", "a"]], on: other) == ":1\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("below their level scripts are refused, and there are no functions") func level() throws {
+        let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.scripts - 1)
+        #expect(ask(rig, "EVAL", "return 1", "0").hasPrefix("-ERR level 4 is needed for 'eval'"))
+        #expect(ask(rig, "FUNCTION", "FLUSH") + ask(rig, "FUNCTION", "LIST") == "+OK\r\n*0\r\n")
+    }
+}
