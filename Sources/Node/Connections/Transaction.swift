@@ -17,6 +17,8 @@ struct Transaction: Sendable {
     private(set) var isOnce = false
     /// Where all of the keys are; `nil` while there is none.
     private(set) var location: KeyLocation?
+    /// Where its scripts run if it has no key.
+    private var scriptLocation: KeyLocation?
     private(set) var commandCount = 0
     private(set) var watchedCount = 0
     private var commands: [UInt8] = []
@@ -35,6 +37,9 @@ struct Transaction: Sendable {
 
     /// Whether a shard has something to do at `EXEC`.
     var concernsShard: Bool { watchedCount > 0 || commandCount > nodeCommands.count }
+
+    /// Where the request for the shard goes.
+    var destination: KeyLocation? { location ?? scriptLocation }
 
     /// Whether the request for the shard is made.
     var isMade: Bool { !request.isEmpty }
@@ -91,15 +96,15 @@ struct Transaction: Sendable {
 
     // MARK: Queued commands
 
-    /// Queues a command for the shard.
+    /// Queues a command for the shard. A script without keys (`isKeyless`) runs where the others do.
     mutating func queue(
         _ request: Span<UInt8>, as kind: TransactionRequest.Queued = .command, isWrite: Bool,
-        mayGrow: Bool, at location: KeyLocation
+        mayGrow: Bool, at location: KeyLocation, isKeyless: Bool = false
     ) {
         commands.append(kind, request)
         if case .once = kind { isOnce = true }
         commandCount += 1
-        self.location = location
+        if isKeyless { scriptLocation = location } else { self.location = location }
         if isWrite { self.isWrite = true }
         if mayGrow { self.mayGrow = true }
     }
@@ -115,7 +120,9 @@ struct Transaction: Sendable {
     ///
     /// - Parameter replies: To each of ``nodeCommands``.
     mutating func makeRequest(replies: [[UInt8]]) {
-        guard let location else { preconditionFailure("a transaction of no shard is sent to one") }
+        guard let location = destination else {
+            preconditionFailure("a transaction of no shard is sent to one")
+        }
         var made: [UInt8] = []
         swap(&made, &request)
         made.reserveCapacity(commands.count + watched.count + 64)

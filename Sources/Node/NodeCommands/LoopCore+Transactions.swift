@@ -47,9 +47,10 @@ extension LoopCore {
         }
         let database = services.connections[index].database
         // A script without keys runs where the other commands do.
-        let otherwise =
-            services.executor.table.rows[row].script == nil
-            ? nil : services.connections[index].transaction.location?.slot
+        let isKeyless =
+            services.executor.table.rows[row].script != nil
+            && !services.executor.table.rows[row].keys.areNamed(in: request)
+        let otherwise = isKeyless ? services.connections[index].transaction.location?.slot : nil
         switch services.executor.table.rows[row].slot(
             of: request, in: database, else: otherwise, hint: hint)
         {
@@ -61,7 +62,7 @@ extension LoopCore {
                 return services.refuse(requester, error)
             }
             // The others have the same slot, and `EXEC` looks again.
-            if services.connections[index].transaction.location == nil,
+            if services.connections[index].transaction.location == nil, !isKeyless,
                 let disposition = redirectIfElsewhere(slot, for: requester, now: now)
             {
                 return disposition
@@ -84,7 +85,7 @@ extension LoopCore {
                 as: command.isOnce
                     ? .once(services.connections[index].version)
                     : command.isCondition ? .condition : .command,
-                isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location)
+                isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location, isKeyless: isKeyless)
             return answerQueued(requester)
         case .crossSlot: return services.refuse(requester, crossSlot(for: index))
         case .none: return services.refuse(requester, services.wrongArgumentCount(of: row))
@@ -228,7 +229,7 @@ extension LoopCore {
         }
         let made = services.connections[index].transaction.takeRequest()
         var frame = RequestFrame()
-        guard let location = services.connections[index].transaction.location,
+        guard let location = services.connections[index].transaction.destination,
             case .complete? = try? RequestParser(limits: .unlimited).parse(made.span, into: &frame)
         else { preconditionFailure("a transaction that was made can't be read") }
         let found = services.executor.table.row(
