@@ -58,8 +58,8 @@ package enum DestinationOption: String, Sendable {
                 if let destination = index(in: request) {
                     try store(&keyspace, request, destination, &context, &reply)
                 } else if !reply.isDiscarding {
-                    // Other replicas don't do it.
-                    defer { context.report.commonWork = 0 }
+                    // Other replicas don't do it, unless a script does.
+                    defer { if !context.isInScript { context.report.commonWork = 0 } }
                     try read(keyspace, request, &context, &reply)
                 }
             },

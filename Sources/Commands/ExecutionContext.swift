@@ -27,6 +27,8 @@ package struct ExecutionContext: Sendable {
     package var scriptTerms = ScriptTerms()
     /// Whether a script has called the command.
     package var isInScript = false
+    /// Whether all replicas keep the command's reply: after `ONCE`.
+    package var isReplyKept = false
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
     package private(set) var madeByteCount = 0
@@ -74,7 +76,10 @@ package struct ExecutionContext: Sendable {
     ///   replicas, since it depends on the entry and the state before it alone.
     package mutating func willMake(_ byteCount: Int) throws(CommandError) {
         guard byteCount <= Self.madeByteLimit else { throw .makesTooMuch }
-        guard madeByteCount + byteCount <= Self.madeByteLimit else { throw .makesTooMuchAtOnce }
+        guard madeByteCount + byteCount <= Self.madeByteLimit else {
+            // A client would send the script again, with what it has written before.
+            throw isInScript ? .makesTooMuchInScript : .makesTooMuchAtOnce
+        }
         madeByteCount += byteCount
         report.work += byteCount
     }
@@ -138,6 +143,8 @@ extension CommandError {
         "ERR the value is too large to be copied: more than 512 MiB, with 512 bytes for each field")
     static let makesTooMuchAtOnce = CommandError(
         "TRYAGAIN too much is being copied at the same time; nothing was done")
+    static let makesTooMuchInScript = CommandError(
+        "ERR too much is being copied at the same time; this command of the script was not done")
 }
 
 /// A bug that the simulator plants to prove that its checkers see it.

@@ -146,11 +146,13 @@ struct GroupReading {
             }
             if claimed.count < options.count {
                 if isQueue {
+                    var work = 0
                     ids = stream.deliver(
                         from: group, to: consumer, limit: options.count - claimed.count,
                         byteLimit: Self.newByteLimit,
                         mayWait: context.mayWait && options.waitMilliseconds != nil, now: now,
-                        work: &context.report.work)
+                        work: &work)
+                    context.report.add(commonWork: work)
                 } else {
                     takeNew(consumer, options, &stream, now: now)
                 }

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// The commands that answer some of a hash's fields: the next ones of a walk, or any.
@@ -33,7 +34,10 @@ extension HashCommands {
         guard request.count > 2 else {
             let place = try context.locateFields(request[1], in: keyspace)
             guard place.isPresent else { return reply.null() }
-            keyspace.drawFields(1, at: place, seed: context.seed) { name, _ in reply.bulk(name) }
+            let isIndexed = try drawsByIndex(from: keyspace.fieldCount(at: place), &context)
+            keyspace.drawFields(1, at: place, seed: context.seed, isIndexed: isIndexed) { name, _ in
+                reply.bulk(name)
+            }
             return
         }
         let count = Int64(try request[2].signedCount())
@@ -49,6 +53,7 @@ extension HashCommands {
         guard count > -Int64(drawLimit) else { throw .outOfRange }
         let drawnCount =
             count < 0 ? Int(-count) : min(Int(count), keyspace.fieldCount(at: place))
+        let isIndexed = try drawsByIndex(from: keyspace.fieldCount(at: place), &context)
         let arePairs = withValues && reply.version == .three
         context.report.work += drawnCount * 32
         reply.array(withValues && !arePairs ? drawnCount * 2 : drawnCount)
@@ -58,10 +63,25 @@ extension HashCommands {
             if withValues { reply.bulk(value) }
         }
         if count < 0 {
-            keyspace.drawFields(drawnCount, at: place, seed: context.seed, write)
+            keyspace.drawFields(
+                drawnCount, at: place, seed: context.seed, isIndexed: isIndexed, write)
         } else {
-            keyspace.drawDistinctFields(drawnCount, at: place, seed: context.seed, write)
+            keyspace.drawDistinctFields(
+                drawnCount, at: place, seed: context.seed, isIndexed: isIndexed, write)
         }
+    }
+
+    /// Whether all replicas must draw the same fields. Their tables differ; the order of the fields doesn't.
+    private static func drawsByIndex(from fieldCount: Int, _ context: inout ExecutionContext)
+        throws(CommandError) -> Bool
+    {
+        if context.isInScript {
+            try ScriptWalks.willPass(fieldCount, unitsEach: 2, &context)
+            return true
+        }
+        guard context.isReplyKept, context.level >= ApplyLevel.scripts else { return false }
+        context.report.work += fieldCount * 8
+        return true
     }
 
     // MARK: HGETDEL
@@ -122,4 +142,7 @@ struct FieldScanOptions {
     func matches(_ name: Span<UInt8>) -> Bool {
         pattern?.matches(name) ?? true
     }
+
+    /// What ``matches(_:)`` takes at most; see ``CommandReport/work``.
+    func work(for name: Span<UInt8>) -> Int { pattern?.work(for: name.count) ?? 0 }
 }

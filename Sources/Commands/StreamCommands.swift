@@ -59,7 +59,7 @@ enum StreamCommands {
         if let producer = options.producerIndex {
             stream.keep(id, from: request[producer], idempotentID.span, now: now)
         }
-        if options.trims { _ = options.trimming.trim(&stream, work: &context.report.work) }
+        if options.trims { _ = options.trimming.trim(&stream, &context.report) }
         return id
     }
 
@@ -196,7 +196,7 @@ enum StreamCommands {
         let options = try StreamAddOptions(parsing: request, .xtrim)
         let stream = try context.locateStream(request[1], in: keyspace)
         guard let stream else { return reply.integer(0) }
-        reply.integer(options.trimming.trim(&keyspace[stream], work: &context.report.work))
+        reply.integer(options.trimming.trim(&keyspace[stream], &context.report))
     }
 
     /// No entries are too many.

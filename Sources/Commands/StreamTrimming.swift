@@ -48,12 +48,14 @@ struct StreamTrimming {
     ///
     /// - Parameters:
     ///   - stream: Where they are.
-    ///   - work: Is raised by what was looked at; see ``CommandReport/work``.
+    ///   - report: Is told what was looked at.
     /// - Returns: How many went.
     /// - Complexity: O(log n), but for entries that groups refer to, where that matters.
-    func trim(_ stream: inout Stream, work: inout Int) -> Int {
+    func trim(_ stream: inout Stream, _ report: inout CommandReport) -> Int {
         let excess = excess(in: stream)
         guard excess > 0 else { return 0 }
+        var work = 0
+        defer { report.add(commonWork: work) }
         if stream.groupCount > 0 {
             switch references {
             case .keep: break

@@ -97,6 +97,62 @@ import Topology
         expectEqualStates(rig)
     }
 
+    @Test("replicas whose tables differ draw the same fields, in scripts and after ONCE")
+    func draws() throws {
+        let rig = try rig { _, settings in settings.limits.entryCacheByteCount = 4096 }
+        rig.delivers = { from, to, _ in from != 2 && to != 2 }
+        let fill = """
+            for i = 1, 6000 do redis.call('HSET', 'h', i, i) end
+            for i = 1, 3500 do redis.call('HDEL', 'h', i) end
+            """
+        _ = ask(rig, "EVAL", fill, "0")
+        for _ in 0..<12 { _ = ask(rig, "SET", "a", String(repeating: "v", count: 2000)) }
+        rig.advance(milliseconds: 100)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 1000)
+        #expect(rig.counters(2).snapshotsInstalled >= 1)
+        let draw = """
+            return redis.call('SET', 'drawn', cjson.encode{redis.call('HRANDFIELD', 'h'),
+              redis.call('HRANDFIELD', 'h', 9), redis.call('HRANDFIELD', 'h', -9)})
+            """
+        #expect(ask(rig, "EVAL", draw, "0") == "+OK\r\n")
+        let once = [["MULTI"], ["ONCE", "o", "PX", "60000"], ["HRANDFIELD", "h", "9"], ["EXEC"]]
+        #expect(rig.run(once, on: rig.connect(0, .plain)).contains("*9\r\n"))
+        expectEqualStates(rig)
+    }
+
+    @Test(
+        "commands that take long and answer little count as long",
+        arguments: [
+            "'SORT', 'list', 'LIMIT', 0, 1", "'XTRIM', 'stream', 'MAXLEN', 0, 'ACKED'",
+            "'SSCAN', 'set', 0, 'MATCH', '*?b*'", "'HSCAN', 'hash', 0, 'MATCH', '*?b*'",
+            "'KEYS', '*?b*'",
+        ])
+    func slowCommands(call: String) throws {
+        let rig = try rig()
+        let fill = """
+            local long = string.rep('a', 100000)
+            redis.call('SADD', 'set', long) redis.call('HSET', 'hash', long, 1) redis.call('SET', long, 1)
+            for i = 1, 2000 do redis.call('RPUSH', 'list', i) redis.call('XADD', 'stream', '*', 'f', i) end
+            redis.call('XGROUP', 'CREATE', 'stream', 'g', 0)
+            return #redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'stream', '>')
+            """
+        #expect(ask(rig, "EVAL", fill, "0") == ":1\r\n")
+        let reply = ask(rig, "EVAL", "for i = 1, 1000 do redis.pcall(\(call)) end", "0")
+        #expect(reply.hasPrefix("-ERR the script was ended"))
+        expectEqualStates(rig)
+    }
+
+    @Test("in a transaction, a script without keys runs where the keys are") func keyless() throws {
+        let rig = try rig()
+        let client = rig.connect(0)
+        let script = ["EVAL", "return 1", "0"]
+        let replies = rig.run(
+            [["MULTI"], script, ["SET", "a", "1"], script, ["EXEC"]], on: client)
+        #expect(replies.hasSuffix("*3\r\n:1\r\n+OK\r\n:1\r\n"))
+        #expect(rig.run([["MULTI"], script, ["EXEC"]], on: client).hasSuffix("*1\r\n:1\r\n"))
+    }
+
     @Test("what only one replica knows is refused") func ownReplies() throws {
         let reply = ask(try rig(), "EVAL", "return redis.call('OBJECT', 'IDLETIME', 'a')", "0")
         #expect(reply.contains("each server has a reply of its own"))
@@ -116,8 +172,8 @@ import Topology
     @Test("our own commands work, without waiting") func own() throws {
         let rig = try rig()
         let script = """
-            local first = redis.call('LOCK.ACQUIRE', 'l', 'ann', 5000)
-            return {first > 0, redis.call('LOCK.ACQUIRE', 'l', 'bob', 5000, 'WAIT', 9000) == false,
+            local first = redis.call('LOCK.ACQUIRE', 'l', 'ann', 'PX', 5000)
+            return {first > 0, redis.call('LOCK.ACQUIRE', 'l', 'bob', 'PX', 5000, 'BLOCK', 9000) == false,
               redis.call('RATE.LIMIT', 'r', 1, 60000)[1], redis.call('RATE.LIMIT', 'r', 1, 60000)[1]}
             """
         #expect(ask(rig, "EVAL", script, "0") == "*4\r\n:1\r\n:1\r\n:1\r\n:0\r\n")
@@ -173,19 +229,18 @@ import Topology
         "a change of functions that has missed a shard says so, and a second attempt brings it there"
     )
     func secondAttempt() throws {
-        let rig = try rig()
-        let (client, other) = (rig.connect(0, .plain), rig.connect(0))
-        rig.delivers = { _, _, message in message.group != GroupID(2) }
-        var reply = rig.run([["FUNCTION", "LOAD", Self.library]], on: client)
-        for _ in 0..<60 where reply.isEmpty {
-            rig.advance(milliseconds: 1000)
-            reply = rig.take(client)
+        let rig = try rig { _, settings in settings.unknownMilliseconds = 2000 }
+        let client = rig.connect(0, .plain)
+        // Group 2's entry is overwritten by that of another leader.
+        rig.delivers = { from, to, message in message.group != GroupID(2) || (from != 0 && to != 0)
         }
-        #expect(reply.hasPrefix("-UNCERTAIN"))
+        #expect(rig.run([["FUNCTION", "LOAD", Self.library]], on: client) == "")
+        rig.advance(milliseconds: 3000)
+        #expect(rig.take(client).hasPrefix("-UNCERTAIN"))
         rig.delivers = { _, _, _ in true }
-        rig.lead(1, group: 2)
-        rig.lead(0, group: 2)
-        rig.advance(milliseconds: 1000)
+        rig.advance(milliseconds: 2000)
+        let other = rig.connect(try #require(rig.leader(of: 2)))
+        #expect(rig.run([["FCALL", "count", "1", "a"]], on: other).contains("not found"))
         #expect(ask(rig, "FUNCTION", "LOAD", Self.library).contains("already exists"))
         #expect(rig.run([["FCALL", "count", "1", "a"]], on: other) == ":1\r\n")
         expectEqualStates(rig)

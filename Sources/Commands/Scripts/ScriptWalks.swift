@@ -21,16 +21,22 @@ package enum ScriptWalks {
         }
     }
 
-    private static func willPass(_ count: Int, _ context: inout ExecutionContext)
-        throws(CommandError)
-    {
-        let limit = Int(context.scriptTerms.workLimit) / workOfElement
+    /// Counts the passing of elements, or refuses it if there are too many.
+    static func willPass(
+        _ count: Int, unitsEach: Int = workOfElement, _ context: inout ExecutionContext
+    ) throws(CommandError) {
+        let limit = Int(context.scriptTerms.workLimit) / unitsEach
         guard count <= limit else {
             throw CommandError(
                 "ERR in a script the command passes all \(count) elements at once, and "
                     + "script-work-limit allows \(limit): send it outside the script")
         }
-        context.report.add(commonWork: count * workOfElement * ScriptTerms.workOfUnit)
+        context.report.add(commonWork: count * unitsEach * ScriptTerms.workOfUnit)
+    }
+
+    /// So many bytes to match and to copy end the script, whatever the reply is: a walk may stop there.
+    private static func endingWork(_ context: borrowing ExecutionContext) -> Int {
+        (Int(context.scriptTerms.workLimit) + 1) * ScriptTerms.workOfUnit
     }
 
     private static func sortedKeys(
@@ -38,10 +44,13 @@ package enum ScriptWalks {
     ) throws(CommandError) -> [[UInt8]] {
         try willPass(keyspace.keyCount, &context)
         context.noteUncertainDeadlines(in: keyspace)
-        var budget = ScanBudget(keyCount: .max)
+        let ending = endingWork(context)
+        var budget = ScanBudget(keyCount: .max, work: ending)
         var keys: [[UInt8]] = []
         _ = keyspace.scan(
             from: .beginning, budget: &budget, filter: filter, now: context.now, into: &keys)
+        context.report.add(commonWork: keys.reduce(ending - budget.work) { $0 + $1.count })
+        guard !budget.isUsedUp else { return [] }
         try willPass(keyspace.keyCount + 4 * keys.count, &context)
         return keys.sorted { $0.span.order(to: $1.span) < 0 }
     }
@@ -74,10 +83,20 @@ package enum ScriptWalks {
             }
             let options = try FieldScanOptions(parsing: request, from: 3)
             var found: [[UInt8]] = []
+            let ending = endingWork(context)
+            var work = 0
+            func takes(_ name: Span<UInt8>, valueByteCount: Int) -> Bool {
+                work += options.work(for: name)
+                guard work < ending, options.matches(name) else { return false }
+                work += name.count + valueByteCount
+                return work < ending
+            }
             if type == .hash {
                 try willPass(keyspace.fieldCount(at: place), &context)
                 keyspace.forEachField(at: place) { name, value in
-                    guard options.matches(name) else { return }
+                    guard takes(name, valueByteCount: options.withValues ? value.count : 0) else {
+                        return
+                    }
                     found.append([UInt8](copying: name))
                     if options.withValues { found.append([UInt8](copying: value)) }
                 }
@@ -86,12 +105,13 @@ package enum ScriptWalks {
                 let elements = keyspace.elements(at: place)
                 try willPass(elements.count, &context)
                 elements.forEach(at: elements.positions) { member, score in
-                    guard options.matches(member) else { return true }
+                    guard takes(member, valueByteCount: 0) else { return work < ending }
                     found.append([UInt8](copying: member))
                     if type == .sortedSet { found.append(DoubleText.write(score)) }
                     return true
                 }
             }
+            context.report.add(commonWork: work)
             ScanRequest.answer(next: 0, found: found, into: &reply)
         }
     }

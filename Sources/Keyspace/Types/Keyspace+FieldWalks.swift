@@ -39,9 +39,9 @@ extension Keyspace {
     }
 
     /// Calls `visit` with `count` fields of a hash that is present, drawn one by one: a field may come
-    /// again.
+    /// again. If it `isIndexed`, all replicas draw the same, and all fields are passed for that.
     package func drawFields(
-        _ count: Int, at place: borrowing Place, seed: UInt64,
+        _ count: Int, at place: borrowing Place, seed: UInt64, isIndexed: Bool = false,
         _ visit: (Span<UInt8>, Span<UInt8>) -> Void
     ) {
         let entry = presentEntry(place)
@@ -50,7 +50,7 @@ extension Keyspace {
         }
         var draw = FieldDraw(
             from: entry.fields, now: place.now, seed: seed,
-            isIndexed: Self.isWalkedAtOnce(entry))
+            isIndexed: isIndexed || Self.isWalkedAtOnce(entry))
         for _ in 0..<count {
             let field = draw.next()
             visit(field.key, field.value)
@@ -76,7 +76,7 @@ extension Keyspace {
     /// Calls `visit` with `count` different fields of a hash that is present; with all of them, in
     /// their order, when it hasn't more.
     package func drawDistinctFields(
-        _ count: Int, at place: borrowing Place, seed: UInt64,
+        _ count: Int, at place: borrowing Place, seed: UInt64, isIndexed: Bool = false,
         _ visit: (Span<UInt8>, Span<UInt8>) -> Void
     ) {
         guard count < fieldCount(at: place) else { return forEachField(at: place, visit) }
@@ -89,7 +89,7 @@ extension Keyspace {
         }
         FieldDraw.distinct(
             count, of: entry.fields, now: place.now, seed: seed,
-            secret: hashSecret, isIndexed: Self.isWalkedAtOnce(entry)
+            secret: hashSecret, isIndexed: isIndexed || Self.isWalkedAtOnce(entry)
         ) {
             visit($0.key, $0.value)
         }

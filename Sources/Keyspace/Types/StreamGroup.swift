@@ -341,10 +341,13 @@ package struct StreamGroup: ~Copyable {
 
     // MARK: The group as a whole
 
+    /// What a consumer counts as. Results go by it, so it must not follow the size of a type.
+    private static let memberByteCount = 176
+
     /// For accounting: that of the consumers' IDs is taken for granted.
     var byteCount: Int {
         pendingEntries.byteCount + deliveries.byteCount + pendingEntries.count * 16
-            + nameByteCount + consumers.count * MemoryLayout<GroupMember>.size
+            + nameByteCount + consumers.count * Self.memberByteCount
             + (queue.isEmpty ? 0 : queue.value.byteCount)
     }
 

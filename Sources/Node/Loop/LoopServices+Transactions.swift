@@ -81,7 +81,9 @@ extension LoopServices {
         }
         connections.writer.version = once.version
         let start = connections.writer.bytes.count
+        context.isReplyKept = true
         run(queued, of: request, on: machine, &context, for: session)
+        context.isReplyKept = false
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
             once.keep(reply.bytes.span.extracting(start...), to: request, in: &keyspace, &context)
         }
