@@ -111,7 +111,7 @@ package struct ReplyWriter: ~Copyable, Sendable {
             return
         }
         if value.count >= largeByteCount { makeRoom(for: value.count) }
-        bytes.append(header: "$", Int64(value.count), followedBy: value)
+        bytes.append(bulk: value)
     }
 
     /// Has a reply of several large values copied less often than an array that doubles its size: all of it would be moved
@@ -271,14 +271,34 @@ extension [UInt8] {
         append(copying: line.span.extracting(first..<23))
     }
 
-    /// Appends such a line, and behind it another one, all at once.
-    fileprivate mutating func append(
-        header type: Unicode.Scalar, _ value: Int64, followedBy next: Span<UInt8>
-    ) {
-        let (line, first) = headerLine(type, value)
-        append(addingCapacity: 23 - first + next.count + 2) { output in
+    /// Appends a string with its line in front, all at once.
+    @inline(__always)
+    fileprivate mutating func append(bulk value: Span<UInt8>) {
+        guard value.count < 100_000 else {
+            return append(longBulk: value)
+        }
+        // The line is made in a register: bytes that are stored one by one can't be loaded together at once.
+        var (line, lineByteCount): (UInt64, Int) = (0x0A0D, 3)
+        var rest = UInt32(truncatingIfNeeded: value.count)
+        repeat {
+            line = line << 8 | UInt64(0x30 &+ rest % 10)
+            lineByteCount &+= 1
+            rest /= 10
+        } while rest > 0
+        append(addingCapacity: value.count &+ 10) { output in
+            output.append(littleEndian: line << 8 | UInt64(UInt8(ascii: "$")))
+            output.removeLast(8 &- lineByteCount)
+            output.append(copying: value)
+            output.append(littleEndian: UInt16(0x0A0D))
+        }
+    }
+
+    @inline(never)
+    private mutating func append(longBulk value: Span<UInt8>) {
+        let (line, first) = headerLine("$", Int64(value.count))
+        append(addingCapacity: 23 - first + value.count + 2) { output in
             output.append(copying: line.span.extracting(first..<23))
-            output.append(copying: next)
+            output.append(copying: value)
             output.append(littleEndian: UInt16(0x0A0D))
         }
     }
