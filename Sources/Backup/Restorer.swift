@@ -67,7 +67,7 @@ package final class Restorer {
         try check(caller, against: checked, replacesKeys: replacesKeys)
         if hasCollections { try checkLevel(caller) }
         willBegin(checked)
-        try restoreScripts(of: checked, caller)
+        try restoreScripts(of: checked, caller, replaces: replacesKeys)
         let restorer = Restorer(
             caller, writeByteLimit: facts.writeByteLimit, without: checked.tooLarge, report: report)
         // With it, the cluster may refuse what is restored: the backup may have been taken while memory was full.
@@ -92,19 +92,25 @@ package final class Restorer {
 
     /// Before any key: a cluster of a lower level refuses them.
     private static func restoreScripts(
-        of backup: BackupSummary, _ caller: ClusterCaller
+        of backup: BackupSummary, _ caller: ClusterCaller, replaces: Bool
     ) throws(BackupFailure) {
         func words(_ line: String) -> [[UInt8]] {
             line.split(separator: " ").map { Array($0.utf8) }
         }
         var requests = backup.scripts.map { words("SCRIPT LOAD") + [$0] }
         if backup.libraryCount > 0 {
-            requests.append(
-                words("FUNCTION RESTORE") + [backup.libraries.payload] + words("REPLACE"))
+            let policy = words(replaces ? "REPLACE" : "APPEND")
+            requests.insert(words("FUNCTION RESTORE") + [backup.libraries.payload] + policy, at: 0)
         }
         for request in requests {
             guard case .error(let error) = try caller.ask(request, slot: SlotID(0)) else {
                 continue
+            }
+            if error.hasSuffix("already exists") {
+                throw .refused(
+                    "nothing was restored: the cluster has a name of the backup's functions (\(error)). "
+                        + "--replace replaces a library of the same name; FUNCTION DELETE removes any other"
+                )
             }
             throw .unavailable(
                 "no key was restored: the backup has scripts or functions, which need a cluster of "

@@ -130,7 +130,8 @@ struct RestoreCommand: ParsableCommand {
 
     @Flag(
         help: """
-            Restore though the cluster has keys. Those that the backup has too are replaced, the others stay.
+            Restore though the cluster has keys. Those that the backup has too are replaced, the others stay. \
+            The same holds for libraries of functions.
             """)
     var replace = false
 

@@ -103,6 +103,11 @@ def kept(nodes):
             assert done.returncode == 0, done.stderr
         assert "1 scripts, 1 libraries" in done.stdout, done.stdout
         check_known(other, name, "restored")
+        with plain(other, 1) as client:
+            assert client.run("FLUSHALL") == b"+OK\r\n"
+        again = subprocess.run(done.args, capture_output=True, text=True)
+        assert again.returncode != 0 and "Library lib already exists" in again.stderr, again.stderr
+        assert subprocess.run([*done.args, "--replace"], capture_output=True).returncode == 0
     for act in (nodes.kill, nodes.restart):
         for number in (1, 2, 3):
             act(number)
