@@ -144,7 +144,7 @@ extension CommandError {
     static let makesTooMuchAtOnce = CommandError(
         "TRYAGAIN too much is being copied at the same time; nothing was done")
     static let makesTooMuchInScript = CommandError(
-        "ERR too much is being copied at the same time; this command of the script was not done")
+        "ERR too much is being copied at the same time; this command of the script was not done.")
 }
 
 /// A bug that the simulator plants to prove that its checkers see it.

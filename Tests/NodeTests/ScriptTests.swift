@@ -185,7 +185,7 @@ import Topology
         let client = rig.connect(0)
         let script = "redis.call('SET', '{b}other', 1) redis.call('SET', ARGV[1], 1)"
         #expect(rig.run([["EVAL", script, "1", "{b}", "{b}more"]], on: client) == "$-1\r\n")
-        #expect(rig.run([["EVAL", script, "1", "{b}", "a"]], on: client).contains("one tag"))
+        #expect(rig.run([["EVAL", script, "1", "{b}", "a"]], on: client).contains("same tag"))
     }
 
     @Test("all replicas go by whether the leader's memory was full") func memory() throws {
@@ -226,9 +226,9 @@ import Topology
     }
 
     @Test(
-        "a change of functions that has missed a shard says so, and a second attempt brings it there"
-    )
-    func secondAttempt() throws {
+        "a change of functions that has missed a shard says so, and a second attempt or a list brings it there",
+        arguments: [["FUNCTION", "LOAD", library], ["FUNCTION", "LIST"]])
+    func secondAttempt(next: [String]) throws {
         let rig = try rig { _, settings in settings.unknownMilliseconds = 2000 }
         let client = rig.connect(0, .plain)
         // Group 2's entry is overwritten by that of another leader.
@@ -241,8 +241,27 @@ import Topology
         rig.advance(milliseconds: 2000)
         let other = rig.connect(try #require(rig.leader(of: 2)))
         #expect(rig.run([["FCALL", "count", "1", "a"]], on: other).contains("not found"))
-        #expect(ask(rig, "FUNCTION", "LOAD", Self.library).contains("already exists"))
+        #expect(rig.run([next], on: client).contains("counting"))
         #expect(rig.run([["FCALL", "count", "1", "a"]], on: other) == ":1\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("a cluster's client may send a change of functions to each node, once")
+    func toEachNode() throws {
+        let rig = try rig()
+        let clients = (0..<3).map { rig.connect($0) }
+        let (load, delete) = (
+            ["FUNCTION", "LOAD", Self.library], ["FUNCTION", "DELETE", "counting"]
+        )
+        #expect(clients.allSatisfy { rig.run([load], on: $0) == "$8\r\ncounting\r\n" })
+        #expect(clients.allSatisfy { rig.run([load], on: $0).contains("already exists") })
+        #expect(
+            rig.run([delete], on: clients[0]) + rig.run([delete], on: clients[1])
+                == "+OK\r\n+OK\r\n")
+        #expect(ask(rig, "FUNCTION", "DELETE", "counting", node: 2).contains("not found"))
+        #expect(rig.run([["FUNCTION", "DELETE", "other"]], on: clients[2]).contains("not found"))
+        rig.advance(milliseconds: 11_000)
+        #expect(rig.run([delete], on: clients[2]).contains("not found"))
         expectEqualStates(rig)
     }
 

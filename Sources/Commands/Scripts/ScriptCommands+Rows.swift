@@ -4,7 +4,8 @@ import Primitives
 enum ScriptCommands {
     static let rows: [Command] = [
         run(
-            "EVAL script", .text, "Runs a Lua script, which nobody sees half done.", since: "2.6.0",
+            "EVAL script", .text, "Runs a Lua script, with no other command in between.",
+            since: "2.6.0",
             differs: limit + " Its text is kept by the shard of its keys only."),
         run("EVALSHA sha1", .id, "Runs a script that is loaded.", since: "2.6.0"),
         run(
@@ -60,9 +61,7 @@ enum ScriptCommands {
                     "FUNCTION LOAD [REPLACE] function-code",
                     "Adds a library, and answers its name.",
                     flags: [.write, .denyOOM], tips: allShards,
-                    differs:
-                        "One node loads it for the whole cluster. A client that sends it to each"
-                        + " node needs `REPLACE`."),
+                    differs: "One node loads it for the whole cluster."),
                 subcommand(
                     "FUNCTION RESTORE serialized-value [policy: FLUSH | APPEND | REPLACE]",
                     "Adds the libraries that FUNCTION DUMP has answered.",

@@ -23,6 +23,7 @@ package struct ScriptStore: Sendable {
     private var evaluatedByteCount = 0
     private var hashOfScripts: UInt64 = 0
     package internal(set) var libraries = Libraries()
+    var lastChange: FunctionChange?
 
     package init() {}
 

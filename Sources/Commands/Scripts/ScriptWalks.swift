@@ -29,7 +29,7 @@ package enum ScriptWalks {
         guard count <= limit else {
             throw CommandError(
                 "ERR in a script the command passes all \(count) elements at once, and "
-                    + "script-work-limit allows \(limit): send it outside the script")
+                    + "script-work-limit is enough for \(limit): send it outside the script.")
         }
         context.report.add(commonWork: count * unitsEach * ScriptTerms.workOfUnit)
     }

@@ -17,27 +17,31 @@ package enum StorePlan: Sendable {
     ///   - command: Its row.
     ///   - slots: One of each shard.
     ///   - own: That of the connection's database; `nil` for the sharded one.
+    ///   - asked: This node, if the client is a cluster's; see ``FunctionChange``.
     /// - Throws: The error to answer.
     package init(
-        _ request: borrowing Request, _ command: Command, slots: [SlotID], own: SlotID?
+        _ request: borrowing Request, _ command: Command, slots: [SlotID], own: SlotID?,
+        asked: NodeID?
     ) throws(CommandError) {
         try Self.check(request, command)
         let words = (1..<request.count).map { request.copy($0) }
         switch command.fullName {
         case "script|exists":
-            let asked = own.map { [$0] } ?? slots
             self = .steps(
-                .ask(asked.map { .init(.readScripts, words, $0) }) {
+                .ask((own.map { [$0] } ?? slots).map { .init(.readScripts, words, $0) }) {
                     replies, _ in .answer(Self.inAll(replies))
                 })
         case "script|load", "script|flush":
             self = .steps(Self.repeating(slots.map { .init(.writeScripts, words, $0) }) { $0 })
-        case "function|list", "function|dump", "function|stats":
+        case "function|list", "function|dump":
+            self = .steps(Self.inStep(slots, then: .init(.readFunctions, words, Self.firstSlot)))
+        case "function|stats":
             self = .one(.init(.readFunctions, words, own ?? Self.firstSlot))
         default:
             let name: StoreRequests.Name =
                 command.flags.contains(.denyOOM) ? .addFunctions : .writeFunctions
-            self = .steps(Self.change(.init(name, words, Self.firstSlot), then: slots))
+            let node = asked.map { Array("\($0)".utf8) } ?? []
+            self = .steps(Self.change(.init(name, words + [node], Self.firstSlot), then: slots))
         }
     }
 
@@ -93,6 +97,21 @@ package enum StorePlan: Sendable {
             guard case .bulk(let copy) = replies[1] else { return .answer(conclude(replies[1])) }
             let words = [Array("adopt".utf8), copy]
             return repeating(slots.map { .init(.writeFunctions, words, $0) }, conclude: conclude)
+        }
+    }
+
+    /// Finishes a change whose node was lost half way, if there is one: `request` is then answered with what all shards run.
+    private static func inStep(_ slots: [SlotID], then request: PartitionRequest) -> PartitionStep {
+        let last = PartitionStep.end(with: request)
+        return .ask(slots.map { .init(.readFunctions, [Array("version".utf8)], $0) }) {
+            replies, _ in
+            let versions = replies.compactMap(\.number)
+            guard versions.min() != versions.max() else { return last }
+            return .ask([.init(.readFunctions, [Array("copy".utf8)], firstSlot)]) { replies, _ in
+                guard case .bulk(let copy) = replies[0] else { return last }
+                let words = [Array("adopt".utf8), copy]
+                return .ask(slots.map { .init(.writeFunctions, words, $0) }) { _, _ in last }
+            }
         }
     }
 

@@ -2,8 +2,8 @@ package import Lua
 import Primitives
 package import RESP
 
-/// What a client's node asks of shards for `SCRIPT` and `FUNCTION`: the client's words, with another first one. Clients can't
-/// send these: they are in no command table.
+/// What a client's node asks of shards for `SCRIPT` and `FUNCTION`: the client's words, with another first one. A change of
+/// functions has one more at its end, for ``FunctionChange``. Clients can't send these: they are in no command table.
 package enum StoreRequests {
     enum Name: String, CaseIterable {
         case readScripts = "SCRIPT-READ"
@@ -61,11 +61,11 @@ package enum StoreRequests {
         _ request: borrowing Request, _ store: inout ScriptStore, _ lua: LuaEngine, now: Int64,
         _ reply: inout ReplyWriter
     ) throws(CommandError) {
-        var all = store.libraries.all
         switch subcommand(of: request) {
         case "list": return try FunctionReplies.list(store.libraries, request, &reply)
         case "stats": return FunctionReplies.statistics(store.libraries, &reply)
         case "dump": return reply.bulk(store.libraries.payload)
+        case "version": return reply.integer(Int(clamping: store.libraries.version))
         case "copy":
             var bytes: [UInt8] = []
             store.libraries.encode(into: &bytes)
@@ -75,33 +75,52 @@ package enum StoreRequests {
             guard let offered = try? Libraries(reading: &reader) else { throw .syntax }
             if offered.version > store.libraries.version { store.libraries = offered }
             return reply.ok()
-        case "load" where request.count >= 3:
+        default:
+            guard request.count >= 3 else { throw .syntax }
+            var change = FunctionChange(request, now: now)
+            do throws(CommandError) {
+                var all = store.libraries.all
+                change.loadedName = try apply(request, to: &all, lua)
+                try store.libraries.replace(by: all, now: now)
+            } catch {
+                guard let first = store.lastChange?.repeated(by: change) else { throw error }
+                change = first
+            }
+            store.lastChange = change
+            if let name = change.loadedName { reply.bulk(name) } else { reply.ok() }
+        }
+    }
+
+    /// - Returns: The name of the library that was loaded, if that was asked for.
+    private static func apply(
+        _ request: borrowing Request, to all: inout SortedMap<String, Library>, _ lua: LuaEngine
+    ) throws(CommandError) -> String? {
+        switch subcommand(of: request) {
+        case "load" where request.count >= 4:
             let library = try load(request, beside: all, lua)
             all[library.name] = library
-            try store.libraries.replace(by: all, now: now)
-            return reply.bulk(library.name)
-        case "delete" where request.count == 3:
+            return library.name
+        case "delete" where request.count == 4:
             let name = String(decoding: request.copy(2), as: UTF8.self)
             guard all[name] != nil else { throw CommandError("ERR Library not found") }
             all[name] = nil
-        case "restore" where request.count >= 3: try restore(request, into: &all, lua)
+        case "restore" where request.count >= 4: try restore(request, into: &all, lua)
         case "flush": all.removeAll()
         default: throw .syntax
         }
-        try store.libraries.replace(by: all, now: now)
-        reply.ok()
+        return nil
     }
 
     private static func load(
         _ request: borrowing Request, beside others: SortedMap<String, Library>, _ lua: LuaEngine
     ) throws(CommandError) -> Library {
-        for index in 2..<request.count - 1 where !request[index].equalsIgnoringCase("replace") {
+        for index in 2..<request.count - 2 where !request[index].equalsIgnoringCase("replace") {
             throw CommandError(
                 "ERR Unknown option given: \(String(decoding: request.copy(index), as: UTF8.self))")
         }
-        let replaces = request.count > 3
+        let replaces = request.count > 4
         var work = 0
-        return try Library(request[request.count - 1], lua, work: &work) {
+        return try Library(request[request.count - 2], lua, work: &work) {
             name throws(CommandError) in
             guard replaces || others[name] == nil else {
                 throw CommandError("ERR Library '\(name)' already exists")
@@ -112,11 +131,11 @@ package enum StoreRequests {
     private static func restore(
         _ request: borrowing Request, into all: inout SortedMap<String, Library>, _ lua: LuaEngine
     ) throws(CommandError) {
-        guard request.count <= 4 else {
+        guard request.count <= 5 else {
             throw UnknownCommand.subcommandSyntaxError(for: request, container: "function")
         }
         let policy =
-            request.count == 4
+            request.count == 5
             ? String(decoding: request.copy(3), as: UTF8.self).lowercased() : "append"
         guard ["append", "replace", "flush"].contains(policy) else {
             throw CommandError(

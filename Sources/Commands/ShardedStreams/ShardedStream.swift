@@ -11,6 +11,8 @@ package indirect enum PartitionStep: Sendable {
     /// Each of these may wait, and the first that is answered decides.
     case awaitOne(of: [PartitionRequest], then: @Sendable (Int, Reply, Int64) -> PartitionStep)
     case answer(Reply)
+    /// One more is asked, in the client's protocol, and its reply is the command's.
+    case end(with: PartitionRequest)
     /// A partition does it all, and its reply is the command's, unless it says that there is no such partition.
     case pass(PartitionRequest, otherwise: @Sendable () -> PartitionStep)
     /// The stream isn't the one that was known: the command is to be done like one on any key.

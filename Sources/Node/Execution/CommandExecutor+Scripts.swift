@@ -16,6 +16,7 @@ extension CommandExecutor {
         /// Whether this node has the client.
         let counts: Bool
         var callCount: UInt64 = 0
+        var hasWritten = false
         var hits = 0
         var misses = 0
     }
@@ -81,9 +82,17 @@ extension CommandExecutor {
         context.report.commonWork = context.report.work
         switch ending {
         case .answered: break
-        case .outOfWork: throw .scriptEnded("done \(limit) units of work (script-work-limit)")
-        case .outOfMemory: throw .scriptEnded("taken \(LuaEngine.memoryLimit >> 20) MiB of memory")
+        case .outOfWork: throw ended("done \(limit) units of work (script-work-limit)", script)
+        case .outOfMemory: throw ended("taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
+    }
+
+    private func ended(_ cause: String, _ script: ScriptRun) -> CommandError {
+        let outcome =
+            script.hasWritten
+            ? "What it has written in its \(script.callCount) commands stays"
+            : "Nothing was written"
+        return CommandError("ERR the script was ended when it had \(cause). \(outcome)")
     }
 
     private func plantFault(in job: inout LuaEngine.Job) {
@@ -137,7 +146,7 @@ extension CommandExecutor {
         guard row.runsInScripts else { throw .notInScripts }
         if row.differsByReplica, table.scriptWalks[index] == nil {
             throw CommandError(
-                "\(CommandError.notInScripts.text): each server has a reply of its own")
+                "\(CommandError.notInScripts.text): each server has a reply of its own.")
         }
         if row.kind(onOneShard: true).isWrite {
             guard script.mayWrite else {
@@ -152,13 +161,14 @@ extension CommandExecutor {
         if request.count > 1, PartitionKey.isOne(request[1]) { throw .keyOfPartition }
         guard context.database.isSharded else { return }
         if row.shardKind != nil {
-            throw CommandError("\(CommandError.notInScripts.text): it concerns several shards")
+            throw CommandError("\(CommandError.notInScripts.text): it concerns several shards.")
         }
         let verdict = row.keys.slot(of: request)
         guard verdict == .none || verdict == context.slot.map(SlotVerdict.one) else {
             throw CommandError(
-                "ERR Script attempted to access a non local key in a cluster node: pass a key in "
-                    + "KEYS, and give all keys of the script one tag, as in {tag}key")
+                "ERR Script attempted to access a non local key in a cluster node: all keys of a "
+                    + "script need the same tag, as in {user}:1 and {user}:2, and one must be in KEYS."
+            )
         }
     }
 
@@ -168,7 +178,7 @@ extension CommandExecutor {
     ) throws(CommandError) {
         switch table.rows[row].kind(onOneShard: true) {
         case .write:
-            script.lacksMemory = false
+            (script.lacksMemory, script.hasWritten) = (false, true)
             write(row, request, on: machine, &context, into: &reply)
         case .read:
             if let walk = table.scriptWalks[row] {
@@ -202,7 +212,7 @@ extension CommandExecutor {
             guard let number = request[1].decimalInteger() else { throw .notInteger }
             guard number == context.database.number ?? 0 else {
                 throw CommandError(
-                    "ERR a script can't SELECT another database: all its keys are in one")
+                    "ERR a script can't SELECT another database: all its keys are in one.")
             }
             reply.ok()
         default: throw .notInScripts
@@ -216,8 +226,4 @@ private let (workOfCall, workOfArgument) = (30, 10)
 extension CommandError {
     fileprivate static let notInScripts = CommandError(
         "ERR This Redis command is not allowed from script")
-
-    fileprivate static func scriptEnded(_ after: String) -> CommandError {
-        CommandError("ERR the script was ended when it had \(after). What it has written stays")
-    }
 }

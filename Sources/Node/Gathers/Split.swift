@@ -97,7 +97,7 @@ struct PartitionWork: Sendable {
         return switch step {
         case .ask(_, let then): then(replies, now.wholeMilliseconds)
         case .awaitOne(_, let then): then(place, replies.first ?? .null, now.wholeMilliseconds)
-        case .answer, .pass, .startAgain: step
+        case .answer, .end, .pass, .startAgain: step
         }
     }
 }

@@ -518,6 +518,10 @@ extension LoopCore {
             awaitOne(of: requests.map(Subrequest.init), work, of: split, now: now)
         case .answer(let reply):
             endSplit(split, work.nanoseconds) { $0.write(reply) }
+        case .end(let request):
+            ask(
+                [Subrequest(request)], .same, version: split.ticket.version, row: split.row,
+                for: split.ticket, now: now)
         case .pass: preconditionFailure("a partition is to do all of a command that has begun")
         case .startAgain:
             var frame = RequestFrame()

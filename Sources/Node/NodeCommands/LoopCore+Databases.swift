@@ -195,7 +195,9 @@ extension LoopCore {
             let slots = shardLocations.map(\.slot)
             guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
             let own = services.connections[index].database.slot
-            switch try StorePlan(request, command, slots: slots, own: own) {
+            let asked =
+                services.connections[index].isStandaloneClient ? nil : services.settings.nodeID
+            switch try StorePlan(request, command, slots: slots, own: own, asked: asked) {
             case .one(let part):
                 return split([Subrequest(part)], .same, row: row, for: index, now: now)
             case .steps(let step): return take(step, row: row, for: index, now: now)
