@@ -24,10 +24,17 @@ extension Span<UInt8> {
     /// Up to 8 bytes from `start` on, in lower case, the first in the highest place.
     func lowercasedWord(from start: Int) -> UInt64 {
         var word: UInt64 = 0
-        for index in start..<Swift.min(start + 8, count) {
-            word = word << 8 | UInt64(lowercased(self[index]))
+        var index = start
+        let end = Swift.min(start &+ 8, count)
+        while index < end {
+            word = word << 8 | UInt64(self[index])
+            index &+= 1
         }
-        return word
+        // The highest bit of each byte from `A` to `Z`, which is moved to the bit of lower case.
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        let low = word & (ones &* 0x7F)
+        let upper = (low &+ ones &* 0x3F) & ~(low &+ ones &* 0x25) & ~word & (ones &* 0x80)
+        return word | upper >> 2
     }
 
     package func equals(_ other: Span<UInt8>) -> Bool {

@@ -12,6 +12,7 @@ extension ExecutionContext {
     }
 
     /// Looks `key` up, judging its end by ``now``, and notes an end that is not certain. That is no use of it.
+    @inline(__always)
     mutating func inspect(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
         let judged = fault == .expiryByPresentClock ? present : now
         let place = keyspace.locate(key, slot: slot, now: judged)

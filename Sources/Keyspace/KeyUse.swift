@@ -37,13 +37,14 @@ package struct KeyUse: Equatable, Sendable {
     }
 
     /// With one more use; `seed` decides whether that counts.
+    @inline(__always)
     func used(at time: Int64, seed: UInt64) -> KeyUse {
-        let frequency = UInt64(frequency(at: time))
+        let second = KeyUse(at: time, frequency: 0).word
+        let frequency = UInt64(word & ~0xFF == second ? word & 0xFF : frequency(at: time))
         let odds = frequency > Self.firstFrequency ? frequency &* 10 &- 49 : 1
         let luck = (~seed &* 0x9E37_79B9_7F4A_7C15) >> 32
         let counts = luck &* odds < 1 << 32 && frequency < 255
-        return KeyUse(
-            at: time, frequency: UInt8(truncatingIfNeeded: frequency &+ (counts ? 1 : 0)))
+        return KeyUse(word: second | UInt32(truncatingIfNeeded: frequency &+ (counts ? 1 : 0)))
     }
 }
 

@@ -22,10 +22,10 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
     "SET": 6540,
-    "GET": 3720,
+    "GET": 3620,
     "INCR": 6670,
     "HSET": 7140,
-    "XADD": 10990,
+    "XADD": 10650,
     "MULTI": 6395,
     "forwarded SET": 5640,
 }

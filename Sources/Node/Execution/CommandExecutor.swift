@@ -141,13 +141,20 @@ struct CommandExecutor: ~Copyable {
     }
 
     /// The first key of a client's request that is a sharded stream's.
+    @inline(__always)
     func shardedStream(
         in request: borrowing Request, row: Int, of machine: StateMachine, in database: DatabaseID,
         now: Int64
     ) -> (keyIndex: Int, sharding: StreamSharding)? {
-        guard machine.keyspace.shardedStreamCount > 0, database.isSharded,
-            !table.isOfPartitions(row)
-        else { return nil }
+        guard machine.keyspace.shardedStreamCount > 0, database.isSharded else { return nil }
+        return findShardedStream(in: request, row: row, of: machine, now: now)
+    }
+
+    @inline(never)
+    private func findShardedStream(
+        in request: borrowing Request, row: Int, of machine: StateMachine, now: Int64
+    ) -> (keyIndex: Int, sharding: StreamSharding)? {
+        guard !table.isOfPartitions(row) else { return nil }
         for index in table.rows[row].keys.indices(in: request) ?? [] {
             let place = machine.keyspace.locate(request[index], now: now)
             if place.type == .sharding,
