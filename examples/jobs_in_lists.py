@@ -32,7 +32,7 @@ def ask(call: Callable[..., Any], *arguments: object) -> Any:
 def once(name: str, *commands: list[object]) -> None:
     """With ONCE a transaction is done once, however often it is sent."""
     transaction = server.pipeline()
-    for words in (["ONCE", f"once:{run}:{name}", "EX", 300], *commands):
+    for words in (["ONCE", f"once:{run}:{name}", "PX", 300_000], *commands):
         transaction.execute_command(*words)
     transaction.execute()
 

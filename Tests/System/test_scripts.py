@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
 """Scripts and functions on three nodes: beside redis-server, past their limits, and through restarts and backups."""
 import subprocess
+import sys
 
 from compare_commands import show
 from harness import MARTLET, ROOT, RawClient, Suite, cluster, folder, redis_server, wait_until
 
 suite = Suite("scripts")
+# Some replies are nested thousands deep.
+sys.setrecursionlimit(20_000)
 
 SCRIPTS = ROOT / "Tests/LuaTests/Scripts"
 LIBRARY = "#!lua name=lib\nredis.register_function('add', function(keys) return redis.call('INCR', keys[1]) end)"

@@ -173,14 +173,14 @@ def node_by_node(old):
             install(nodes, MARTLET, number)
         feed()
         time.sleep(3)
-        assert levels(nodes) == {"cluster": 1, "nodes": {3}, "shards": {1}}, levels(nodes)
+        assert levels(nodes) == {"cluster": 1, "nodes": {4}, "shards": {1}}, levels(nodes)
         install(nodes, old, 2)
         feed()
         assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
         install(nodes, MARTLET, 2)
         with client_of(nodes, 2) as client:
             client.config_set("hold-level", "no")
-        wait_until(lambda: levels(nodes) == {"cluster": 3, "nodes": {3}, "shards": {3}}, 20,
+        wait_until(lambda: levels(nodes) == {"cluster": 4, "nodes": {4}, "shards": {4}}, 20,
                    lambda: f"the levels rise: {levels(nodes)}")
         assert push(nodes) == b":1\r\n"
         feed()
