@@ -19,8 +19,9 @@ UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "ty
          "querybuf", "pause", "scripting", "functions"]
 # Nearly all of their time goes into random trials, of which test_collections.py and its like have shorter ones.
 SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo"]
-# These look at what a node has counted, which is what it has done itself. So they get a node that forwards nothing.
-COUNTING = ["latency-monitor", "info"]
+# These look at what a node has counted, which is what it has done itself, or expect CONFIG SET to hold at the leader at once.
+# So they get a node that forwards nothing.
+COUNTING = ["latency-monitor", "info", "scripting", "functions"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
 
