@@ -69,17 +69,19 @@ def follower_that_never_reads(nodes):
 
     def write(count):
         for step in range(count):
-            reply = client.run("SET", f"{{follower}}{step % 8}", value)
-            assert reply == b"+OK\r\n", reply
+            # While a node is away, the other two spread the leaders among them.
+            words = ("SET", f"{{follower}}{step % 8}", value)
+            wait_until(lambda: any(one.run(*words) == b"+OK\r\n" for one in (client, second)), 20, "a write is done")
 
-    with client:
-        node = nodes.nodes[number - 1]
+    third = follower % nodes.count + 1
+    with client, nodes.connect(third) as second:
+        running = [nodes.nodes[number - 1], nodes.nodes[third - 1]]
         write(200)
-        before = resident(node)
+        before = [resident(node) for node in running]
         nodes.pause(follower)
         try:
             write(1000)
-            growth = resident(node) - before
+            growth = max(resident(node) - size for node, size in zip(running, before))
         finally:
             nodes.resume(follower)
         # The cache of recent entries, what the link holds, and what the allocator keeps.
