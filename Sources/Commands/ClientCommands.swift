@@ -87,29 +87,32 @@ enum ClientCommands {
                 differs: "Accepted and without effect: all reads count.",
                 body: .session(.client)),
             Command(
-                "CLIENT GETREDIR", "Answers -1: there is no client tracking.",
+                "CLIENT GETREDIR", "Answers which client gets the connection's invalidations.",
                 since: "6.0.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "Always -1.",
+
                 body: .session(.client)),
             Command(
-                "CLIENT TRACKINGINFO", "Says that the connection isn't tracked.",
+                "CLIENT TRACKINGINFO", "Describes how the connection is tracked.",
                 since: "6.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "The flags are always `off`.",
+
                 body: .session(.client)),
             Command(
-                "CLIENT TRACKING <status: ON | OFF>",
-                "Is refused but for `OFF`: there is no client tracking.",
-                since: "6.0.0", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale], arity: -3,
-                differs: "`ON` is refused: there is no client tracking. `OFF` takes no options.",
-                body: .session(.client)),
-            Command(
-                "CLIENT CACHING <mode: YES | NO>", "Is refused: there is no client tracking.",
+                "CLIENT TRACKING <status: ON | OFF> [REDIRECT client-id:integer]"
+                    + " [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+                "Has the connection told when keys change that it may have cached.",
                 since: "6.0.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "Always refused: there is no client tracking.",
+                differs: "`REDIRECT` names a client of the same node. Of a script its `KEYS` are"
+                    + " tracked. At most 1000 prefixes.",
+                body: .session(.client)),
+            Command(
+                "CLIENT CACHING <mode: YES | NO>",
+                "Says whether the keys of the next command are tracked.",
+                since: "6.0.0", group: .connection, complexity: "O(1)",
+                flags: [.noScript, .loading, .stale],
+
                 body: .session(.client)),
             .help(of: "CLIENT", .connection),
         ])

@@ -39,6 +39,8 @@ package final class Command: Sendable {
             WriteBody, peek: PeekBody? = nil, peekCount: Int = 0, weigh: WeighBody? = nil)
         /// Run with the shard's scripts; a read if its flags say so.
         case script(ScriptCommand)
+        /// Run by the home of a channel; a read if its flags say so.
+        case message(MessageCommand)
         /// Run by the node.
         case session(SessionCommand)
     }

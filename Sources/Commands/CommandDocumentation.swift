@@ -17,6 +17,7 @@ package final class CommandDocumentation: Sendable {
         case cluster
         case transactions
         case scripting
+        case pubsub
         case lock
         case rate
         case cache

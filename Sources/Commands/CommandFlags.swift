@@ -37,11 +37,13 @@ package struct CommandFlags: OptionSet, Sendable {
     package static let skipMonitor = CommandFlags(rawValue: 1 << 18)
     /// A request may name no key.
     package static let noMandatoryKeys = CommandFlags(rawValue: 1 << 19)
+    package static let pubsub = CommandFlags(rawValue: 1 << 20)
 
     /// In the order in which Redis lists them.
     static let names: [(flag: CommandFlags, name: String)] = [
         (.write, "write"), (.readonly, "readonly"), (.denyOOM, "denyoom"), (.admin, "admin"),
-        (.noScript, "noscript"), (.blocking, "blocking"), (.loading, "loading"),
+        (.pubsub, "pubsub"), (.noScript, "noscript"), (.blocking, "blocking"),
+        (.loading, "loading"),
         (.stale, "stale"), (.skipMonitor, "skip_monitor"), (.skipSlowlog, "skip_slowlog"),
         (.fast, "fast"), (.noAuth, "no_auth"),
         (.noMandatoryKeys, "no_mandatory_keys"), (.noAsyncLoading, "no_async_loading"),
@@ -81,13 +83,14 @@ package struct CommandCategories: OptionSet, Sendable {
     package static let bitmap = CommandCategories(rawValue: 1 << 21)
     package static let hyperloglog = CommandCategories(rawValue: 1 << 22)
     package static let geo = CommandCategories(rawValue: 1 << 23)
+    package static let pubsub = CommandCategories(rawValue: 1 << 24)
 
     /// In the order in which Redis lists them.
     package static let names: [(category: CommandCategories, name: String)] = [
         (.keyspace, "keyspace"), (.read, "read"), (.write, "write"), (.set, "set"),
         (.sortedSet, "sortedset"), (.list, "list"), (.hash, "hash"),
         (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
-        (.stream, "stream"), (.admin, "admin"), (.fast, "fast"),
+        (.stream, "stream"), (.pubsub, "pubsub"), (.admin, "admin"), (.fast, "fast"),
         (.slow, "slow"), (.blocking, "blocking"), (.dangerous, "dangerous"),
         (.connection, "connection"), (.transaction, "transaction"), (.scripting, "scripting"),
         (.lock, "lock"), (.rate, "rate"), (.cache, "cache"), (.once, "once"),
@@ -102,6 +105,7 @@ package struct CommandCategories: OptionSet, Sendable {
         if flags.contains(.readonly), !flags.contains(.noMandatoryKeys) { insert(.read) }
         if flags.contains(.admin) { formUnion([.admin, .dangerous]) }
         if flags.contains(.blocking) { insert(.blocking) }
+        if flags.contains(.pubsub) { insert(.pubsub) }
     }
 }
 
@@ -125,7 +129,7 @@ extension CommandDocumentation.Group {
         case .lock: .lock
         case .rate: .rate
         case .cache: .cache
-        case .server, .cluster: []
+        case .server, .cluster, .pubsub: []
         }
     }
 }
@@ -139,6 +143,7 @@ extension CommandDocumentation.Group {
             .rate,
             .cache, .server, .cluster:
             ApplyLevel.first
+        case .pubsub: ApplyLevel.messages
         }
     }
 }

@@ -7,7 +7,7 @@ package struct CommandTable: Sendable {
             SessionCommands.rows, TransactionCommands.rows, AdminCommands.rows, BackupCommands.rows,
             ListCommands.rows, SetCommands.rows, SortedSetCommands.rows, BitmapCommands.rows,
             HyperLogLogCommands.rows, GeoCommands.rows, SortCommands.rows, DumpCommands.rows,
-            ScriptCommands.rows,
+            ScriptCommands.rows, MessageCommands.rows,
         ].flatMap { $0 })
 
     /// The longest name there may be.

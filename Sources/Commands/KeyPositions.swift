@@ -26,7 +26,7 @@ package struct KeyPositions: Sendable {
         return String(decoding: bytes.drop { $0 == 0 }, as: UTF8.self).uppercased()
     }
 
-    static let none = KeyPositions(first: 0, last: 0, step: 0)
+    package static let none = KeyPositions(first: 0, last: 0, step: 0)
 
     init(first: Int, last: Int, step: Int) {
         places = (Int16(first), Int16(last), Int16(step), 0)

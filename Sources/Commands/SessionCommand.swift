@@ -38,6 +38,14 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case backupShard
     case backupRead
     case backupWrite
+    case subscribe
+    case unsubscribe
+    case psubscribe
+    case punsubscribe
+    case ssubscribe
+    case sunsubscribe
+    case pubsub
+    case monitor
     /// `HELP` of a container.
     case help
 }

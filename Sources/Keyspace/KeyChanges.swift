@@ -14,6 +14,15 @@ package struct KeyChanges: Sendable {
         case removal
     }
 
+    /// What has happened to a key because its time had come.
+    package enum Due: Sendable {
+        case keyEnded
+        case fieldEnded
+        /// Its last field or holder has ended.
+        case nothingLeft
+        case entryEntered
+    }
+
     private struct Change {
         var kind: Kind
         /// Where the key ends in ``keys``.
@@ -24,8 +33,12 @@ package struct KeyChanges: Sendable {
     package var areHeard = false
     /// Whether all keys went at once, which are not listed.
     package private(set) var haveRemovedAll = false
+    /// Why ``Keyspace/expireStep(now:limit:)`` has made its changes.
+    package internal(set) var dues: [(due: Due, key: [UInt8])] = []
     private var changes: [Change] = []
     private var keys: [UInt8] = []
+
+    package init() {}
 
     package var isEmpty: Bool { changes.isEmpty && !haveRemovedAll }
 
@@ -39,6 +52,12 @@ package struct KeyChanges: Sendable {
         }
         keys.append(copying: key)
         changes.append(Change(kind: kind, end: keys.count))
+    }
+
+    /// Takes note of changes that came after these.
+    package mutating func append(_ later: KeyChanges) {
+        later.forEach { append($0, of: $1) }
+        if later.haveRemovedAll { haveRemovedAll = true }
     }
 
     mutating func appendRemovalOfAll() { haveRemovedAll = true }
@@ -62,6 +81,7 @@ package struct KeyChanges: Sendable {
     package mutating func removeAll() {
         changes.removeAll(keepingCapacity: changes.count < 1 << 10)
         keys.removeAll(keepingCapacity: keys.count < 1 << 16)
+        dues = []
         haveRemovedAll = false
     }
 }

@@ -178,13 +178,22 @@ package struct Keyspace: ~Copyable {
             // The key ends, unless the time of an element comes first.
             var isLast = true
             if entry.deadline > entry.due {
+                let addedCount = entry.type == .stream ? entry.stream.addedCount : 0
                 switch takeEarliestElement(of: entry, now: now) {
-                case .removed(let isLastElement): isLast = isLastElement
+                case .removed(let isLastElement):
+                    isLast = isLastElement
+                    if entry.type == .hash { note(.fieldEnded, dueOf: entry) }
+                    if isLast { note(.nothingLeft, dueOf: entry) }
                 case .entered(let cost):
+                    for _ in addedCount..<max(addedCount, entry.stream.addedCount) {
+                        note(.entryEntered, dueOf: entry)
+                    }
                     done += cost
                     continue
                 case .notDue: continue
                 }
+            } else if !entry.isLease {
+                note(.keyEnded, dueOf: entry)
             }
             if isLast {
                 unlink(
@@ -196,6 +205,10 @@ package struct Keyspace: ~Copyable {
         }
         if done > 0 { generation += 1 }
         return done
+    }
+
+    private mutating func note(_ due: KeyChanges.Due, dueOf entry: Entry) {
+        if changes.areHeard { changes.dues.append((due, [UInt8](copying: entry.key))) }
     }
 
     // MARK: Entries

@@ -19,4 +19,7 @@ package struct Place: ~Copyable {
     package internal(set) var end: Int64
 
     package var isPresent: Bool { type != nil }
+
+    /// Whether there was a key whose time is over, and that isn't removed yet.
+    package var hasEnded: Bool { type == nil && entry.map { !$0.isLease } ?? false }
 }

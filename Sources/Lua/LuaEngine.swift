@@ -59,13 +59,17 @@ package import RESP
     private var keptByteCount = 0
     private var words: [martlet_lua_bytes] = unsafe []
     private var answer = ReplyWriter()
-    private let hasCommand: (Span<UInt8>) -> Bool
+    /// The apply level of the shard whose script runs, which decides what commands there are.
+    package var level: UInt16 = 0
+    private let hasCommand: (Span<UInt8>, _ level: UInt16) -> Bool
     /// What scripts have logged as a notice or a warning.
     package var messages: [(isWarning: Bool, text: [UInt8])] = []
     /// Units that compiling has taken; the caller may reset it.
     package var compileWork = 0
 
-    package init(hasCommand: @escaping (Span<UInt8>) -> Bool) { self.hasCommand = hasCommand }
+    package init(hasCommand: @escaping (Span<UInt8>, _ level: UInt16) -> Bool) {
+        self.hasCommand = hasCommand
+    }
 
     deinit { if let state = unsafe state { unsafe martlet_lua_close(state) } }
 
@@ -168,7 +172,8 @@ package import RESP
                 },
                 has_command: { context, name in
                     let name = unsafe name.buffer
-                    return unsafe Host.at(context).pointee.engine.hasCommand(name.span)
+                    let engine = unsafe Host.at(context).pointee.engine
+                    return unsafe engine.hasCommand(name.span, engine.level)
                 },
                 log: { context, level, text in
                     unsafe Host.at(context).pointee.log(text.buffer, level: level)

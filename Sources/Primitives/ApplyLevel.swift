@@ -17,6 +17,8 @@ package enum ApplyLevel {
     package static let collections: UInt16 = 3
     /// Scripts and functions, in the log and in snapshots. What a script's work counts for belongs to the level too.
     package static let scripts: UInt16 = 4
+    /// `PUBLISH` in the log, and the feeds by which nodes hear of messages, events and changed keys.
+    package static let messages: UInt16 = 5
     /// The highest that this build knows.
-    package static let newest: UInt16 = 4
+    package static let newest: UInt16 = 5
 }

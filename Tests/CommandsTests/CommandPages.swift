@@ -241,6 +241,7 @@ enum CommandPages {
         case .cluster: "The cluster"
         case .transactions: "Transactions"
         case .scripting: "Scripting"
+        case .pubsub: "Messages"
         case .lock: "Locks"
         case .rate: "Rate limits"
         case .cache: "Caching"

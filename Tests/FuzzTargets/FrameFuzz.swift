@@ -90,7 +90,7 @@ enum FrameFuzz {
                 ForwardFrame.append(
                     request: body.span.extracting(range), at: target, version: version, of: key,
                     place, occasion, to: &bytes)
-            case .closed, .reply: return
+            case .closed, .reply, .wishes, .news: return
             case .refusal(let key, let place):
                 ForwardFrame.append(refusalFrom: place, of: key, to: &bytes)
             case .waits(let key, let place, let waiter, let range):

@@ -18,7 +18,7 @@ enum ScriptFuzz {
         let script = scripts[Int(input.byte()) % scripts.count]
         let (count, rest) = (Int(input.byte()), input.rest())
         let words = [Array(rest.prefix(count)), Array(rest.dropFirst(count))]
-        let engine = LuaEngine { _ in false }
+        let engine = LuaEngine { _, _ in false }
         let first = try run(script, words, on: engine)
         try expect(first.work <= workLimit, "\(first.work) units")
         var position = 0

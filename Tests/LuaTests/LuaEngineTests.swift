@@ -24,7 +24,7 @@ import Testing
 
     /// Each command is answered `OK`.
     private func run(
-        _ script: String, on engine: LuaEngine = LuaEngine { _ in true }, limit: Int = 4_000_000,
+        _ script: String, on engine: LuaEngine = LuaEngine { _, _ in true }, limit: Int = 4_000_000,
         isAnswered: Bool = true
     ) throws -> End {
         let program: LuaProgram
@@ -50,7 +50,7 @@ import Testing
 
     @Test("ends what would never end, alike in a new engine and in one that has run the others")
     func nasty() throws {
-        let used = LuaEngine { _ in true }
+        let used = LuaEngine { _, _ in true }
         for script in try Self.scripts("nasty.txt") {
             let end = try run(script, on: used)
             #expect(end.ending != .answered || end.text.hasPrefix("-"), "\(script)")
@@ -61,7 +61,7 @@ import Testing
 
     /// Where a script meets its limit follows from these numbers. Other ones need another apply level.
     @Test("counts the work that it always did") func work() throws {
-        let used = LuaEngine { _ in true }
+        let used = LuaEngine { _, _ in true }
         var lines: [String] = []
         for script in try Self.scripts("compared.txt") {
             let end = try run(script, on: used)
@@ -102,7 +102,7 @@ import Testing
     }
 
     @Test("keeps nothing of a script for the next one") func forgets() throws {
-        let engine = LuaEngine { _ in true }
+        let engine = LuaEngine { _, _ in true }
         _ = try run("cjson.encode_number_precision(2) pcall(rawset, string, 'x', 1)", on: engine)
         #expect(
             try run("return cjson.encode(1.234) .. tostring(string.x)", on: engine).text

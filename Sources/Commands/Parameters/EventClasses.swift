@@ -1,17 +1,56 @@
-/// Classes of keyspace events (redis.io: "Redis keyspace notifications").
-enum EventClasses {
+/// Classes of keyspace events, and the channels that they go to (redis.io: "Redis keyspace notifications").
+package struct EventClasses: OptionSet, Sendable {
+    package let rawValue: UInt16
+
+    package init(rawValue: UInt16) { self.rawValue = rawValue }
+
+    /// Reads a value of `notify-keyspace-events`; other letters than those of classes mean nothing.
+    package init(_ text: String) {
+        self = text.contains("A") ? Self(Self.all) : []
+        for (bit, letter) in (Self.all + Self.others).enumerated() where text.contains(letter) {
+            insert(Self(rawValue: 1 << bit))
+        }
+    }
+
+    static let generic = Self("g")
+    static let string = Self("$")
+    static let list = Self("l")
+    static let set = Self("s")
+    static let hash = Self("h")
+    static let sortedSet = Self("z")
+    static let expired = Self("x")
+    static let stream = Self("t")
+    /// Here: locks, limits and the settings of streams.
+    static let module = Self("d")
+    static let new = Self("n")
+    package static let miss = Self("m")
+    /// Whether events go to `__keyspace@0__:key`.
+    package static let byKey = Self("K")
+    /// Whether they go to `__keyevent@0__:event`.
+    package static let byEvent = Self("E")
+
+    /// Whether any event goes anywhere.
+    package var areOn: Bool {
+        !isDisjoint(with: [.byKey, .byEvent]) && !subtracting([.byKey, .byEvent]).isEmpty
+    }
+
     /// In the order in which Redis shows them; `A` stands for those.
     private static let all = "g$lshzxetd"
     /// Of these, Redis doesn't show the first beside an `A`.
     private static let others = "nKEm"
 
-    /// The classes as `CONFIG GET` shows them.
+    /// What `CONFIG GET` shows of classes that are kept as `text`.
+    package static func shown(_ text: String) -> String {
+        text.contains("A") ? text.filter { $0 != "n" } : text
+    }
+
+    /// The classes as they are kept.
     static func canonical(_ text: String) throws(ParameterError) -> String {
         guard text.allSatisfy({ (all + others + "A").contains($0) }) else {
             throw ParameterError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
         }
         if text.contains("A") || all.allSatisfy({ text.contains($0) }) {
-            return "A" + others.dropFirst().filter { text.contains($0) }
+            return "A" + others.filter { text.contains($0) }
         }
         return String((all + others).filter { text.contains($0) })
     }

@@ -49,9 +49,15 @@ package enum ParameterTable {
                 + "takes: fewer where its process may not have the file descriptors."),
         Parameter(
             "client-output-buffer-limit", .outputLimits,
-            "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
-            note: "`limits.client-output-close` bounds what clients leave unread."),
-        Parameter("tracking-table-max-keys", .integer(size), "1000000"),
+            "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", .works,
+            note:
+                "The class `pubsub` bounds the messages, invalidations and lines of `MONITOR` that a client "
+                + "leaves unread. `limits.client-output-close` bounds replies."),
+        Parameter(
+            "tracking-table-max-keys", .integer(size), "1000000", .works,
+            note:
+                "How many keys a node tracks for its clients; beyond it some are invalidated. 0: no limit."
+        ),
         Parameter("acllog-max-len", .integer(size), "128"),
     ]
 
@@ -147,7 +153,9 @@ package enum ParameterTable {
     ]
 
     private static let events = [
-        Parameter("notify-keyspace-events", .eventClasses, ""),
+        Parameter(
+            "notify-keyspace-events", .eventClasses, "", .works,
+            note: "Which keyspace events there are."),
         Parameter(
             "lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000",
             note: "`script-work-limit` ends a script."),
@@ -179,6 +187,12 @@ package enum ParameterTable {
             note:
                 "Whether the cluster stays at its level once all nodes run a newer release, so that they can go back to the "
                 + "earlier one. Redis has no such parameter."),
+        Parameter(
+            "failover-errors", .choice(["reply", "close"]), "reply", .works,
+            note:
+                "With `close` the plain listener closes a connection instead of answering `UNCERTAIN`, `TRYAGAIN`, "
+                + "`CLUSTERDOWN` or `LOADING`, for libraries that repeat a command after a lost connection only. Redis has "
+                + "no such parameter."),
         Parameter(
             "script-work-limit", .integer(1000...100_000_000), "\(ScriptTerms.usualWorkLimit)",
             .works,

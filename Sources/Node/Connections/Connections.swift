@@ -20,13 +20,21 @@ struct Connections: ~Copyable {
     private var answered: [SessionIndex] = []
     /// Sessions whose next request waits and is to be tried again, in this order.
     private var suspended: [SessionIndex] = []
+    /// Those that are closed at the end of the turn.
+    private var doomed: [SessionReference] = []
     /// What is known of the next requests of the session that is being served.
     var requestsAhead = RequestsAhead()
     /// What `CLIENT PAUSE` holds back.
-    var pause = ClientPause()
+    var pause = ClientPause() { didSet { needsScreening = hasListeners || pause.kind != nil } }
+    /// Whether a client is subscribed or tracked, or the node has a monitor.
+    var hasListeners = false { didSet { needsScreening = hasListeners || pause.kind != nil } }
+    /// Whether one of the two concerns requests: looked at with each one.
+    private(set) var needsScreening = false
     /// Parameters that `CONFIG SET` changes.
     var requestLimits: RequestLimits
     var queryBufferByteCount: Int
+    /// `failover-errors close`.
+    var closesOnFailover = false
     /// Where requests wait for whose replies nobody waits any more.
     private var abandonedWaits: [WaitingPlace] = []
     private var lastOutputCheckAt = Instant.zero
@@ -187,6 +195,19 @@ struct Connections: ~Copyable {
         sessions[index].isClosing = true
         sessions[index].input = []
         if sessions[index].hasNoPendingReplies { finishClosing(index, into: &outbox) }
+    }
+
+    /// Has a client's connection closed at the end of the turn, whatever it is owed.
+    mutating func doom(_ index: SessionIndex) {
+        sessions[index].isClosing = true
+        doomed.append(reference(to: index))
+    }
+
+    mutating func takeDoomed() -> SessionIndex? {
+        while let reference = doomed.popLast() {
+            if let index = session(reference) { return index }
+        }
+        return nil
     }
 
     private mutating func finishClosing(_ index: SessionIndex, into outbox: inout Outbox) {
@@ -382,7 +403,7 @@ struct Connections: ~Copyable {
             listForOutput(index)
             return
         case .outputInTurn:
-            countUnknownOutcome(of: index)
+            noteError(of: index)
             sessions[index].replies.advance(into: &writer.bytes)
             swap(&writer.bytes, &sessions[index].output)
             listForOutput(index)
@@ -395,7 +416,7 @@ struct Connections: ~Copyable {
         case .queue:
             if !sessions[index].muting.isMuted { append(writer.bytes, to: index) }
         case .reserved:
-            countUnknownOutcome(of: index)
+            noteError(of: index)
             if sessions[index].isRemote {
                 outbox.sendReply(writer.bytes, sequence: sequence, to: sessions[index].origin)
             } else {
@@ -440,13 +461,24 @@ struct Connections: ~Copyable {
         return written
     }
 
-    /// Counts a client's request whose reply, in ``writer``, says that its fate is unknown.
-    private mutating func countUnknownOutcome(of index: SessionIndex) {
+    /// Looks whether the reply in ``writer`` is an error that a failover has caused.
+    private mutating func noteError(of index: SessionIndex) {
         let start = writer.replyStart
         guard start < writer.bytes.count, writer.bytes[start] == UInt8(ascii: "-"),
-            sessions[index].hasSocket, writer.bytes[start...].starts(with: "-UNCERTAIN ".utf8)
+            sessions[index].hasSocket
         else { return }
-        unknownOutcomeCount += 1
+        let code = String(
+            decoding: writer.bytes[(start + 1)...].prefix(12).prefix { $0 != 0x20 }, as: UTF8.self)
+        if code == "UNCERTAIN" { unknownOutcomeCount += 1 }
+        closeIfFailover(code, index)
+    }
+
+    /// Closes a client of the plain listener that would get an error of a failover, if the operator has asked for that.
+    mutating func closeIfFailover(_ error: String, _ index: SessionIndex) {
+        guard closesOnFailover, sessions[index].hasSocket, sessions[index].isStandaloneClient,
+            failoverCodes.contains(where: { error.hasPrefix($0) })
+        else { return }
+        doom(index)
     }
 
     /// A request of the session has been used.
@@ -466,6 +498,18 @@ struct Connections: ~Copyable {
         } else {
             answered.append(index)
         }
+    }
+
+    /// Sends a client something that is no reply, ahead of those that are pending. Not while a reply is being written.
+    ///
+    /// - Returns: See ``Session/unreadPushByteCount``; 0 when the client takes nothing any more.
+    mutating func push(_ bytes: Span<UInt8>, to index: SessionIndex) -> Int {
+        guard sessions[index].takesRequests else { return 0 }
+        let byteCount = sessions[index].unreadPushByteCount + bytes.count
+        sessions[index].pushedByteCount = byteCount
+        sessions[index].output.append(copying: bytes)
+        listForOutput(index)
+        return byteCount
     }
 
     /// Hands out the sessions with subrequests of which one was answered.
@@ -542,6 +586,7 @@ struct Connections: ~Copyable {
     }
 }
 
+private let failoverCodes = ["UNCERTAIN", "TRYAGAIN", "CLUSTERDOWN", "LOADING"]
 /// Shorter input grows as arrays do.
 private let longInputByteCount = 1 << 20
 /// How much is kept of what a client sends while its request waits to be served.

@@ -88,6 +88,8 @@ struct Session: Sendable {
     var output: [UInt8] = []
     var sentByteCount = 0
     var isListedForOutput = false
+    /// What ``unreadPushByteCount`` was after the last push.
+    var pushedByteCount = 0
     /// Whether the shell reads nothing from the socket.
     var isPaused = false
     var replies = ReplyQueue()
@@ -106,6 +108,9 @@ struct Session: Sendable {
     var forwardedByteCount = 0
     /// Whether requests were refused by the shards' leaders and not sent again yet: nothing new is taken meanwhile.
     var hasRefusedRequests = false
+
+    /// The number of the reply behind that to its last `PUBLISH`.
+    var publishedEnd: UInt64 = 0
 
     // What its next read must not overtake.
 
@@ -144,6 +149,9 @@ struct Session: Sendable {
 
     /// Bytes of replies that have not left.
     var unsentByteCount: Int { output.count - sentByteCount }
+
+    /// How many of these may be messages, and other things that the client hasn't asked for.
+    var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }
 
     var hasSocket: Bool { client != nil }
 

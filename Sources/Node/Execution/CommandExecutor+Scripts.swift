@@ -71,6 +71,8 @@ extension CommandExecutor {
             workLimit: limit)
         plantFault(in: &job)
         let (mayWait, lua) = (context.mayWait, lua)
+        // A replica of an earlier release knows no command of a later level.
+        lua.level = max(machine.level, ApplyLevel.scripts)
         (context.mayWait, context.isInScript) = (false, true)
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
             self.call(bytes, from: &script, on: machine, &context, into: &answer)
@@ -115,7 +117,9 @@ extension CommandExecutor {
             seed: SplitMix64.mix(script.seed &+ script.callCount))
         let madeBefore = context.madeByteCount
         var frame = RequestFrame()
-        let row = parseKept(bytes, into: &frame)
+        let row = parseKept(bytes, into: &frame).flatMap {
+            table.rows[$0].level <= lua.level ? $0 : nil
+        }
         let request = Request(bytes: bytes, frame: frame)
         do throws(CommandError) {
             guard let row, table.isOfClients(row) else {
@@ -178,7 +182,8 @@ extension CommandExecutor {
     ) throws(CommandError) {
         switch table.rows[row].kind(onOneShard: true) {
         case .write:
-            (script.lacksMemory, script.hasWritten) = (false, true)
+            if table.messages[row] == nil { script.lacksMemory = false }
+            script.hasWritten = true
             write(row, request, on: machine, &context, into: &reply)
         case .read:
             if let walk = table.scriptWalks[row] {

@@ -28,7 +28,9 @@ struct CommandExecutor: ~Copyable {
     var dataByteCount = 0
     private let loop: (index: Int, count: Int)
     let fault: KeyspaceFault?
-    let lua = LuaEngine { CommandTable.standard.find($0) != nil }
+    let lua = LuaEngine { name, level in
+        CommandTable.standard.find(name).map { CommandTable.standard[$0].level <= level } ?? false
+    }
     /// For scripts that this node has run as their leader.
     private(set) var scriptWorkLimit = ScriptTerms.usualWorkLimit
 
@@ -94,6 +96,11 @@ struct CommandExecutor: ~Copyable {
         do throws(CommandError) {
             if let body = table.reads[row] {
                 try machine.read(body, request, &context, &reply)
+                if machine.isHeard, context.report.misses > 0 {
+                    tellMisses(of: row, request, on: machine, context)
+                }
+            } else if table.messages[row] != nil {
+                try count(request, on: machine, into: &reply)
             } else {
                 guard let script = table.rows[row].script else {
                     preconditionFailure("a read without a body")
@@ -119,6 +126,9 @@ struct CommandExecutor: ~Copyable {
         defer { reply.byteLimit = byteLimit }
         do throws(CommandError) {
             guard let body = table.writes[row] else {
+                if let message = table.messages[row] {
+                    return write(message, request, on: machine, &context, into: &reply)
+                }
                 guard let script = table.rows[row].script else {
                     throw CommandError("ERR an entry holds a command that does not write")
                 }
@@ -127,7 +137,11 @@ struct CommandExecutor: ~Copyable {
             let found = shardedStream(
                 in: request, row: row, of: machine, in: context.database, now: context.now)
             if let found { throw context.foundShardedStream(request[found.keyIndex]) }
-            try machine.write(body, request, &context, &reply)
+            if machine.isHeard {
+                try writeHeard(body, row, request, on: machine, &context, into: &reply)
+            } else {
+                try machine.write(body, request, isHeard: false, &context, &reply)
+            }
         } catch {
             reply.replace(by: error)
         }
@@ -190,6 +204,10 @@ struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
         guard let body = table.dryRuns[row] else {
+            if let message = table.messages[row], machine.audience.term != nil {
+                send(message, request, on: machine, into: &reply)
+                return true
+            }
             guard let script = table.rows[row].script, onlyReads(script, request, on: machine)
             else {
                 return false

@@ -144,7 +144,10 @@ struct DispatchTable: Sendable {
     private(set) var growthEstimates: [WeighBody?] = []
     /// See ``ScriptWalks``.
     private(set) var scriptWalks: [ReadBody?] = []
-    /// Where the rows of ``PartitionRequests`` and ``StoreRequests`` are.
+    /// Of the commands that the home of a channel does.
+    private(set) var messages: [MessageCommand?] = []
+    private(set) var eventRules: [KeyEventRule] = []
+    /// Where the rows of ``PartitionRequests``, ``StoreRequests`` and ``MessageCommands/nodeRows`` are.
     private var partitionRows = 0..<0
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
     private(set) var firstTransactionRow = 0
@@ -157,7 +160,9 @@ struct DispatchTable: Sendable {
             rows[index].subcommands = Int16(first)..<Int16(rows.count)
         }
         let firstPartitionRow = rows.count
-        for row in PartitionRequests.rows + StoreRequests.rows { append(row) }
+        for row in PartitionRequests.rows + StoreRequests.rows + MessageCommands.nodeRows {
+            append(row)
+        }
         partitionRows = firstPartitionRow..<rows.count
         firstTransactionRow = rows.count
         for name in TransactionRequest.Name.allCases { append(name, table) }
@@ -186,6 +191,8 @@ struct DispatchTable: Sendable {
         dryRuns.append(name.isWrite ? TransactionRequest.peek : nil)
         growthEstimates.append(nil)
         scriptWalks.append(nil)
+        messages.append(nil)
+        eventRules.append(.none)
     }
 
     private mutating func append(_ command: Command) {
@@ -193,6 +200,7 @@ struct DispatchTable: Sendable {
         let isRead = command.flags.contains(.readonly)
         var peekCount = Int(Int16.max)
         var (script, runsScript): (ScriptCommand?, Bool) = (nil, false)
+        var message: MessageCommand?
         var bodies: (read: ReadBody?, write: WriteBody?, peek: PeekBody?, weigh: WeighBody?)
         switch command.body {
         case .session(let session): kind = .session(session)
@@ -209,8 +217,11 @@ struct DispatchTable: Sendable {
             script = command
             kind = isRead ? .read : .write
             if case .run = command { (runsScript, peekCount) = (true, 0) }
+        case .message(let command):
+            (message, peekCount) = (command, 0)
+            kind = isRead ? .read : .write
         }
-        var shardKind: Kind?
+        var shardKind: Kind? = message == .count ? .read : nil
         switch command.wholeBody {
         case .read(let body)?:
             shardKind = .read
@@ -230,7 +241,8 @@ struct DispatchTable: Sendable {
                     && (command.flags.contains(.fast)
                         || command.documentation.complexity == "O(1)"),
                 arity: Int16(command.arity), level: command.level,
-                keys: command.keys.positions,
+                // A message goes by its channel, whatever database the client has selected.
+                keys: message?.isPublishing ?? false ? .none : command.keys.positions,
                 isBlocking: command.flags.contains(.blocking),
                 coordinates: command.flags.contains(.coordinates),
                 handsOut: command.flags.contains(.handsOut),
@@ -248,6 +260,8 @@ struct DispatchTable: Sendable {
         dryRuns.append(bodies.peek)
         growthEstimates.append(bodies.weigh)
         scriptWalks.append(ScriptWalks.body(of: command))
+        messages.append(message)
+        eventRules.append(KeyEventRule(of: command))
     }
 
     // MARK: Hot path

@@ -76,7 +76,7 @@ struct SlowLog: Sendable {
             + "... (\(argument.count - byteLimit) more bytes)".utf8
     }
 
-    private static func secretPositions(in request: borrowing Request) -> [Int] {
+    static func secretPositions(in request: borrowing Request) -> [Int] {
         func word(_ position: Int) -> String {
             String(decoding: request.copy(position), as: UTF8.self).lowercased()
         }

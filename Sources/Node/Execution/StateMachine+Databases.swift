@@ -34,6 +34,8 @@ extension StateMachine {
         /// How often it came to a key whose deadline had moved later; see ``Keyspace/postponedCount``.
         var postponedCount = 0
         var changed = ChangedKeys()
+        /// What it took to tell of it, in bytes worked on.
+        var work = 0
     }
 
     /// Does up to about `limit` things that are due at `now`, database by database; the entry `index` of the log says
@@ -46,12 +48,19 @@ extension StateMachine {
         func run(_ keyspace: inout Keyspace, _ database: DatabaseID) {
             guard step.doneCount < limit else { return }
             keyspace.version = version
-            keyspace.changes.areHeard = hasWaiters
+            keyspace.changes.areHeard = isHeard
             let (postponedCount, expiredCount) = (keyspace.postponedCount, keyspace.expiredCount)
             step.doneCount += keyspace.expireStep(now: now, limit: limit - step.doneCount)
             step.postponedCount += keyspace.postponedCount - postponedCount
             step.removedCount += keyspace.expiredCount - expiredCount
-            if hasWaiters { step.changed.append(takeChanges(of: &keyspace, in: database)) }
+            guard keyspace.changes.areHeard else { return }
+            if audience.wantsEvents {
+                audience.tell(
+                    KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &step.work)
+            }
+            audience.note(keyspace.changes, in: database)
+            audience.tellChangedKeys(by: nil)
+            step.changed.append(takeChanges(of: &keyspace, in: database))
         }
         run(&keyspace, .sharded)
         for (number, database) in numberedDatabases.enumerated() {
@@ -80,15 +89,16 @@ extension StateMachine {
     /// Removes all keys of a database.
     func flush(_ database: DatabaseID) {
         mayHaveGarbage = true
-        func removeAll(_ keyspace: inout Keyspace) {
-            keyspace.changes.areHeard = hasWaiters
+        withKeyspace(of: database) { keyspace in
+            keyspace.changes.areHeard = isHeard
             keyspace.removeAll()
+            audience.note(keyspace.changes, in: database)
         }
-        if let number = database.number {
-            removeAll(&numberedDatabases[number].keyspace)
-        } else {
-            removeAll(&keyspace)
-        }
+    }
+
+    func withKeyspace(of database: DatabaseID, _ body: (inout Keyspace) -> Void) {
+        guard let number = database.number else { return body(&keyspace) }
+        body(&numberedDatabases[number].keyspace)
     }
 
     var hasGarbage: Bool {

@@ -34,7 +34,7 @@ final class StateMachine {
     /// What a release must know to go on from the present state.
     var applyLevel: UInt16 { kind == .directory ? directory.formatLevel : level }
     /// Requests that wait to be served; part of the replicated state.
-    var waiters = WaiterQueue()
+    var waiters = WaiterQueue() { didSet { noteListeners() } }
     /// See ``ExecutionContext/nextToken()``; part of the replicated state.
     var lastToken: UInt64 = 0
     /// What has come of a request that is too long for one entry; part of the replicated state.
@@ -44,9 +44,22 @@ final class StateMachine {
     /// Memory for what that request will store; no part of the state.
     var spare = SpareBlock()
     /// Reads that wait here, on the leader; no part of the state.
-    var waitingReads = WaiterQueue()
-    /// Whether there is one in either: looked at with each write.
+    var waitingReads = WaiterQueue() { didSet { noteListeners() } }
+    /// Whether there is one in either.
     var hasWaiters: Bool { !waiters.isEmpty || !waitingReads.isEmpty }
+    /// Who hears of messages and changes from this replica; no part of the state.
+    var audience = Audience() { didSet { noteListeners() } }
+    /// What the transaction or script that is being applied has published.
+    var loggedMessages: [LoggedMessage] = [] { didSet { noteListeners() } }
+    /// No part of the state.
+    var recentChannels = RecentChannels()
+    /// Whether anybody has to learn what a write does: looked at with each one.
+    private(set) var isHeard = false
+
+    private func noteListeners() {
+        isHeard =
+            hasWaiters || !loggedMessages.isEmpty || audience.wantsKeys || audience.wantsEvents
+    }
     /// Writes applied since the last complete snapshot was begun, and how many there were when the present
     /// one was begun.
     var changeCount = 0
@@ -222,22 +235,27 @@ final class StateMachine {
     }
 
     /// Runs a write on the database that the context names.
+    ///
+    /// `isHeard`: whether the keyspace keeps its ``KeyChanges``, which the caller must take then.
     func write(
-        _ body: WriteBody, _ request: borrowing Request, _ context: inout ExecutionContext,
+        _ body: WriteBody, _ request: borrowing Request, isHeard: Bool,
+        _ context: inout ExecutionContext,
         _ writer: inout ReplyWriter
     ) throws(CommandError) {
         guard let number = context.database.number else {
-            return try write(body, request, on: &keyspace, &context, &writer)
+            return try write(body, request, on: &keyspace, isHeard, &context, &writer)
         }
-        try write(body, request, on: &numberedDatabases[number].keyspace, &context, &writer)
+        try write(
+            body, request, on: &numberedDatabases[number].keyspace, isHeard, &context, &writer)
     }
 
     private func write(
         _ body: WriteBody, _ request: borrowing Request, on keyspace: inout Keyspace,
+        _ isHeard: Bool,
         _ context: inout ExecutionContext, _ writer: inout ReplyWriter
     ) throws(CommandError) {
         keyspace.version = UInt32(truncatingIfNeeded: context.index)
-        keyspace.changes.areHeard = hasWaiters
+        keyspace.changes.areHeard = isHeard
         try body(&keyspace, request, &context, &writer)
     }
 

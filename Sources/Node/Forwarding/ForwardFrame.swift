@@ -56,9 +56,11 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 10 part    UInt32 byte count · the next part of a request (``RequestInParts``), which comes as 1, 5 or 8 without any
 ///            bytes when this was the last
 /// 11 replica  as 1: another loop of the node is to do it with its replica, be that the leader or not
+/// 12 wishes  UInt32 attempt · UInt64 offset · UInt32 byte count · bytes: a ``FeedChunk`` for a leader; the connection is 0
+/// 13 news    the same from a leader
 /// ```
 ///
-/// Numbers have their lowest byte first. Requests, `closed` and `unblock` go to a leader, the others come from one.
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock` and `wishes` go to a leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
 
@@ -74,6 +76,8 @@ package enum ForwardFrame {
         case sharded = 9
         case part = 10
         case replica = 11
+        case wishes = 12
+        case news = 13
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -170,6 +174,15 @@ package enum ForwardFrame {
         RequestInParts.append(part, of: request, to: &bytes)
     }
 
+    /// `kind` is `wishes` or `news`.
+    package static func append(_ kind: Kind, _ chunk: FeedChunk, to bytes: inout [UInt8]) {
+        let nobody = ConnectionID(index: 0, generation: 0)
+        append(kind, ChannelKey(connection: nobody, group: chunk.group), to: &bytes)
+        bytes.append(littleEndian: chunk.attempt)
+        bytes.append(littleEndian: chunk.offset)
+        bytes.append(sized: chunk.bytes)
+    }
+
     /// Hands on a part as it has come.
     package static func append(
         part: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
@@ -218,6 +231,8 @@ package struct ForwardReader {
         case unblock(ChannelKey, ending: UInt8)
         case sharded(ChannelKey, key: Range<Int>, sharding: Range<Int>)
         case part(ChannelKey, bytes: Range<Int>)
+        case wishes(FeedChunk)
+        case news(FeedChunk)
     }
 
     package init(_ bytes: [UInt8]) throws(DecodingFailure) {
@@ -270,6 +285,12 @@ package struct ForwardReader {
         case .unblock: return .unblock(channel, ending: try reader.read(UInt8.self, "ending"))
         case .sharded: return .sharded(channel, key: try readBytes(), sharding: try readBytes())
         case .part: return .part(channel, bytes: try readBytes())
+        case .wishes, .news:
+            let chunk = FeedChunk(
+                group: channel.group, attempt: try reader.read(UInt32.self, "attempt"),
+                offset: try reader.read(UInt64.self, "offset"),
+                bytes: try reader.readSized("records"))
+            return kind == .wishes ? .wishes(chunk) : .news(chunk)
         }
     }
 

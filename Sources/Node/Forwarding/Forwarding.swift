@@ -173,12 +173,16 @@ struct Forwarding: ~Copyable {
     // MARK: Replies
 
     /// A leader has answered requests of this loop's clients.
+    ///
+    /// - Returns: The news of feeds that came with the replies.
     mutating func receiveReplies(
-        _ frame: PeerFrame, from node: NodeID, now: Moment, using services: inout LoopServices
-    ) throws(DecodingFailure) {
+        _ frame: PeerFrame, now: Moment, using services: inout LoopServices
+    ) throws(DecodingFailure) -> [FeedChunk] {
         var reader = try ForwardReader(frame.body)
+        var news: [FeedChunk] = []
         while let item = try reader.next() {
             switch item {
+            case .news(let chunk): news.append(chunk)
             case .reply(let key, let number, let before, let after, let bytes):
                 take(
                     frame.body.span.extracting(bytes), before: before, after: after, of: key,
@@ -208,9 +212,10 @@ struct Forwarding: ~Copyable {
                 {
                     clients[session].channels[channel].goesOnAtOnce = true
                 }
-            case .request, .part, .closed, .unblock: services.statistics.badFrames += 1
+            case .request, .part, .closed, .unblock, .wishes: services.statistics.badFrames += 1
             }
         }
+        return news
     }
 
     private mutating func take(

@@ -18,14 +18,21 @@ package enum RelayedWork: Sendable {
     case scan(ScanWalk)
     /// How many bytes of the node's memory the sending loop uses; only while there is a limit.
     case memoryUsed(Int)
+    /// Keys that a tracked client of the sending loop must drop, for the client that gets its invalidations; `nil`: all.
+    case invalidation([[UInt8]]?, to: ConnectionID, of: ConnectionID)
+    /// The client is gone that got the invalidations of this one.
+    case redirectBroken(ConnectionID)
+    /// What `MONITOR` shows of a request.
+    case monitorLine([UInt8])
+    case lastMonitorGone
 }
 
 /// Names a connection of this node.
-struct NodeConnection: Comparable, Sendable {
+package struct NodeConnection: Comparable, Sendable {
     var loop: Int
     var connection: ConnectionID
 
-    static func < (left: Self, right: Self) -> Bool {
+    package static func < (left: Self, right: Self) -> Bool {
         left.loop == right.loop ? left.connection < right.connection : left.loop < right.loop
     }
 }

@@ -1,3 +1,4 @@
+package import Commands
 package import Primitives
 
 /// What a client asks of all loops of the node. Each loop answers for itself and for the shards that it leads.
@@ -27,6 +28,12 @@ package enum NodeQuery: Sendable {
     case histograms([String])
     case keyCountInSlot(SlotID)
     case keysInSlot(SlotID, count: Int)
+    /// `PUBSUB` on the cluster listener.
+    case census(Census)
+    /// Find the client that `CLIENT TRACKING` redirects to.
+    case redirect(TrackingOptions)
+    /// Show all requests to a loop, which has a monitor.
+    case monitor(loop: Int)
 }
 
 /// One loop's answer to a query, or that of several loops together.
@@ -43,6 +50,8 @@ package enum QueryResult: Sendable {
     case names([String])
     case calls(CommandCalls)
     case keys([[UInt8]])
+    case subscriptions([Census.Count])
+    case client(NodeConnection)
 
     /// Adds another loop's answer to the same query.
     mutating func add(_ other: Self) {
@@ -66,7 +75,10 @@ package enum QueryResult: Sendable {
             sum.add(part)
             self = .calls(sum)
         case (.keys(let left), .keys(let right)): self = .keys(left + right)
-        case (.count, _), (.least, _), (.report, _), (.clients, _), (.slowEntries, _),
+        case (.subscriptions(let left), .subscriptions(let right)):
+            self = .subscriptions(left + right)
+        case (.subscriptions, _), (.client, _), (.count, _), (.least, _), (.report, _),
+            (.clients, _), (.slowEntries, _),
             (.latency, _), (.names, _), (.calls, _), (.keys, _):
             preconditionFailure("answers to one query: \(self) and \(other)")
         }

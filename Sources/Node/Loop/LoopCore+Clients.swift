@@ -33,6 +33,7 @@ extension LoopCore {
         useArrivals(now: now)
         endParts(of: key(of: index))
         dropSplits(of: index)
+        subscribers.forget(index, using: &services)
         if services.connections[index].usesForwarding {
             forwarding.close(index, using: &services)
         }
@@ -103,7 +104,7 @@ extension LoopCore {
         else { return }
         administration.lastIdleCheckAt = now.boot
         for index in services.connections.indices
-        where services.connections[index].hasSocket
+        where services.connections[index].hasSocket && !subscribers.expectsNews(index)
             && services.connections[index].takesRequests
             && services.connections[index].hasNoPendingReplies
             && services.connections[index].waitReason == nil

@@ -101,7 +101,16 @@ extension LoopCore {
                 if let session = incoming.session(key, of: origin) {
                     endWait(of: session, ending, now: now)
                 }
-            case .reply, .refusal, .waits, .sharded: services.statistics.badFrames += 1
+            case .wishes(let chunk):
+                let loop = services.cluster.loop(of: chunk.group)
+                guard loop == services.settings.loopIndex || isRelayed else {
+                    ForwardFrame.append(.wishes, chunk, to: &elsewhere[loop, default: header])
+                    continue
+                }
+                receive(
+                    chunk, from: Audience.Address(origin: origin, incarnation: reader.incarnation),
+                    now: now)
+            case .reply, .refusal, .waits, .sharded, .news: services.statistics.badFrames += 1
             }
         }
     }
@@ -118,7 +127,10 @@ extension LoopCore {
             return services.outbox.post(.frame(from: node, frame), to: reader.loop)
         }
         guard services.outbox.isOwn(reader.incarnation) else { return }
-        try forwarding.receiveReplies(frame, from: node, now: now, using: &services)
+        for chunk in try forwarding.receiveReplies(frame, now: now, using: &services) {
+            subscribers.receive(
+                chunk, isOwn: node == services.settings.nodeID, now: now.boot, using: &services)
+        }
     }
 
     /// A link to a node has come up or gone down. Raft need not know of it; requests that were forwarded over
@@ -134,6 +146,8 @@ extension LoopCore {
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)
             incoming.linkLost(to: node, using: &services)
+            subscribers.linkLost(to: node, now: now.boot, using: &services)
+            replicas.forgetListeners(on: node)
         }
     }
 
@@ -249,6 +263,13 @@ extension LoopCore {
                 finish(gathers.finishPart(number, result, using: &services))
             }
         case .scan(let walk): `continue`(.scan(walk), now: now)
+        case .invalidation(let keys, let target, let tracked):
+            if !subscribers.receive(keys, for: target, using: &services) {
+                services.outbox.post(.redirectBroken(tracked), to: loop)
+            }
+        case .redirectBroken(let tracked): subscribers.breakRedirect(of: tracked, using: &services)
+        case .monitorLine(let line): subscribers.show(line, isRelayed: true, using: &services)
+        case .lastMonitorGone: subscribers.note(monitors: false, of: loop, using: &services)
         case .memoryUsed(let byteCount):
             replicas.memory.usedByOtherLoops[loop] = byteCount
             replicas.watchMemory(using: &services)

@@ -20,7 +20,7 @@ extension LoopCore {
         return dispositionOfQuery(of: index)
     }
 
-    private func dispositionOfQuery(of index: SessionIndex) -> Disposition {
+    func dispositionOfQuery(of index: SessionIndex) -> Disposition {
         services.connections[index].hasNoPendingReplies ? .executed : .executedThenWait
     }
 
@@ -59,6 +59,15 @@ extension LoopCore {
         case .latency: result = .latency(services.executor.latency)
         case .resetLatency(let names): result = .names(services.executor.latency.reset(names))
         case .histograms: result = .calls(services.executor.calls)
+        case .census(let census):
+            result = .subscriptions(subscribers.topics.counts(for: census) { $0.members.count })
+        case .redirect(let options):
+            result = client(withID: options.redirect ?? 0).map { .client(key(of: $0)) } ?? .done
+        case .monitor(let loop):
+            if loop != services.settings.loopIndex {
+                subscribers.note(monitors: true, of: loop, using: &services)
+            }
+            result = .done
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }
@@ -72,6 +81,20 @@ extension LoopCore {
             let index = services.connections.session(query.ticket.session)
         {
             services.connections[index].waitNumber = nil
+        }
+        if case .redirect(let options) = query.query {
+            var client: NodeConnection?
+            if case .client(let found) = query.result { client = found }
+            return startTracking(
+                options, redirect: client, for: query.ticket, now: services.executor.present)
+        }
+        defer {
+            // Its reply comes before the first line.
+            if case .monitor = query.query,
+                let index = services.connections.session(query.ticket.session)
+            {
+                subscribers.startMonitoring(index, using: &services)
+            }
         }
         let reply = services.connections.beginReply(query.ticket)
         if let failure = query.failure {
@@ -93,6 +116,8 @@ extension LoopCore {
             case .waited(let number, let followerCount?):
                 finish(gathers.finishPart(number, .least(followerCount), using: &services))
             case .waited(let number, nil): fail(number, .unblocked)
+            case .announces(let announcement): announcements.add(announcement)
+            case .doubts(let channel, let kind): announcements.doubt(channel, kind)
             case .shardDone(let number): finish(gathers.partDone(number, using: &services))
             case .shardFailed(let number, let text, let mayBeDone):
                 finish(
@@ -333,6 +358,7 @@ extension LoopCore {
     mutating func finishSplits(now: Moment) -> Bool {
         let answered = services.connections.takeAnswered()
         for session in answered {
+            if announcements.takeReplies(of: session, using: &services) { continue }
             if gathers.pipelines.carriesRequests(session) {
                 passReplies(from: session, now: now)
                 continue

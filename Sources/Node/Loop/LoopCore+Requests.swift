@@ -218,6 +218,7 @@ extension LoopCore {
                 usedByteCount = byteCount
             }
             switch disposition {
+            case .refused where services.connections[index].isClosing: return bytes.count
             case .executed, .refused, .accepted:
                 services.connections.requestUsed(by: index)
                 used += usedByteCount

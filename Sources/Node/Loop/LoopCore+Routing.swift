@@ -52,7 +52,7 @@ extension LoopCore {
                 requester, services.cluster.standing == .yields ? .otherCluster : .askingSeeds)
         }
         if command.level > services.cluster.directory.level {
-            return waitForLevel(of: found, for: requester, now: now)
+            return waitForLevel(command.level, of: found, for: requester, now: now)
         }
         if requester.sequence == nil, !services.connections[index].carriesSubrequests {
             services.statistics.commands += 1
@@ -62,11 +62,21 @@ extension LoopCore {
         let database = services.connections[index].database
         let shardSlot = services.connections[index].shardSlot
         let kind = command.kind(onOneShard: !database.isSharded || shardSlot != nil)
-        if services.connections.pause.kind != nil,
-            let pause = pause(holding: kind, from: index, now: now)
-        {
-            return .wait(.pause(pause))
+        if services.connections.needsScreening {
+            return screen(request, kind, for: requester, slot: hint, row: &row, now: now)
         }
+        return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now)
+    }
+
+    /// Goes on with a request that may be done.
+    @inline(__always)
+    mutating func dispatch(
+        _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
+        slot hint: SlotID?, row: inout Int, now: Moment
+    ) -> Disposition {
+        let (index, found) = (requester.session, row)
+        let database = services.connections[index].database
+        let shardSlot = services.connections[index].shardSlot
         if request.count > 1, PartitionKey.isOne(request[1]), services.connections[index].hasSocket
         {
             return services.refuse(requester, .keyOfPartition)
@@ -89,7 +99,9 @@ extension LoopCore {
             if case .refused = disposition { return .executed }
             return disposition
         }
-        switch command.slot(of: request, in: database, else: shardSlot, hint: hint) {
+        switch services.executor.table.rows[found].slot(
+            of: request, in: database, else: shardSlot, hint: hint)
+        {
         case .one(let slot):
             return send(
                 request, found, isWrite: kind.isWrite,
@@ -98,7 +110,11 @@ extension LoopCore {
         where services.connections[index].isStandaloneClient && shardSlot == nil:
             return splitBySlot(request, row: found, from: index, now: now)
         case .crossSlot: return services.refuse(requester, .crossSlot)
-        case .none: return services.refuse(requester, services.wrongArgumentCount(of: found))
+        case .none:
+            guard let message = services.executor.table.messages[found] else {
+                return services.refuse(requester, services.wrongArgumentCount(of: found))
+            }
+            return publish(request, found, message, for: requester, now: now)
         }
     }
 
@@ -331,10 +347,17 @@ extension LoopCore {
     }
 
     /// Where the shard of `slot` is led; `nil` while no leader is known that can be reached.
-    private mutating func target(
-        of group: GroupID, _ slot: SlotID, now: Moment
-    ) -> ForwardTarget? {
-        let shard = replicas.shard(of: slot)
+    private mutating func target(of group: GroupID, _ slot: SlotID, now: Moment) -> ForwardTarget? {
+        target(of: group, hostedAs: replicas.shard(of: slot), now: now)
+    }
+
+    mutating func target(of group: GroupID, now: Moment) -> ForwardTarget? {
+        target(of: group, hostedAs: replicas.shardIndexes[group], now: now)
+    }
+
+    private mutating func target(of group: GroupID, hostedAs shard: ShardIndex?, now: Moment)
+        -> ForwardTarget?
+    {
         if let shard {
             let view = replicas.view(of: shard, now: now)
             if view.isLeader { return .here(view.term) }
@@ -413,8 +436,8 @@ extension LoopCore {
     }
 
     /// Refuses a command that some node may not know, unless the cluster is just getting its level.
-    private mutating func waitForLevel(
-        of row: Int, for requester: Requester, now: Moment
+    mutating func waitForLevel(
+        _ level: UInt16, of row: Int, for requester: Requester, now: Moment
     ) -> Disposition {
         // Another node has seen the level already, or this one knows no cluster yet.
         guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
@@ -422,14 +445,13 @@ extension LoopCore {
         let command = services.executor.table.commands[row]
         let waited = services.connections.waitedMilliseconds(
             requester.session, for: .leader(.directory), now: now)
-        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: command.level)
-        {
+        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: level) {
             return .wait(.leader(.directory))
         }
         return services.refuse(
             requester,
             CommandError(
-                "ERR level \(command.level) is needed for '\(command.fullName)', and the cluster has "
+                "ERR level \(level) is needed for '\(command.fullName)', and the cluster has "
                     + "level \(services.cluster.directory.level): it rises once every server runs this release "
                     + "and hold-level is off (see martlet cluster status)"))
     }

@@ -17,6 +17,8 @@ package struct LoopCore: ~Copyable {
     var forwarding = Forwarding()
     var incoming = IncomingChannels()
     var gathers = Gathers()
+    var subscribers = Subscribers()
+    var announcements = Announcements()
     /// Requests that came one by one in this turn.
     var arrivals: [Arrival] = []
     /// Whether requests had to wait for this turn.
@@ -68,6 +70,10 @@ package struct LoopCore: ~Copyable {
         incoming.closeIdle(now: now, using: &services)
         replicas.proposeOwnEntries(now: now, using: &services)
         takeReplicaEvents(now: now)
+        if subscribers.isActive {
+            aimFeeds(now: now)
+            subscribers.tick(now: now.boot, using: &services)
+        }
         dropStalledClients(now: now)
         dropIdleClients(now: now)
         replicas.keepSnapshots(now: now, using: &services)
@@ -90,8 +96,8 @@ package struct LoopCore: ~Copyable {
         continueParts(now: now)
         resendRefused(now: now)
         resumeSuspended(now: now)
-        // A client's next requests may have waited for a command that was split.
-        while finishSplits(now: now) {
+        // A client's next requests may have waited for a command that was split, or for a confirmation.
+        while finishSplits(now: now) || exchangeMessages(now: now) {
             resendRefused(now: now)
             resumeSuspended(now: now)
         }
@@ -102,8 +108,10 @@ package struct LoopCore: ~Copyable {
             resumeSuspended(now: now)
             replicas.endJournal(now: now, using: &services)
         }
+        let hasExchanged = exchangeMessages(now: now)
+        while let index = services.connections.takeDoomed() { drop(index, now: now) }
         services.outbox.endTurn(now: now.boot)
-        hasWaitedForTurn = services.isTurnSpent
+        hasWaitedForTurn = services.isTurnSpent || hasExchanged
         services.endTurn()
         if hasWaitedForTurn || replicas.hasApplyBacklog {
             services.outbox.post(.continueApplying, to: .loop(services.settings.loopIndex))

@@ -87,7 +87,7 @@ extension LoopServices {
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
             once.keep(reply.bytes.span.extracting(start...), to: request, in: &keyspace, &context)
         }
-        try machine.write(keep, request, &context, &connections.writer)
+        try machine.write(keep, request, isHeard: machine.hasWaiters, &context, &connections.writer)
         connections.writer.version = version
         if isDiscarding {
             connections.writer.dropReply()

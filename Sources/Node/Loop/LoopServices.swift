@@ -72,6 +72,7 @@ struct LoopServices: ~Copyable {
         let reply = connections.beginReply(to: requester)
         connections.writer.error(error.text)
         endReply(reply)
+        connections.closeIfFailover(error.text, requester.session)
         return .refused
     }
 

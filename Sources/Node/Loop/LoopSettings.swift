@@ -144,4 +144,12 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case lostNodesAwaited
     /// Messages of Raft take the link alone, however long it is silent.
     case noRaftDatagrams
+    /// Subscribers stay connected when the home of their channel is lost.
+    case silentGap
+    /// A new leader sends its first messages twice to the loops that come from the last one.
+    case messagesReplayedTwice
+    /// Tracked clients are told nothing when a shard has another leader.
+    case trackedKeysSurviveLeader
+    /// The keyspace event `del` is not told.
+    case eventLeftOut
 }

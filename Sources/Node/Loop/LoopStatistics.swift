@@ -27,6 +27,10 @@ package struct LoopStatistics: Equatable, Sendable {
     package var roundReads = 0
     package var boundReads = 0
     package var tickReads = 0
+    /// Messages and events that homes have sent to this loop.
+    package var receivedMessages = 0
+    /// Subscribers that were disconnected because they may have missed a message.
+    package var gapDisconnections = 0
     /// Keys that reads looked up: found, and not found.
     package var keyspaceHits = 0
     package var keyspaceMisses = 0
@@ -87,6 +91,8 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.stalledClients -= baseline.stalledClients
         rest.keyspaceHits -= baseline.keyspaceHits
         rest.keyspaceMisses -= baseline.keyspaceMisses
+        rest.receivedMessages -= baseline.receivedMessages
+        rest.gapDisconnections -= baseline.gapDisconnections
         rest.expiredKeys -= baseline.expiredKeys
         return rest
     }

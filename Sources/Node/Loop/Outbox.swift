@@ -18,6 +18,8 @@ struct Outbox: Sendable {
     /// Replies to such requests, for each loop of each node.
     private var replies = SortedMap<ForwardOrigin.Key, [UInt8]>()
     private var longItems = SortedMap<NodeID, LongItems>()
+    /// Bytes of news that each node was sent since its link had last taken all.
+    private var untakenNews = SortedMap<NodeID, Int>()
     var datagrams: RaftDatagrams
     /// Nodes with a link of each kind to them, and since when.
     private(set) var consensusLinks = SortedMap<NodeID, Moment>()
@@ -112,6 +114,7 @@ struct Outbox: Sendable {
             if !isUp {
                 requests[node] = nil
                 longItems[node] = nil
+                untakenNews[node] = nil
             }
         }
     }
@@ -241,7 +244,10 @@ struct Outbox: Sendable {
     }
 
     /// The link to a node has taken all that was to be sent.
-    mutating func linkIsFree(to node: NodeID) { longItems[node]?.isLinkBusy = false }
+    mutating func linkIsFree(to node: NodeID) {
+        longItems[node]?.isLinkBusy = false
+        untakenNews[node] = nil
+    }
 
     /// Refuses all that a channel has asked from `number` on.
     mutating func sendRefusal(from number: ForwardNumber, to address: ChannelAddress) {
@@ -275,6 +281,48 @@ struct Outbox: Sendable {
             sharding: sharding, of: key, address.key, to: &replies[address.origin, default: []])
     }
 
+    // MARK: Feeds
+
+    /// This loop, as leaders know it.
+    var ownAddress: Audience.Address {
+        Audience.Address(
+            origin: ForwardOrigin.Key(node: settings.nodeID, loop: settings.loopIndex),
+            incarnation: incarnation)
+    }
+
+    /// Sends a chunk of a feed to a leader, ahead of the requests that follow.
+    mutating func send(wishes chunk: FeedChunk, to target: ForwardTarget) {
+        let header = header
+        for part in chunk.parts(of: frameByteCount) {
+            switch target {
+            case .here: preconditionFailure("a feed of this loop's is sent elsewhere")
+            case .loop(let loop):
+                ForwardFrame.append(.wishes, part, to: &requestsToLoops[loop, default: header])
+            case .node(let node):
+                ForwardFrame.append(.wishes, part, to: &requests[node, default: header])
+                if requests[node, default: []].count >= frameByteCount { sendRequests(to: node) }
+            }
+        }
+    }
+
+    /// Sends a chunk of a feed to a loop, behind the replies so far.
+    ///
+    /// - Returns: `false`, and nothing is sent, when the link is too far behind.
+    mutating func send(news chunk: FeedChunk, to address: Audience.Address) -> Bool {
+        let (origin, node) = (address.origin, address.origin.node)
+        if node != settings.nodeID {
+            guard untakenNews[node] ?? 0 < newsByteLimit else { return false }
+            untakenNews[node, default: 0] += chunk.bytes.count
+        }
+        for part in chunk.parts(of: frameByteCount) {
+            let header = ForwardFrame.begin(loop: origin.loop, incarnation: address.incarnation)
+            ForwardFrame.append(.news, part, to: &replies[origin, default: header])
+            if replies[origin, default: []].count >= frameByteCount { sendReplies(to: origin) }
+        }
+        if untakenNews[node] ?? 0 > frameByteCount { effects.append(.tellWhenSent(node)) }
+        return true
+    }
+
     private mutating func beginReplies(to address: ChannelAddress) {
         guard replies[address.origin] == nil else { return }
         replies[address.origin] = ForwardFrame.begin(
@@ -302,5 +350,7 @@ struct Outbox: Sendable {
 private let frameByteCount = 2 << 20
 /// How many parts of long requests and replies are given to a link before it has sent them.
 private let partsAtOnce = 4
+/// A link that is further behind with news loses its feeds, so that it fills no memory.
+private let newsByteLimit = 64 << 20
 /// How much is kept of replies to a node without a link to it; past that they are lost.
 private let keptReplyByteCount = 16 << 20

@@ -6,8 +6,11 @@ import RESP
 /// does its part.
 extension LoopCore {
     mutating func client(
-        _ request: borrowing Request, from index: SessionIndex, now: Moment
+        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
     ) -> Disposition {
+        if request[1].equalsIgnoringCase(text: "tracking") {
+            return track(request, row: row, from: index, now: now)
+        }
         let query: NodeQuery?
         do throws(CommandError) {
             query = try clientQuery(request, index, now: now)
@@ -70,18 +73,9 @@ extension LoopCore {
             let touchesNothing = try isOn(request[2])
             services.connections[index].changeClient { $0.touchesNothing = touchesNothing }
             services.connections.writer.ok()
-        case "GETREDIR": services.connections.writer.integer(-1)
-        case "TRACKINGINFO": writeTrackingInfo()
-        case "TRACKING":
-            if try isOn(request[2]) {
-                throw CommandError("ERR client tracking is not supported")
-            }
-            guard request.count == 3 else { throw .syntax }
-            services.connections.writer.ok()
-        case "CACHING":
-            throw CommandError(
-                "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
-            )
+        case "GETREDIR": services.connections.writer.integer(redirection(of: index))
+        case "TRACKINGINFO": writeTrackingInfo(of: index)
+        case "CACHING": try turnCaching(request[2], of: index)
         default: throw UnknownCommand.subcommandError(for: request, container: "client")
         }
     }
@@ -94,15 +88,44 @@ extension LoopCore {
         }
     }
 
-    private mutating func writeTrackingInfo() {
+    /// The id of the client that gets the invalidations; 0: itself; -1 unless it is tracked.
+    private func redirection(of index: SessionIndex) -> Int64 {
+        subscribers.client(index)?.tracker.map { Int64(clamping: $0.options.redirect ?? 0) } ?? -1
+    }
+
+    private mutating func writeTrackingInfo(of index: SessionIndex) {
+        let tracker = subscribers.client(index)?.tracker
+        let (flags, prefixes) = (tracker?.flags ?? ["off"], tracker?.options.prefixes ?? [])
         services.connections.writer.map(3)
         services.connections.writer.bulk("flags")
-        services.connections.writer.set(1)
-        services.connections.writer.bulk("off")
+        services.connections.writer.set(flags.count)
+        for flag in flags { services.connections.writer.bulk(flag) }
         services.connections.writer.bulk("redirect")
-        services.connections.writer.integer(-1)
+        services.connections.writer.integer(redirection(of: index))
         services.connections.writer.bulk("prefixes")
-        services.connections.writer.array(0)
+        services.connections.writer.array(prefixes.count)
+        for prefix in prefixes.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            services.connections.writer.bulk(prefix)
+        }
+    }
+
+    private mutating func turnCaching(_ word: Span<UInt8>, of index: SessionIndex)
+        throws(CommandError)
+    {
+        guard let options = subscribers.client(index)?.tracker?.options else {
+            throw CommandError(
+                "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
+            )
+        }
+        let answer = text(word).uppercased()
+        guard answer == "YES" || answer == "NO" else { throw .syntax }
+        guard answer == "YES" ? options.optsIn : options.optsOut else {
+            throw CommandError(
+                "ERR CLIENT CACHING \(answer) is only valid when tracking is enabled in "
+                    + "\(answer == "YES" ? "OPTIN" : "OPTOUT") mode.")
+        }
+        subscribers.clients[index].tracker?.isCachingTurned = true
+        services.connections.writer.ok()
     }
 
     private mutating func setReplyMode(
@@ -162,7 +185,7 @@ extension LoopCore {
         var filter = ClientFilter(askedAt: now)
         guard request.count > 2 else { return filter }
         switch (text(request[2]).uppercased(), request.count) {
-        case ("TYPE", 4): filter.isNormal = try isNormal(request[3])
+        case ("TYPE", 4): filter.kind = try kind(named: request[3])
         case ("ID", 4...):
             var ids: [UInt64] = []
             for position in 3..<request.count {
@@ -177,12 +200,12 @@ extension LoopCore {
         return filter
     }
 
-    private func isNormal(_ type: Span<UInt8>) throws(CommandError) -> Bool {
+    private func kind(named type: Span<UInt8>) throws(CommandError) -> ClientFilter.Kind {
         let name = text(type).lowercased()
         guard ["normal", "master", "replica", "slave", "pubsub"].contains(name) else {
             throw CommandError("ERR Unknown client type '\(text(type))'")
         }
-        return name == "normal"
+        return name == "normal" ? .normal : name == "pubsub" ? .subscriber : .replication
     }
 
     private func killQuery(
@@ -204,7 +227,7 @@ extension LoopCore {
                     throw CommandError("ERR client-id should be greater than 0")
                 }
                 filter.ids = [UInt64(id)]
-            case "TYPE": filter.isNormal = try isNormal(request[position + 1])
+            case "TYPE": filter.kind = try kind(named: request[position + 1])
             case "ADDR": filter.address = value
             case "LADDR": filter.localAddress = value
             case "USER":
@@ -287,10 +310,11 @@ extension LoopCore {
     }
 
     private func clients(_ filter: ClientFilter) -> [SessionIndex] {
-        guard filter.isNormal else { return [] }
-        return services.connections.indices.filter { index in
+        services.connections.indices.filter { index in
             guard services.connections[index].isOpen,
                 let client = services.connections[index].client,
+                filter.kind.map({ $0 == (subscribers.isSubscribed(index) ? .subscriber : .normal) })
+                    ?? true,
                 filter.except.map({ key(of: index) != $0 }) ?? true,
                 filter.ids.map({ $0.contains(clientID(of: index)) }) ?? true,
                 filter.address.map({ services.connections.address(of: index) == $0 }) ?? true,
@@ -322,15 +346,18 @@ extension LoopCore {
         return killed.count
     }
 
+    func client(withID id: UInt64) -> SessionIndex? {
+        services.connections.indices.first {
+            services.connections[$0].isOpen && services.connections[$0].hasSocket
+                && clientID(of: $0) == id
+        }
+    }
+
     /// Ends a client's `WAIT`, or the wait of its request to be served.
     ///
     /// - Returns: Whether it was one of this loop, and waited.
     mutating func unblock(_ id: UInt64, isError: Bool, now: Moment) -> Bool {
-        let found = services.connections.indices.first {
-            services.connections[$0].isOpen && services.connections[$0].hasSocket
-                && clientID(of: $0) == id
-        }
-        guard let index = found,
+        guard let index = client(withID: id),
             services.connections[index].waitNumber != nil
                 || services.connections[index].waitsToBeServed
         else { return false }
@@ -395,8 +422,16 @@ extension LoopCore {
 
     private func flags(of index: SessionIndex) -> String {
         var flags = ""
+        let listener = subscribers.client(index)
+        if listener?.isMonitor == true { flags += "O" }
+        if listener?.isSubscribed == true { flags += "P" }
         if services.connections[index].transaction.isOpen { flags += "x" }
         if isBlocked(index) { flags += "b" }
+        if let tracker = listener?.tracker {
+            flags +=
+                "t" + (tracker.isRedirectBroken ? "R" : "")
+                + (tracker.options.isBroadcast ? "B" : "")
+        }
         if let client = services.connections[index].client {
             if client.isReadOnly { flags += "r" }
             if client.isEvictionExempt { flags += "e" }
@@ -410,14 +445,17 @@ extension LoopCore {
     func describe(_ index: SessionIndex, now: Moment) -> String {
         let session = services.connections[index]
         guard let client = session.client else { return "" }
+        let listener = subscribers.client(index)
         let fields: [(String, String)] = [
             ("id", "\(clientID(of: index))"), ("addr", services.connections.address(of: index)),
             ("laddr", localAddress(of: index)), ("fd", "\(index.rawValue)"),
             ("name", String(decoding: client.name, as: UTF8.self)),
             ("age", "\(now.boot.milliseconds(since: client.connectedAt) / 1000)"),
             ("idle", "\(now.boot.milliseconds(since: client.lastActiveAt) / 1000)"),
-            ("flags", flags(of: index)), ("db", "\(session.database.number ?? 0)"), ("sub", "0"),
-            ("psub", "0"), ("ssub", "0"),
+            ("flags", flags(of: index)), ("db", "\(session.database.number ?? 0)"),
+            ("sub", "\(listener?.count(of: .channel) ?? 0)"),
+            ("psub", "\(listener?.count(of: .pattern) ?? 0)"),
+            ("ssub", "\(listener?.count(of: .shardChannel) ?? 0)"),
             (
                 "multi",
                 session.transaction.isOpen ? "\(session.transaction.commandCount)" : "-1"
@@ -434,7 +472,7 @@ extension LoopCore {
                 "cmd",
                 client.lastCommand < 0
                     ? "NULL" : services.executor.table.commands[client.lastCommand].fullName
-            ), ("user", "default"), ("redir", "-1"),
+            ), ("user", "default"), ("redir", "\(redirection(of: index))"),
             ("resp", "\(session.version.rawValue)"),
             ("lib-name", String(decoding: client.libraryName, as: UTF8.self)),
             ("lib-ver", String(decoding: client.libraryVersion, as: UTF8.self)),
@@ -445,10 +483,16 @@ extension LoopCore {
 
 /// Which of a node's clients `CLIENT LIST` and `CLIENT KILL` select; all conditions must hold.
 package struct ClientFilter: Sendable {
+    enum Kind {
+        case normal
+        case subscriber
+        /// Masters and replicas, which no client is.
+        case replication
+    }
     /// Their ids; `nil` for all.
     var ids: [UInt64]?
-    /// Whether normal clients are meant. There are no clients of another type.
-    var isNormal = true
+    /// `nil` for all.
+    var kind: Kind?
     var address: String?
     var localAddress: String?
     /// Connected for at least this many seconds.

@@ -52,6 +52,7 @@ extension LoopCore {
         if parameter.effect == .works || parameter.effect == .kept,
             let value = services.cluster.directory.parameters[parameter.name]
         {
+            if case .eventClasses = parameter.kind { return EventClasses.shown(value) }
             return value
         }
         switch parameter.name {
@@ -194,6 +195,7 @@ extension LoopCore {
         }
         services.connections.requestLimits.bulkByteCount = number("proto-max-bulk-len")
         services.connections.queryBufferByteCount = number("client-query-buffer-limit")
+        services.connections.closesOnFailover = value(ofParameter: "failover-errors") == "close"
         var limits = CompactLimits(
             fieldCount: number("hash-max-listpack-entries"),
             itemByteCount: number("hash-max-listpack-value"))
@@ -211,6 +213,12 @@ extension LoopCore {
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
             compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")))
         replicas.adopt(administration.parameters.compactLimits)
+        replicas.adopt(
+            EventClasses(services.cluster.directory.parameters["notify-keyspace-events"] ?? ""))
+        subscribers.limits = PushLimits(value(ofParameter: "client-output-buffer-limit"))
+        let keyLimit = number("tracking-table-max-keys")
+        subscribers.trackedKeys.keyLimit =
+            keyLimit == 0 ? .max : max(1, keyLimit / services.settings.loopCount)
         replicas.memory.limit = number("maxmemory")
         replicas.watchMemory(using: &services)
         services.executor.adopt(administration.parameters)

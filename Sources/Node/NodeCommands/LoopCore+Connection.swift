@@ -24,7 +24,9 @@ extension LoopCore {
                 : runOverNode(command, request, from: index, now: now)
         case .flushall, .info, .wait: return runOverNode(command, request, from: index, now: now)
         case .debug: return debug(request, row: row, for: requester, now: now)
-        case .client: return client(request, from: index, now: now)
+        case .client: return client(request, row: row, from: index, now: now)
+        case .pubsub: return takeCensus(request, row: row, for: requester, now: now)
+        case .monitor: return run(.monitor(loop: services.settings.loopIndex), for: index, now: now)
         case .config: return config(request, from: index, now: now)
         case .scripts: return scripts(request, row: row, for: requester, now: now)
         case .slowlog: return slowlog(request, from: index, now: now)
@@ -36,6 +38,10 @@ extension LoopCore {
             return backUp(command, request, row: row, for: requester, now: now)
         default: break
         }
+        if let subscription = Subscription(command) {
+            return subscribe(subscription, request, for: requester, now: now)
+        }
+        if command == .reset { subscribers.forget(index, using: &services) }
         let reply = services.connections.beginReply(to: requester)
         do throws(CommandError) {
             try answer(command, request, index, now: now)
@@ -55,7 +61,7 @@ extension LoopCore {
         switch command {
         case .hello: try hello(request, index)
         case .auth: try authenticate(request, index)
-        case .ping: try ping(request)
+        case .ping: try ping(request, index)
         case .echo: services.connections.writer.bulk(request[1])
         case .quit: services.connections.writer.ok()
         case .reset: reset(index)
@@ -75,16 +81,25 @@ extension LoopCore {
         case .client: try ownClient(request, index, now: now)
         case .wait: try answerWait(request, index)
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
-            .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite:
+            .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
+            .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
+            .pubsub, .monitor:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }
 
     // MARK: The connection
 
-    private mutating func ping(_ request: borrowing Request) throws(CommandError) {
+    private mutating func ping(_ request: borrowing Request, _ index: SessionIndex)
+        throws(CommandError)
+    {
+        guard request.count <= 2 else { throw .wrongArgumentCount("ping") }
+        if takesMessagesOnly(index) {
+            services.connections.writer.array(2)
+            services.connections.writer.bulk("pong")
+            if request.count == 1 { return services.connections.writer.bulk("") }
+        }
         if request.count == 1 { return services.connections.writer.simple("PONG") }
-        guard request.count == 2 else { throw .wrongArgumentCount("ping") }
         services.connections.writer.bulk(request[1])
     }
 

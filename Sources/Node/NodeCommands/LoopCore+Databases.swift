@@ -158,7 +158,7 @@ extension LoopCore {
     }
 
     /// A slot of each shard of the sharded keyspace.
-    private var shardLocations: [KeyLocation] {
+    var shardLocations: [KeyLocation] {
         services.cluster.directory.shards.keys.compactMap { group in
             services.cluster.directory.slots(of: group).first.map {
                 KeyLocation(slot: SlotID($0.lowerBound), database: .sharded)

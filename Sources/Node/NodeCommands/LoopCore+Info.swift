@@ -99,6 +99,8 @@ extension LoopCore {
         section.add("client_recent_max_input_buffer", report.largestInputByteCount)
         section.add("client_recent_max_output_buffer", report.largestOutputByteCount)
         section.add("blocked_clients", report.blockedClientCount)
+        section.add("tracking_clients", report.listeners.trackedClients)
+        section.add("pubsub_clients", report.listeners.subscribers)
         return section
     }
 
@@ -161,6 +163,14 @@ extension LoopCore {
         section.add("evicted_keys", 0)
         section.add("keyspace_hits", statistics.keyspaceHits)
         section.add("keyspace_misses", statistics.keyspaceMisses)
+        section.add("pubsub_channels", report.listeners.channels)
+        section.add("pubsub_patterns", report.listeners.patterns)
+        section.add("pubsubshard_channels", report.listeners.shardChannels)
+        section.add("messages_received", statistics.receivedMessages)
+        section.add("message_gap_disconnections", statistics.gapDisconnections)
+        section.add("tracking_total_keys", report.listeners.trackedKeys)
+        section.add("tracking_total_items", report.listeners.trackedReads)
+        section.add("tracking_total_prefixes", report.listeners.prefixes)
         section.add("total_error_replies", report.errorCount)
         section.add("martlet_entries_applied", statistics.entriesApplied)
         section.add("martlet_elections_won", statistics.elections)

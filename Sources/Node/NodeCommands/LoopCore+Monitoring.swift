@@ -77,6 +77,8 @@ extension LoopCore {
         case (.slowLog(let count), .slowEntries(let entries)): write(entries, count: count)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
         case (.histograms(let names), .calls(let calls)): writeHistograms(calls, of: names)
+        case (.census(let census), .subscriptions(let counts)):
+            services.connections.writer.write(census.reply(to: counts))
         case (_, .names(let names)): services.connections.writer.integer(names.count)
         case (_, .keys(let keys)):
             services.connections.writer.array(keys.count)
@@ -88,7 +90,8 @@ extension LoopCore {
         case (_, .clients(let clients)):
             let lines = clients.sorted { $0.id < $1.id }.map { $0.text + "\n" }
             services.connections.writer.verbatim(lines.joined())
-        case (_, .report), (_, .slowEntries), (_, .latency), (_, .calls):
+        case (_, .report), (_, .slowEntries), (_, .latency), (_, .calls), (_, .subscriptions),
+            (_, .client):
             preconditionFailure("\(query) was answered \(result)")
         }
     }
@@ -265,6 +268,7 @@ extension LoopCore {
             if services.connections[index].hasSocket { addClient(index, to: &report) }
         }
         replicas.add(to: &report)
+        report.listeners = ListenerCounts(subscribers)
         if !services.cluster.directory.isFormed { report.isLoading = true }
         return report
     }

@@ -46,14 +46,19 @@ extension LoopCore {
             return answerQueued(requester)
         }
         let database = services.connections[index].database
-        // A script without keys runs where the other commands do.
+        // A message, or a script without keys, runs where the other commands do.
+        let isMessage = services.executor.table.messages[row] != nil
         let isKeyless =
-            services.executor.table.rows[row].script != nil
-            && !services.executor.table.rows[row].keys.areNamed(in: request)
+            isMessage
+            || services.executor.table.rows[row].script != nil
+                && !services.executor.table.rows[row].keys.areNamed(in: request)
         let otherwise = isKeyless ? services.connections[index].transaction.location?.slot : nil
-        switch services.executor.table.rows[row].slot(
-            of: request, in: database, else: otherwise, hint: hint)
-        {
+        let verdict =
+            isMessage
+            ? .one(database.slot ?? otherwise ?? SlotID(key: request[1]))
+            : services.executor.table.rows[row].slot(
+                of: request, in: database, else: otherwise, hint: hint)
+        switch verdict {
         case .one(let slot):
             let location = KeyLocation(slot: slot, database: database)
             if let error = refusal(

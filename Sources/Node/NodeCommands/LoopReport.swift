@@ -1,3 +1,4 @@
+import Commands
 import Consensus
 import Keyspace
 import Primitives
@@ -13,6 +14,7 @@ package struct LoopReport: Sendable {
     /// The limit of the whole node; every loop reports the same.
     var clientLimit = 0
     var blockedClientCount = 0
+    var listeners = ListenerCounts()
     var clientByteCount = 0
     var largestInputByteCount = 0
     var largestOutputByteCount = 0
@@ -123,6 +125,9 @@ package struct LoopReport: Sendable {
     private mutating func addMeasured(_ other: Self) {
         statistics.keyspaceHits += other.statistics.keyspaceHits
         statistics.keyspaceMisses += other.statistics.keyspaceMisses
+        statistics.receivedMessages += other.statistics.receivedMessages
+        statistics.gapDisconnections += other.statistics.gapDisconnections
+        listeners.add(other.listeners)
         statistics.expiredKeys += other.statistics.expiredKeys
         statistics.leadershipsLost += other.statistics.leadershipsLost
         statistics.proposalsLost += other.statistics.proposalsLost
@@ -135,6 +140,36 @@ package struct LoopReport: Sendable {
         lags += other.lags
         changeCount += other.changeCount
         usage = usage ?? other.usage
+    }
+}
+
+/// What clients listen to. What clients of several loops do is counted for each loop.
+struct ListenerCounts: Sendable {
+    var (subscribers, channels, patterns, shardChannels) = (0, 0, 0, 0)
+    var (trackedClients, trackedKeys, trackedReads, prefixes) = (0, 0, 0, 0)
+
+    init() {}
+
+    init(_ all: borrowing Subscribers) {
+        for index in all.clients.indices where all.isSubscribed(index) { subscribers += 1 }
+        channels = all.topics[.channel].count
+        patterns = all.topics[.pattern].count
+        shardChannels = all.topics[.shardChannel].count
+        trackedClients = all.trackedKeys.clients.count
+        trackedKeys = all.trackedKeys.keyCount
+        trackedReads = all.trackedKeys.readerCount
+        prefixes = all.topics[.prefix].count
+    }
+
+    mutating func add(_ other: Self) {
+        subscribers += other.subscribers
+        channels += other.channels
+        patterns += other.patterns
+        shardChannels += other.shardChannels
+        trackedClients += other.trackedClients
+        trackedKeys += other.trackedKeys
+        trackedReads += other.trackedReads
+        prefixes += other.prefixes
     }
 }
 

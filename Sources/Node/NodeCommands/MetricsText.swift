@@ -109,6 +109,13 @@ package enum MetricsText {
         page.gauge("clients", report.clientCount, "Connections of clients.")
         page.gauge("max_clients", report.clientLimit, "How many there may be.")
         page.gauge("blocked_clients", report.blockedClientCount, "Of these, those that wait.")
+        page.gauge("subscribers", report.listeners.subscribers, "Clients that listen to channels.")
+        page.counter(
+            "messages_received_total", statistics.receivedMessages,
+            "Messages and keyspace events that came for this node's subscribers.")
+        page.counter(
+            "message_gap_disconnections_total", statistics.gapDisconnections,
+            "Subscribers that were disconnected because they may have missed a message.")
         page.counter("connections_total", statistics.connections, "Connections accepted.")
         page.counter(
             "connections_rejected_total", statistics.refusedConnections,

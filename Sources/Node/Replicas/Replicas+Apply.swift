@@ -128,6 +128,7 @@ extension Replicas {
         // The first entry of a term.
         case .noop:
             dropWaiters(of: index, now: now, using: &services)
+            beginTerm(of: entry, on: index, now: now, using: &services)
             shards[index].machine.requestInParts = RequestInParts()
         case .configuration:
             var reader = ByteReader(entry.payload)
@@ -325,7 +326,7 @@ extension Replicas {
         let step = shards[applying.shard].machine.expireStep(
             now: applying.entry.stamp, index: applying.entry.index, limit: expiryStepCount)
         services.executor.workInTurn +=
-            step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed
+            step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
         // There may be more to do: the next tick goes on.
         if step.doneCount >= expiryStepCount { lastExpiryAt = .zero }
         if applying.batch != nil { services.statistics.expiredKeys += step.removedCount }
@@ -373,6 +374,7 @@ extension Replicas {
         }
         if let wait = context.report.wait {
             machine.forgetChanges(in: command.location.database)
+            machine.audience.tellChangedKeys(by: nil)
             services.connections.cancelReply(reply)
             beginWait(
                 wait, Request(bytes: bytes, frame: frame), row: row, at: command.location,
@@ -385,7 +387,13 @@ extension Replicas {
                 hasFailed: services.connections.writer.errorCount != errorCount,
                 isFollowed: isFollowed)
         }
-        services.endReply(reply)
+        guard machine.isHeard else {
+            services.endReply(reply)
+            return true
+        }
+        endHeardWrite(
+            reply, for: operation?.ticket, stamp: context.now, on: shard, now: now, using: &services
+        )
         if machine.hasWaiters {
             let changed = changedKeys(
                 by: Request(bytes: bytes, frame: frame), row: row, in: command.location.database,

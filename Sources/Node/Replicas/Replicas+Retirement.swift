@@ -69,6 +69,7 @@ extension Replicas {
         shards[index].check = StateCheck()
         shards[index].differsAfter = nil
         forgetWaiters(of: index, using: &services)
+        shards[index].machine.audience.close(before: nil)
         shards[index].machine.retire()
         shardIndexes[group] = nil
         indexSlots(by: services.cluster)

@@ -261,6 +261,7 @@ extension Replicas {
             bytes, row: -1, on: machine, context: &context, frame: &frame, for: session,
             using: &services)
         services.executor.workInTurn += context.report.work
+        if machine.audience.wantsKeys { machine.audience.tellChangedKeys(by: nil) }
         guard context.report.wait == nil else {
             machine.forgetChanges(in: waiter.database)
             services.connections.cancelReply(reply)

@@ -1,3 +1,4 @@
+import Commands
 import Consensus
 import DequeModule
 import Journal
@@ -35,6 +36,11 @@ struct Replicas: ~Copyable {
     private(set) var events: [ReplicaEvent] = []
     /// Up to which size hashes are kept in one block (`CONFIG SET hash-max-listpack-…`).
     var compactLimits = LoopParameters().compactLimits
+
+    /// `notify-keyspace-events`.
+    var eventClasses = EventClasses()
+    /// Whether a shard may have something for its ``Audience``.
+    var hasAudience = false
 
     // Applying.
 
@@ -141,6 +147,7 @@ struct Replicas: ~Copyable {
         failOverdue(now: now, using: &services)
         dropWaitingReads(now: now, using: &services)
         endOverdueWaits(now: now, using: &services)
+        tickAudiences(now: now, using: &services)
         busyKeySearch.tick(shards, now: now)
     }
 
@@ -310,4 +317,8 @@ enum ReplicaEvent: Sendable {
     case waited(gather: UInt64, followerCount: Int64?)
     /// A shard has not done its part, or may not have.
     case shardFailed(gather: UInt64, String, mayBeDone: Bool)
+    /// An entry that this replica has proposed has published messages.
+    case announces(Announcement)
+    /// A message of the channel may be lost; see ``RecentChannels``.
+    case doubts([UInt8], TopicKind)
 }

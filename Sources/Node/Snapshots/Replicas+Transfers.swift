@@ -369,6 +369,7 @@ extension Replicas {
         abandonStateCheck(of: index)
         dropPartlyApplied(of: index, using: &services)
         forgetWaiters(of: index, using: &services)
+        machine.audience.close(before: nil)
         machine.install(received.reader)
         machine.setSnapshotTime(metadata.stamp)
         shards[index].appliedIndex = metadata.index

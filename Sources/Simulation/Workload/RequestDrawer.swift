@@ -14,7 +14,7 @@ struct RequestDrawer {
         return rows.filter { command in
             switch command.body {
             case .read, .write: !command.keys.flags.isEmpty
-            case .session, .script: false
+            case .session, .script, .message: false
             }
         }
     }()

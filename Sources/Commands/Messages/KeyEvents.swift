@@ -1,0 +1,311 @@
+package import Keyspace
+import Primitives
+package import RESP
+
+/// The keyspace events of one write (Redis: "Redis keyspace notifications").
+///
+/// No command knows of events. While somebody listens, its keys are looked at before and after it, ``KeyChanges`` says which
+/// of them it has changed, and the command's ``KeyEventRule`` names what has happened.
+package struct KeyEvents {
+    package struct Event: Equatable, Sendable {
+        package let name: String
+        package let eventClass: EventClasses
+        package let key: [UInt8]
+    }
+
+    /// What events depend on.
+    private struct Facts {
+        var isPresent = false
+        /// Whether its time is over, and it isn't removed yet.
+        var hasEnded = false
+        var deadline = Keyspace.noDeadline
+        /// Of a hash or a stream.
+        var elementCount = 0
+        var addedCount = 0
+        var groupCount = 0
+        var consumerCount = 0
+    }
+
+    private struct Key {
+        let name: [UInt8]
+        /// Kept up with the events that are told.
+        var before: Facts
+        var after = Facts()
+        var isChanged = false
+    }
+
+    private let rule: KeyEventRule
+    private let now: Int64
+    /// Each once, sorted.
+    private var keys: [Key] = []
+    /// Those of the request, in its order, as indices of ``keys``.
+    private var named: [Int] = []
+    private var lastKeyIndex = 0
+    private var destination = 0
+    private var events: [Event] = []
+
+    /// Looks at the keys of a write that is about to be done.
+    package init(
+        before request: borrowing Request, _ positions: KeyPositions, _ rule: KeyEventRule,
+        in keyspace: borrowing Keyspace, now: Int64
+    ) {
+        (self.rule, self.now) = (rule, now)
+        if case .none = rule { return }
+        let indices = positions.indices(in: request) ?? []
+        let names = indices.map { request.copy($0) }
+        for name in names.sorted(by: { $0.lexicographicallyPrecedes($1) })
+        where name != keys.last?.name {
+            keys.append(Key(name: name, before: facts(of: name, in: keyspace)))
+        }
+        named = names.compactMap { position(of: $0) }
+        lastKeyIndex = indices.last ?? 0
+        if let last = named.last, let first = named.first {
+            destination = positions.destination == nil ? first : last
+        }
+    }
+
+    /// The events of the write, which has been done. The keyspace's changes are those of that write alone.
+    package consuming func events(
+        after request: borrowing Request, in keyspace: borrowing Keyspace
+    ) -> [Event] {
+        guard !named.isEmpty, !keyspace.changes.isEmpty else { return [] }
+        keyspace.changes.forEach { _, key in
+            if let index = position(of: [UInt8](copying: key)) { keys[index].isChanged = true }
+        }
+        for index in keys.indices where keys[index].isChanged {
+            keys[index].after = facts(of: keys[index].name, in: keyspace)
+            if keys[index].before.hasEnded, !keys[index].after.hasEnded {
+                add("expired", .expired, index)
+            }
+        }
+        applyRule(to: request)
+        return events
+    }
+
+    /// The events of ``Keyspace/expireStep(now:limit:)``.
+    package static func events(ofExpiry changes: borrowing KeyChanges) -> [Event] {
+        var events: [Event] = []
+        for (due, key) in changes.dues where !PartitionKey.isOne(key.span) {
+            let event: Event =
+                switch due {
+                case .keyEnded: Event(name: "expired", eventClass: .expired, key: key)
+                case .fieldEnded: Event(name: "hexpired", eventClass: .hash, key: key)
+                case .nothingLeft: Event(name: "del", eventClass: .generic, key: key)
+                case .entryEntered: Event(name: "xadd", eventClass: .stream, key: key)
+                }
+            // Fields that end together are one event.
+            if event != events.last || due != .fieldEnded { events.append(event) }
+        }
+        return events
+    }
+
+    /// The events of a read: `keymiss` for each key that is absent.
+    package static func events(
+        ofRead request: borrowing Request, _ positions: KeyPositions,
+        in keyspace: borrowing Keyspace, now: Int64
+    ) -> [Event] {
+        var events: [Event] = []
+        for index in positions.indices(in: request) ?? []
+        where !keyspace.locate(request[index], now: now).isPresent
+            && !PartitionKey.isOne(request[index])
+        {
+            events.append(Event(name: "keymiss", eventClass: .miss, key: request.copy(index)))
+        }
+        return events
+    }
+
+    // MARK: Rules
+
+    private mutating func applyRule(to request: borrowing Request) {
+        let changed = named.filter { keys[$0].isChanged }
+        guard let first = changed.first, let last = named.last else { return }
+        switch rule {
+        case .none: break
+        case .change(let name, let eventClass): change(name, eventClass, first)
+        case .set:
+            let keepsDeadline = has("keepttl", in: request, from: lastKeyIndex + 2)
+            for key in changed { set("set", key, setsDeadline: !keepsDeadline) }
+        case .delete: for key in changed { deleteIfGone(key) }
+        case .deadline: changeDeadline(of: first)
+        case .store(let name, let eventClass): store(name, eventClass, destination)
+        case .replace(let name): store(name, .generic, last, isNew: true)
+        case .rename where named[0] == last: break
+        case .rename:
+            add("new", .new, last)
+            add("rename_from", .generic, named[0])
+            add("rename_to", .generic, last)
+        case .moveElement:
+            let hasEnds = request.count > 4
+            let isToLeft = !hasEnds || request[4].equalsIgnoringCase("left")
+            tell(isToLeft ? "lpush" : "rpush", .list, last)
+            change(hasEnds && request[3].equalsIgnoringCase("left") ? "lpop" : "rpop", .list, first)
+        case .moveMember:
+            change("srem", .set, first)
+            if keys[last].isChanged { tell("sadd", .set, last) }
+        case .popOfSeveral: pop(from: first, end: request[lastKeyIndex + 1])
+        case .addScores: change(addsToScore(request) ? "zincr" : "zadd", .sortedSet, first)
+        case .incrementWithDeadline:
+            set(
+                has("byfloat", in: request, from: 2) ? "incrbyfloat" : "incrby", first,
+                setsDeadline: keys[first].after.deadline != keys[first].before.deadline)
+        case .fieldDeadlines, .setFields: changeFields(of: first, request)
+        case .addEntry, .removeEntries, .destroyGroup, .consumers:
+            for key in changed { changeStream(key) }
+        }
+    }
+
+    private mutating func change(_ name: String, _ eventClass: EventClasses, _ key: Int) {
+        guard keys[key].before.isPresent || keys[key].after.isPresent else { return }
+        tell(name, eventClass, key)
+        deleteIfGone(key)
+    }
+
+    private mutating func set(_ name: String, _ key: Int, setsDeadline: Bool) {
+        guard keys[key].after.isPresent else { return deleteIfGone(key) }
+        tell(name, .string, key)
+        if setsDeadline, keys[key].after.deadline != Keyspace.noDeadline {
+            add("expire", .generic, key)
+        }
+    }
+
+    private mutating func changeDeadline(of key: Int) {
+        guard keys[key].after.isPresent else { return deleteIfGone(key) }
+        if keys[key].after.deadline != Keyspace.noDeadline {
+            add("expire", .generic, key)
+        } else if keys[key].before.deadline != Keyspace.noDeadline {
+            add("persist", .generic, key)
+        }
+    }
+
+    private mutating func store(
+        _ name: String, _ eventClass: EventClasses, _ key: Int, isNew: Bool = false
+    ) {
+        guard keys[key].isChanged else { return }
+        guard keys[key].after.isPresent else { return deleteIfGone(key) }
+        if isNew { keys[key].before.isPresent = false }
+        tell(name, eventClass, key)
+    }
+
+    private mutating func pop(from key: Int, end: Span<UInt8>) {
+        if end.equalsIgnoringCase("left") || end.equalsIgnoringCase("right") {
+            change(end.equalsIgnoringCase("left") ? "lpop" : "rpop", .list, key)
+        } else {
+            change(end.equalsIgnoringCase("min") ? "zpopmin" : "zpopmax", .sortedSet, key)
+        }
+    }
+
+    /// Whether `ZADD` has the option `INCR`, which allows one score and member only.
+    private func addsToScore(_ request: borrowing Request) -> Bool {
+        for index in 2..<max(2, min(request.count - 2, 8)) {
+            if request[index].equalsIgnoringCase("incr") { return true }
+            // Options are two letters, and come before the first score.
+            guard request[index].count == 2, request[index][1] > UInt8(ascii: "9") else { break }
+        }
+        return false
+    }
+
+    private mutating func changeFields(of key: Int, _ request: borrowing Request) {
+        var options = 2
+        while options < request.count, !request[options].equalsIgnoringCase("fields") {
+            options += 1
+        }
+        let isShorter = keys[key].after.elementCount < keys[key].before.elementCount
+        guard case .setFields = rule else {
+            let persists = has("persist", in: request, from: 2, before: options)
+            return change(isShorter ? "hdel" : persists ? "hpersist" : "hexpire", .hash, key)
+        }
+        guard !isShorter, keys[key].after.isPresent else { return change("hdel", .hash, key) }
+        tell("hset", .hash, key)
+        for unit in ["ex", "px", "exat", "pxat"]
+        where has(unit, in: request, from: 2, before: options) {
+            add("hexpire", .hash, key)
+        }
+    }
+
+    private mutating func changeStream(_ key: Int) {
+        let (before, after) = (keys[key].before, keys[key].after)
+        let addedCount = after.addedCount - before.addedCount
+        let isShorter = after.elementCount < before.elementCount + addedCount
+        switch rule {
+        case .addEntry:
+            tellIfNew(key)
+            if addedCount > 0 { add("xadd", .stream, key) }
+            if isShorter { add("xtrim", .stream, key) }
+        case .removeEntries(let name) where isShorter: add(name, .stream, key)
+        case .destroyGroup where after.groupCount < before.groupCount:
+            add("xgroup-destroy", .stream, key)
+        case .consumers where after.consumerCount != before.consumerCount:
+            let hasMore = after.consumerCount > before.consumerCount
+            add(hasMore ? "xgroup-createconsumer" : "xgroup-delconsumer", .stream, key)
+        default: break
+        }
+    }
+
+    // MARK: Events
+
+    private mutating func tell(_ name: String, _ eventClass: EventClasses, _ key: Int) {
+        tellIfNew(key)
+        add(name, eventClass, key)
+    }
+
+    private mutating func tellIfNew(_ key: Int) {
+        guard !keys[key].before.isPresent, keys[key].after.isPresent else { return }
+        keys[key].before.isPresent = true
+        add("new", .new, key)
+    }
+
+    private mutating func deleteIfGone(_ key: Int) {
+        guard keys[key].before.isPresent, !keys[key].after.isPresent else { return }
+        keys[key].before.isPresent = false
+        add("del", .generic, key)
+    }
+
+    private mutating func add(_ name: String, _ eventClass: EventClasses, _ key: Int) {
+        let key = keys[key].name
+        guard !PartitionKey.isOne(key.span) else { return }
+        events.append(Event(name: name, eventClass: eventClass, key: key))
+    }
+
+    // MARK: Looking
+
+    private func facts(of key: [UInt8], in keyspace: borrowing Keyspace) -> Facts {
+        let place = keyspace.locate(key.span, now: now)
+        var facts = Facts(isPresent: place.isPresent, hasEnded: place.hasEnded)
+        guard place.isPresent else { return facts }
+        facts.deadline = place.deadline
+        if place.type == .hash { facts.elementCount = keyspace.fieldCount(at: place) }
+        guard place.type == .stream else { return facts }
+        let stream = keyspace.findStream(at: place)
+        facts.elementCount = keyspace[stream].count
+        facts.addedCount = Int(clamping: keyspace[stream].addedCount)
+        facts.groupCount = keyspace[stream].groupCount
+        guard case .consumers = rule else { return facts }
+        for group in 0..<facts.groupCount {
+            facts.consumerCount += keyspace[stream][group: group].consumerCount
+        }
+        return facts
+    }
+
+    private func position(of name: [UInt8]) -> Int? {
+        var (low, high) = (0, keys.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if keys[middle].name.lexicographicallyPrecedes(name) {
+                low = middle + 1
+            } else {
+                high = middle
+            }
+        }
+        return low < keys.count && keys[low].name == name ? low : nil
+    }
+
+    private func has(
+        _ word: String, in request: borrowing Request, from start: Int, before end: Int = .max
+    ) -> Bool {
+        for index in start..<max(start, min(end, request.count))
+        where request[index].equalsIgnoringCase(text: word) {
+            return true
+        }
+        return false
+    }
+}

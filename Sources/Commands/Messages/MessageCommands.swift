@@ -1,0 +1,110 @@
+import Primitives
+
+/// The rows of pub/sub (Redis: "Pub/Sub"), and what nodes ask each other for it.
+package enum MessageCommands {
+    static let rows: [Command] = [
+        row(
+            "PUBLISH channel message", "Sends a message to the subscribers of a channel.",
+            complexity: "O(N+M) for N subscribers, and M patterns that begin like the channel.",
+            flags: .fast,
+            differs: "Counts the subscribers of all nodes, on both listeners. " + inTransactions,
+            .message(.publish)),
+        row(
+            "SPUBLISH shardchannel:key message",
+            "Sends a message to the subscribers of a sharded channel.", since: "7.0.0",
+            complexity: "O(N) for N subscribers.", flags: .fast, keys: "not_key",
+            differs: inTransactions, .message(.publishSharded)),
+        subscription("SUBSCRIBE channel [channel ...]", "Listens to channels.", .subscribe),
+        subscription(
+            "UNSUBSCRIBE [channel [channel ...]]", "Stops listening to channels, or to all.",
+            .unsubscribe),
+        subscription(
+            "PSUBSCRIBE pattern [pattern ...]", "Listens to the channels that match patterns.",
+            .psubscribe),
+        subscription(
+            "PUNSUBSCRIBE [pattern [pattern ...]]", "Stops listening to patterns, or to all.",
+            .punsubscribe),
+        subscription(
+            "SSUBSCRIBE shardchannel:key [shardchannel ...]", "Listens to sharded channels.",
+            since: "7.0.0", keys: "not_key", .ssubscribe),
+        subscription(
+            "SUNSUBSCRIBE [shardchannel:key [shardchannel ...]]",
+            "Stops listening to sharded channels, or to all.", since: "7.0.0", keys: "not_key",
+            .sunsubscribe),
+        .container(
+            "PUBSUB", "Commands about subscriptions.", since: "2.8.0", group: .pubsub,
+            body: .pubsub,
+            [
+                census("CHANNELS [pattern]", "Lists the channels that have subscribers."),
+                .help(of: "PUBSUB", since: "6.2.0", .pubsub),
+                census("NUMPAT", "Counts the different patterns that have subscribers."),
+                census("NUMSUB [channel [channel ...]]", "Counts the subscribers of channels."),
+                census(
+                    "SHARDCHANNELS [pattern]", "Lists the sharded channels that have subscribers.",
+                    since: "7.0.0"),
+                census(
+                    "SHARDNUMSUB [shardchannel [shardchannel ...]]",
+                    "Counts the subscribers of sharded channels.", since: "7.0.0"),
+            ]),
+        Command(
+            "MONITOR", "Shows each command that a client of this node sends.", since: "1.0.0",
+            group: .server, complexity: "O(1)", flags: [.admin, .noScript, .loading, .stale],
+            level: ApplyLevel.messages,
+            differs: "Shows the clients of this node, whichever node does their commands. A command"
+                + " of a transaction is shown when it is queued. What a script calls isn't shown.",
+            body: .session(.monitor)),
+    ]
+
+    /// Clients can't send these: they are in no command table.
+    package static let nodeRows: [Command] = [
+        row("PUBLISH-DOUBT key", "", keys: "not_key", .message(.doubt)),
+        row("SPUBLISH-DOUBT key", "", keys: "not_key", .message(.doubtSharded)),
+        row(
+            "\(Census.requestName) subcommand [argument [argument ...]]", "", flags: .readonly,
+            .message(.count)),
+    ]
+
+    /// The request that has a channel's home send a message.
+    package static func request(
+        publishing text: [UInt8], to channel: [UInt8], _ kind: TopicKind
+    ) -> [[UInt8]] {
+        [Array((kind == .channel ? "PUBLISH" : "SPUBLISH").utf8), channel, text]
+    }
+
+    /// The request that has a channel's home disconnect its subscribers.
+    package static func request(doubting channel: [UInt8], _ kind: TopicKind) -> [[UInt8]] {
+        [Array((kind == .channel ? "PUBLISH-DOUBT" : "SPUBLISH-DOUBT").utf8), channel]
+    }
+
+    private static let inTransactions =
+        "In a transaction or script it answers 0, and the message leaves after the commit."
+
+    private static func row(
+        _ line: String, _ summary: String, since: String = "2.0.0",
+        complexity: String = "O(N) for N names.", flags: CommandFlags = [], keys: String = "",
+        differs: String? = nil, _ body: Command.Body
+    ) -> Command {
+        Command(
+            line, summary, since: since, group: .pubsub, complexity: complexity,
+            flags: flags.union([.pubsub, .loading, .stale]), keys: keys,
+            differs: differs, body: body)
+    }
+
+    private static func subscription(
+        _ line: String, _ summary: String, since: String = "2.0.0", keys: String = "",
+        _ command: SessionCommand
+    ) -> Command {
+        row(
+            line, summary, since: since, flags: .noScript, keys: keys,
+            differs: "Can't be queued after `MULTI`.", .session(command))
+    }
+
+    private static func census(_ line: String, _ summary: String, since: String = "2.8.0")
+        -> Command
+    {
+        row(
+            "PUBSUB " + line, summary, since: since,
+            differs: "Covers the cluster on the plain listener, and this node on the cluster"
+                + " listener. Not in transactions and scripts.", .session(.pubsub))
+    }
+}

@@ -1,0 +1,112 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+
+/// What a shard's ``Audience`` hears of commands.
+extension CommandExecutor {
+    // MARK: Messages
+
+    /// Does a command of a channel's home at once: the replica's audience is open, or nobody gets the reply.
+    @inline(never)
+    mutating func send(
+        _ command: MessageCommand, _ request: borrowing Request, on machine: StateMachine,
+        into reply: inout ReplyWriter
+    ) {
+        reply.integer(
+            machine.audience.send(
+                command.isPublishing ? .message : .doubt, detail: command.kind.rawValue,
+                channel: request[1], text: command.isPublishing ? request[2] : Span(),
+                work: &workInTurn))
+    }
+
+    /// Does such a command of an entry. By itself it is there because the leader had no lease.
+    @inline(never)
+    mutating func write(
+        _ command: MessageCommand, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) {
+        // Only a command by itself may wait.
+        guard !context.mayWait else {
+            return send(command, request, on: machine, into: &reply)
+        }
+        // The channel may have another home, and all replicas must have the same reply.
+        machine.loggedMessages.append(
+            LoggedMessage(kind: command.kind, channel: request.copy(1), text: request.copy(2)))
+        context.report.work += workOfLoggedMessage + request.bytes.count
+        context.report.commonWork = workOfLoggedMessage + request.bytes.count
+        reply.integer(0)
+    }
+
+    /// Answers a shard's part of `PUBSUB`.
+    @inline(never)
+    mutating func count(
+        _ request: borrowing Request, on machine: StateMachine, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        let census = try Census(request)
+        // Every shard knows the channels of events.
+        let counts = machine.audience.counts(for: census).filter {
+            census.kind == .pattern || machine.slots.serves(SlotID(key: $0.name.span))
+        }
+        Census.write(counts, into: &reply)
+    }
+
+    // MARK: Keys
+
+    /// Runs a write while somebody listens to the shard's changes.
+    @inline(never)
+    mutating func writeHeard(
+        _ body: WriteBody, _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        let (wantsEvents, database) = (machine.audience.wantsEvents, context.database)
+        guard wantsEvents || machine.audience.wantsKeys else {
+            return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)
+        }
+        // What earlier commands of a transaction have changed is kept for those who wait.
+        var earlier = KeyChanges()
+        var events: KeyEvents?
+        machine.withKeyspace(of: database) { keyspace in
+            swap(&earlier, &keyspace.changes)
+            guard wantsEvents else { return }
+            events = KeyEvents(
+                before: request, table.rows[row].keys, table.eventRules[row], in: keyspace,
+                now: context.now)
+        }
+        defer {
+            machine.withKeyspace(of: database) { keyspace in
+                earlier.areHeard = machine.hasWaiters
+                if earlier.areHeard { earlier.append(keyspace.changes) }
+                swap(&earlier, &keyspace.changes)
+            }
+        }
+        try machine.write(body, request, isHeard: true, &context, &reply)
+        machine.withKeyspace(of: database) { keyspace in
+            let told = events.take()?.events(after: request, in: keyspace) ?? []
+            machine.audience.tell(told, in: database, work: &workInTurn)
+            machine.audience.note(keyspace.changes, in: database)
+        }
+    }
+
+    /// Tells of the keys that a read has missed.
+    @inline(never)
+    mutating func tellMisses(
+        of row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ context: borrowing ExecutionContext
+    ) {
+        // A read that met such a deadline is done again.
+        guard machine.audience.eventClasses.contains(.miss), machine.audience.wantsEvents,
+            !context.report.sawUncertainDeadline, context.waiter == nil,
+            table.rows[row].script == nil
+        else { return }
+        let (database, now) = (context.database, context.now)
+        machine.withKeyspace(of: database) { keyspace in
+            let events = KeyEvents.events(
+                ofRead: request, table.rows[row].keys, in: keyspace, now: now)
+            machine.audience.tell(events, in: database, work: &workInTurn)
+        }
+    }
+}
+
+/// What it takes to send a message of a transaction or a script, in bytes worked on.
+private let workOfLoggedMessage = 2048

@@ -1,0 +1,119 @@
+import Commands
+import DequeModule
+import Primitives
+
+/// The messages of a transaction or a script that is committed, and its reply, which waits for them.
+struct Announcement: Sendable {
+    var messages: [LoggedMessage]
+    /// `nil` when nobody waits for it.
+    var ticket: ReplyTicket?
+    var reply: [UInt8] = []
+}
+
+/// Sends the messages of transactions and scripts to their channels' homes, as a client would.
+///
+/// A message is sent once. If its home doesn't confirm it, that home is told of the doubt until it confirms that.
+struct Announcements {
+    private struct Request {
+        let kind: TopicKind
+        let channel: [UInt8]
+        /// The number of its announcement; `nil` for a doubt.
+        let number: UInt64?
+    }
+
+    /// The requests to one home, in a session of their own: a home that is down delays no other one's.
+    private struct Line {
+        let session: SessionIndex
+        var requests = Deque<Request>()
+    }
+
+    private var unsent: [Announcement] = []
+    private var waiting = SortedMap<UInt64, (announcement: Announcement, openCount: Int)>()
+    private var lastNumber: UInt64 = 0
+    private var lines = SortedMap<GroupID, Line>()
+    /// Those to be sent, by their channels' names, each behind its ``TopicKind``.
+    private var doubts = NameTable<Void>()
+    private var doubtsSentAt = Instant.zero
+
+    var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty }
+
+    mutating func add(_ announcement: Announcement) { unsent.append(announcement) }
+
+    mutating func doubt(_ channel: [UInt8], _ kind: TopicKind) {
+        let name = [kind.rawValue] + channel
+        doubts.insert(name.span, ())
+    }
+
+    /// Hands out the requests to be made now, each with the session for it.
+    mutating func takeRequests(
+        now: Moment, using services: inout LoopServices
+    ) -> [(session: SessionIndex, words: [[UInt8]], isNew: Bool)] {
+        var requests: [(request: Request, words: [[UInt8]])] = []
+        if now.boot.milliseconds(since: doubtsSentAt) >= doubtPauseMilliseconds, !doubts.isEmpty {
+            doubtsSentAt = now.boot
+            for item in doubts.items {
+                let request = Request(
+                    kind: TopicKind(rawValue: item.name[0]) ?? .channel,
+                    channel: Array(item.name[1...]), number: nil)
+                requests.append(
+                    (request, MessageCommands.request(doubting: request.channel, request.kind)))
+            }
+            doubts = NameTable()
+        }
+        for var announcement in unsent {
+            lastNumber += 1
+            for message in announcement.messages {
+                requests.append(
+                    (
+                        Request(kind: message.kind, channel: message.channel, number: lastNumber),
+                        MessageCommands.request(
+                            publishing: message.text, to: message.channel, message.kind)
+                    ))
+            }
+            let count = announcement.messages.count
+            announcement.messages = []
+            waiting[lastNumber] = (announcement, count)
+        }
+        unsent = []
+        return requests.map { request, words in
+            let slot = SlotID(key: request.channel.span)
+            let group = services.cluster.directory.shard(of: slot) ?? .directory
+            let isNew = lines.index(of: group) == nil
+            if isNew { lines[group] = Line(session: services.connections.open(.split, now: now)) }
+            let position = lines.position(of: group).index
+            lines[valueAt: position].requests.append(request)
+            return (lines[valueAt: position].session, words, isNew)
+        }
+    }
+
+    /// Takes the replies that a session has got, and answers the clients whose messages are all sent.
+    ///
+    /// - Returns: `false` if the session is none of these.
+    mutating func takeReplies(of session: SessionIndex, using services: inout LoopServices) -> Bool
+    {
+        guard
+            let position = (0..<lines.count).first(where: { lines[valueAt: $0].session == session })
+        else { return false }
+        var output: [UInt8] = []
+        swap(&output, &services.connections[session].output)
+        var start = 0
+        while start < output.count, let request = lines[valueAt: position].requests.popFirst() {
+            if output[start] == UInt8(ascii: "-") { doubt(request.channel, request.kind) }
+            start = SubrequestReplies.end(of: output, at: start)
+            guard let number = request.number, let place = waiting.index(of: number) else {
+                continue
+            }
+            waiting[valueAt: place].openCount -= 1
+            guard waiting[valueAt: place].openCount == 0 else { continue }
+            let announcement = waiting[valueAt: place].announcement
+            waiting[number] = nil
+            let reply = services.connections.beginReply(announcement.ticket)
+            services.connections.writer.raw(announcement.reply)
+            services.endReply(reply)
+        }
+        return true
+    }
+}
+
+/// How long a doubt waits after the last ones: a home that refuses at once is not asked without end.
+private let doubtPauseMilliseconds = 50

@@ -1,0 +1,301 @@
+import Commands
+import Keyspace
+import Primitives
+
+/// The loops that listen to a shard, as its leader knows them: to the channels whose home it is, and to its keys.
+///
+/// It is open for one term: from the first entry of that term until the first of a later one is applied, though the replica
+/// may have lost its place before. So each change is told by one replica at most. No part of the replicated state
+/// (docs/decisions/0048).
+struct Audience {
+    /// A loop of a node, and which process of the node it is.
+    struct Address: Equatable {
+        let origin: ForwardOrigin.Key
+        let incarnation: UInt64
+    }
+
+    private struct Listener {
+        let address: Address
+        var feed: FeedEnd
+        var heardAt: Instant
+        /// Whether it has told all its topics. Before, it gets nothing.
+        var isStarted = false
+        var syncedNumber: UInt64 = 0
+        /// How many of its clients listen to each.
+        var topics = Topics<Int>()
+        var trackedKeys = NameTable<Void>()
+
+        var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty }
+        var mayWantEvents: Bool { topics.eventChannelCount > 0 || !topics[.pattern].isEmpty }
+
+        /// Adds a message, an event or a doubt to the feed if somebody listens to its channel.
+        ///
+        /// - Returns: How many subscriptions there are for it.
+        mutating func offer(
+            _ kind: FeedRecord.Kind, detail: UInt8, channel: Span<UInt8>, text: Span<UInt8>,
+            work: inout Int
+        ) -> Int {
+            let topic = kind == .event ? .channel : TopicKind(rawValue: detail) ?? .channel
+            var count = topics[topic].index(of: channel).map { topics[topic, valueAt: $0] } ?? 0
+            if topic == .channel, !topics[.pattern].isEmpty {
+                for index in topics.indices(of: .pattern, matching: channel, work: &work) {
+                    count += topics[.pattern, valueAt: index]
+                }
+            }
+            guard count > 0 else { return 0 }
+            feed.add(kind, detail: detail, name: channel, text: text)
+            let byteCount = FeedRecord.headerByteCount + channel.count + text.count
+            work += byteCount + byteCount * count / copiesInWork
+            return count
+        }
+    }
+
+    /// `nil` while it is closed.
+    private(set) var term: Term?
+    /// `notify-keyspace-events`.
+    var eventClasses = EventClasses()
+    private var listeners: [Listener] = []
+    /// The messages, events and doubts since the term began; `nil` once that is long ago, or they are too many.
+    private var backlog: [UInt8]?
+    private var openedAt = Instant.zero
+    private var lastBeatAt = Instant.zero
+    /// The last chunks of feeds that have ended, and refusals.
+    private var lastWords: [(address: Address, chunk: FeedChunk)] = []
+    /// Keys that the present write has changed.
+    private var changedKeys: [(database: DatabaseID, key: [UInt8])] = []
+    private var fault: NodeFault?
+
+    /// Whether ``takeNews()`` may have something.
+    var isThere: Bool { !listeners.isEmpty || !lastWords.isEmpty }
+
+    var wantsEvents: Bool {
+        (backlog != nil || listeners.contains { $0.mayWantEvents }) && eventClasses.areOn
+    }
+
+    var wantsKeys: Bool { listeners.contains { $0.wantsKeys } }
+
+    // MARK: Terms
+
+    mutating func open(_ term: Term, fault: NodeFault?, now: Instant) {
+        (self.term, self.fault, backlog, openedAt) = (term, fault, [], now)
+    }
+
+    /// Ends all feeds. `next` is the term of the next entry; `nil` if entries are left out.
+    mutating func close(before next: Term?) {
+        tellChangedKeys(by: nil)
+        while !listeners.isEmpty { end(listeners.count - 1, before: next) }
+        (term, backlog) = (nil, nil)
+    }
+
+    /// Gives signs of life while the replica leads, and forgets the loops that give none.
+    mutating func tick(isLeader: Bool, now: Instant) {
+        guard now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
+        lastBeatAt = now
+        if now.milliseconds(since: openedAt) >= FeedTimes.backlog { backlog = nil }
+        listeners.removeAll { now.milliseconds(since: $0.heardAt) >= FeedTimes.forgetting }
+        for index in listeners.indices where isLeader && listeners[index].isStarted {
+            listeners[index].feed.add(.synced, number: listeners[index].syncedNumber)
+        }
+    }
+
+    /// Forgets the loops of a node. They learn it when they give their next sign of life.
+    mutating func forget(_ node: NodeID) {
+        listeners.removeAll { $0.address.origin.node == node }
+    }
+
+    private mutating func end(_ index: Int, before next: Term?) {
+        var listener = listeners.remove(at: index)
+        listener.feed.add(.ended, number: next?.rawValue ?? 0)
+        if let chunk = listener.feed.takeChunk() { lastWords.append((listener.address, chunk)) }
+    }
+
+    // MARK: What loops want
+
+    /// Takes a chunk of a loop's feed.
+    ///
+    /// - Parameters:
+    ///   - chunk: The chunk.
+    ///   - address: The loop.
+    ///   - isLeader: Whether the replica leads.
+    ///   - now: The time.
+    ///   - canTrack: Whether all changes of what a key stands for are made in this shard.
+    mutating func receive(
+        _ chunk: FeedChunk, from address: Address, isLeader: Bool, now: Instant,
+        canTrack: (Span<UInt8>) -> Bool
+    ) {
+        if chunk.offset == 0 {
+            listeners.removeAll { $0.address.origin == address.origin }
+            if term != nil, isLeader {
+                let feed = FeedEnd(group: chunk.group, attempt: chunk.attempt)
+                listeners.append(Listener(address: address, feed: feed, heardAt: now))
+            }
+        }
+        guard
+            let index = listeners.firstIndex(where: {
+                $0.address == address && $0.feed.attempt == chunk.attempt
+            })
+        else { return lastWords.append((address, chunk.refusal)) }
+        guard let records = listeners[index].feed.receive(chunk) else {
+            return end(index, before: nil)
+        }
+        listeners[index].heardAt = now
+        let bytes = records.span
+        var offset = 0
+        while let record = FeedRecord(bytes, at: offset) {
+            offset = record.end
+            guard record.kind != .leave else {
+                listeners.remove(at: index)
+                return
+            }
+            let name = bytes.extracting(record.name)
+            if record.kind == .track, !canTrack(name) {
+                listeners[index].feed.add(.changed, name: name, text: Span())
+            } else {
+                take(record, name, of: index)
+            }
+        }
+    }
+
+    private mutating func take(_ record: FeedRecord, _ name: Span<UInt8>, of index: Int) {
+        switch record.kind {
+        case .want:
+            guard let kind = TopicKind(rawValue: record.detail) else { return }
+            guard record.number > 0 else { return listeners[index].topics.remove(kind, name) }
+            let place = listeners[index].topics.insert(kind, name, 0).index
+            listeners[index].topics[kind, valueAt: place] = Int(UInt32(clamping: record.number))
+        case .start: start(index, from: Term(record.number))
+        case .sync where record.number > listeners[index].syncedNumber:
+            listeners[index].syncedNumber = record.number
+            listeners[index].feed.add(.synced, number: record.number)
+        case .track: listeners[index].trackedKeys.insert(name, ())
+        case .untrack: listeners[index].trackedKeys.remove(name)
+        default: break
+        }
+    }
+
+    private mutating func start(_ index: Int, from first: Term) {
+        listeners[index].isStarted = true
+        guard first == term, let backlog else { return listeners[index].feed.add(.started) }
+        listeners[index].feed.add(.started, number: 1)
+        let bytes = backlog.span
+        var work = 0
+        for _ in 0..<(fault == .messagesReplayedTwice ? 2 : 1) {
+            var offset = 0
+            while let record = FeedRecord(bytes, at: offset), let kind = record.kind {
+                offset = record.end
+                _ = listeners[index].offer(
+                    kind, detail: record.detail, channel: bytes.extracting(record.name),
+                    text: bytes.extracting(record.text), work: &work)
+            }
+        }
+    }
+
+    /// This shard's part of the answer to `PUBSUB`.
+    func counts(for census: Census) -> [Census.Count] {
+        listeners.flatMap { $0.topics.counts(for: census) { $0 } }
+    }
+
+    // MARK: What loops hear
+
+    /// Adds a message, an event or a doubt to the feeds of those who listen to its channel; see ``FeedRecord/Kind``.
+    ///
+    /// - Returns: How many subscriptions there are for it.
+    mutating func send(
+        _ kind: FeedRecord.Kind, detail: UInt8, channel: Span<UInt8>, text: Span<UInt8>,
+        work: inout Int
+    ) -> Int {
+        if var kept = backlog.take(), kept.count + channel.count + text.count < backlogByteLimit {
+            FeedRecord.append(kind, detail: detail, name: channel, text: text, to: &kept)
+            backlog = kept
+        }
+        var count = 0
+        for index in listeners.indices where listeners[index].isStarted {
+            count += listeners[index].offer(
+                kind, detail: detail, channel: channel, text: text, work: &work)
+        }
+        return count
+    }
+
+    mutating func tell(_ events: [KeyEvents.Event], in database: DatabaseID, work: inout Int) {
+        for event in events where eventClasses.contains(event.eventClass) {
+            if fault == .eventLeftOut, event.name == "del" { continue }
+            var messages: [(channel: [UInt8], text: [UInt8])] = []
+            if eventClasses.contains(.byKey) {
+                messages.append(
+                    (EventChannel.of(key: event.key, in: database), Array(event.name.utf8)))
+            }
+            if eventClasses.contains(.byEvent) {
+                messages.append((EventChannel.of(event: event.name, in: database), event.key))
+            }
+            for (channel, text) in messages {
+                work += workOfEvent
+                _ = send(
+                    .event, detail: database.rawValue, channel: channel.span, text: text.span,
+                    work: &work)
+            }
+        }
+    }
+
+    /// Takes note of changes, for ``tellChangedKeys(by:)``.
+    mutating func note(_ changes: KeyChanges, in database: DatabaseID) {
+        guard wantsKeys else { return }
+        if changes.haveRemovedAll { tellFlush(of: database) }
+        changes.forEach { _, name in
+            let key = [UInt8](copying: name)
+            if changedKeys.last?.key != key, !PartitionKey.isOne(name) {
+                changedKeys.append((database, key))
+            }
+        }
+    }
+
+    /// Tells the loops that track them of the keys that a write has changed.
+    mutating func tellChangedKeys(by writer: (address: ForwardOrigin.Key, id: ConnectionID)?) {
+        var work = 0
+        for index in listeners.indices where listeners[index].wantsKeys {
+            let isOwn = listeners[index].address.origin == writer?.address
+            for (database, key) in changedKeys {
+                guard
+                    listeners[index].trackedKeys.remove(key.span) != nil
+                        || !listeners[index].topics.indices(
+                            of: .prefix, matching: key.span, work: &work
+                        ).isEmpty
+                else { continue }
+                listeners[index].feed.add(
+                    .changed, detail: database.rawValue,
+                    number: isOwn ? writer?.id.feedNumber ?? 0 : 0, name: key)
+            }
+        }
+        changedKeys.removeAll()
+    }
+
+    /// All keys of a database are gone.
+    private mutating func tellFlush(of database: DatabaseID) {
+        for index in listeners.indices where listeners[index].wantsKeys {
+            listeners[index].trackedKeys = NameTable()
+            listeners[index].feed.add(.flushed, detail: database.rawValue)
+        }
+    }
+
+    /// Hands out what the loops are to be sent.
+    mutating func takeNews() -> [(address: Address, chunk: FeedChunk)] {
+        var news: [(address: Address, chunk: FeedChunk)] = []
+        swap(&news, &lastWords)
+        for index in listeners.indices {
+            guard let chunk = listeners[index].feed.takeChunk() else { continue }
+            news.append((listeners[index].address, chunk))
+        }
+        return news
+    }
+}
+
+extension FeedChunk {
+    /// What says that the receiver of this chunk knows no such feed.
+    var refusal: FeedChunk { FeedChunk(group: group, attempt: attempt, offset: 0, bytes: []) }
+}
+
+/// With more, a loop that comes late to a new leader has its subscribers disconnected.
+private let backlogByteLimit = 16 << 20
+/// So many copies of a message for subscribers count as its bytes once. A turn that sends more of them needs fewer
+/// system calls for each.
+private let copiesInWork = 16
+private let workOfEvent = 256

@@ -1,0 +1,305 @@
+import Commands
+import Primitives
+import RESP
+
+/// Keeps the feeds at the leaders of their shards, and gives clients what comes by them.
+extension Subscribers {
+    // MARK: Leaders
+
+    /// Acts on where a shard is led now; `nil` while no leader is known that can be reached.
+    mutating func aim(
+        _ group: GroupID, at target: ForwardTarget?, now: Instant,
+        using services: inout LoopServices
+    ) {
+        if let present = feeds[group].target, let target {
+            if target == present {
+                feeds[group].deposedSince = nil
+            } else if !feeds[group].isStarted {
+                close(group, isRefused: false, now: now, using: &services)
+            } else if feeds[group].deposedSince == nil {
+                // The last leader may yet tell its term to the end, but the next one is changing keys already.
+                feeds[group].deposedSince = now
+                invalidateAll(of: group, using: &services)
+            }
+        }
+        let isAwaited = feeds[group].target != nil || feeds[group].nextTerm != nil
+        if isAwaited && now.milliseconds(since: feeds[group].heardAt) >= FeedTimes.silence
+            || now.milliseconds(since: feeds[group].deposedSince ?? now)
+                >= FeedTimes.silenceOfDeposed
+        {
+            lose(group, now: now, using: &services)
+        }
+        guard let target, feeds.mayOpen(group, now: now) else { return }
+        let wanted = topics(of: group, services.cluster).filter { $0.topic.wantedCount > 0 }
+        feeds.open(
+            group, at: target, topics: wanted.map { ($0.kind, $0.name, $0.topic.wantedCount) },
+            now: now)
+    }
+
+    /// Lets time pass, after ``aim(_:at:now:using:)`` for each feed.
+    mutating func tick(now: Instant, using services: inout LoopServices) {
+        failOverdueChanges(now: now, using: &services)
+        dropSlowReaders(now: now, using: &services)
+        for group in feeds.groups {
+            if wideTopicCount > 0 || feeds[group].topicCount > 0 || trackedKeys.has(group)
+                || awaits(group)
+            {
+                feeds[group].neededAt = now
+            }
+            if now.milliseconds(since: feeds[group].neededAt) >= unusedMilliseconds {
+                feeds.remove(group, now: now)
+            } else {
+                feeds.beat(group, now: now)
+            }
+        }
+    }
+
+    mutating func linkLost(to node: NodeID, now: Instant, using services: inout LoopServices) {
+        for group in feeds.groups where feeds[group].target == .node(node) {
+            if feeds[group].isStarted {
+                lose(group, now: now, using: &services)
+            } else {
+                close(group, isRefused: true, now: now, using: &services)
+            }
+        }
+    }
+
+    /// Closes a feed. Its leader forgets the tracked keys with it.
+    private mutating func close(
+        _ group: GroupID, isRefused: Bool, now: Instant, using services: inout LoopServices
+    ) {
+        feeds.close(group, isRefused: isRefused, now: now)
+        invalidateAll(of: group, using: &services)
+    }
+
+    /// Closes a feed of which something may be lost.
+    private mutating func lose(_ group: GroupID, now: Instant, using services: inout LoopServices) {
+        close(group, isRefused: false, now: now, using: &services)
+        noteGap(in: group, using: &services)
+    }
+
+    private mutating func noteGap(in group: GroupID, using services: inout LoopServices) {
+        feeds[group].nextTerm = nil
+        feeds[group].syncedNumber = 0
+        guard services.settings.fault != .silentGap else { return }
+        let concerned = topics(of: group, services.cluster).filter {
+            $0.kind != .prefix && $0.name != Tracker.channel
+        }
+        disconnect(missing: concerned.flatMap(\.topic.members), using: &services)
+    }
+
+    private mutating func disconnect(
+        missing members: [SessionIndex], using services: inout LoopServices
+    ) {
+        for index in members where services.connections[index].takesRequests {
+            services.statistics.gapDisconnections += 1
+            disconnect(index, using: &services)
+        }
+    }
+
+    // MARK: What leaders tell
+
+    /// Takes a chunk of a feed; `isOwn` if this node has sent it.
+    mutating func receive(
+        _ chunk: FeedChunk, isOwn: Bool, now: Instant, using services: inout LoopServices
+    ) {
+        let group = chunk.group
+        guard feeds.has(group), feeds[group].target != nil,
+            feeds[group].end.attempt == chunk.attempt
+        else { return }
+        guard let records = feeds[group].end.receive(chunk) else {
+            if feeds[group].isStarted { return lose(group, now: now, using: &services) }
+            return close(group, isRefused: chunk.bytes.isEmpty, now: now, using: &services)
+        }
+        feeds[group].heardAt = now
+        let bytes = records.span
+        var offset = 0
+        while let record = FeedRecord(bytes, at: offset), feeds[group].target != nil {
+            offset = record.end
+            let (name, text) = (bytes.extracting(record.name), bytes.extracting(record.text))
+            switch record.kind {
+            case .message:
+                let kind = TopicKind(rawValue: record.detail) ?? .channel
+                deliver(text, on: name, kind, event: nil, using: &services)
+            case .event:
+                let database = DatabaseID(rawValue: record.detail) ?? .sharded
+                deliver(text, on: name, .channel, event: (database, isOwn), using: &services)
+            default: take(record, name, of: group, now: now, using: &services)
+            }
+        }
+    }
+
+    private mutating func take(
+        _ record: FeedRecord, _ name: Span<UInt8>, of group: GroupID, now: Instant,
+        using services: inout LoopServices
+    ) {
+        switch record.kind {
+        case .started:
+            if record.number == 0, feeds[group].nextTerm != nil {
+                noteGap(in: group, using: &services)
+            }
+            feeds[group].isStarted = true
+            feeds[group].nextTerm = nil
+            // Keys may have changed since the last feed.
+            invalidateBroadcasts(using: &services)
+        case .synced where record.number > feeds[group].syncedNumber:
+            feeds[group].syncedNumber = record.number
+            finishChanges(using: &services)
+        case .ended where !feeds[group].isStarted:
+            close(group, isRefused: true, now: now, using: &services)
+        case .ended:
+            close(group, isRefused: true, now: now, using: &services)
+            feeds[group].nextTerm = Term(record.number)
+            if record.number == 0 { noteGap(in: group, using: &services) }
+        case .doubt:
+            let kind = TopicKind(rawValue: record.detail) ?? .channel
+            var members =
+                topics[kind].index(of: name).map { topics[kind, valueAt: $0].members } ?? []
+            for place in patterns(matching: name, kind, using: &services) {
+                members += topics[.pattern, valueAt: place].members
+            }
+            disconnect(missing: members, using: &services)
+        case .changed:
+            let database = DatabaseID(rawValue: record.detail) ?? .sharded
+            invalidate(name, in: database, of: group, writer: record.number, using: &services)
+        case .flushed: invalidateFlushed(of: group, using: &services)
+        default: break
+        }
+    }
+
+    private func patterns(
+        matching channel: Span<UInt8>, _ kind: TopicKind, using services: inout LoopServices
+    ) -> [Int] {
+        guard kind == .channel else { return [] }
+        return topics.indices(of: .pattern, matching: channel, work: &services.executor.workInTurn)
+    }
+
+    // MARK: Hot path
+
+    /// The database of an event's key, and whether this node leads its shard.
+    private typealias EventOrigin = (database: DatabaseID, isOwn: Bool)
+
+    private mutating func deliver(
+        _ text: Span<UInt8>, on channel: Span<UInt8>, _ kind: TopicKind, event: EventOrigin?,
+        using services: inout LoopServices
+    ) {
+        services.statistics.receivedMessages += 1
+        if let place = topics[kind].index(of: channel) {
+            deliver(text, on: channel, kind, at: place, event: event, using: &services)
+        }
+        for place in patterns(matching: channel, kind, using: &services) {
+            deliver(text, on: channel, .pattern, at: place, event: event, using: &services)
+        }
+    }
+
+    /// Sends a message to the members of a topic. It is encoded once for all.
+    private mutating func deliver(
+        _ text: Span<UInt8>, on channel: Span<UInt8>, _ kind: TopicKind, at place: Int,
+        event: EventOrigin?, using services: inout LoopServices
+    ) {
+        var writer = ReplyWriter()
+        swap(&writer.bytes, &encoded)
+        switch kind {
+        case .pattern:
+            writer.raw(Self.patternHeader)
+            writer.bulk(topics[.pattern].items[place].name)
+        case .shardChannel: writer.raw(Self.shardHeader)
+        case .channel, .prefix: writer.raw(Self.header)
+        }
+        writer.bulk(channel)
+        writer.bulk(text)
+        var bytes: [UInt8] = []
+        swap(&bytes, &writer.bytes)
+        var version = RESPVersion.two
+        for index in topics[kind, valueAt: place].members {
+            if let event {
+                // Clients of a cluster subscribe on each node.
+                guard event.isOwn || services.connections[index].isStandaloneClient,
+                    Self.reaches(index, event.database, services)
+                else { continue }
+            }
+            if services.connections[index].version != version {
+                version = services.connections[index].version
+                bytes[0] = UInt8(ascii: version == .two ? "*" : ">")
+            }
+            push(bytes.span, to: index, using: &services)
+        }
+        bytes.removeAll(keepingCapacity: bytes.count <= 1 << 16)
+        encoded = bytes
+    }
+
+    private static let header = Array("*3\r\n$7\r\nmessage\r\n".utf8)
+    private static let shardHeader = Array("*3\r\n$8\r\nsmessage\r\n".utf8)
+    private static let patternHeader = Array("*4\r\n$8\r\npmessage\r\n".utf8)
+
+    /// Whether a client's listener has the database.
+    static func reaches(
+        _ index: SessionIndex, _ database: DatabaseID, _ services: borrowing LoopServices
+    ) -> Bool {
+        guard services.connections[index].isStandaloneClient else { return database.isSharded }
+        return database == services.cluster.plainDatabaseZero || database.number ?? 0 > 0
+    }
+
+    // MARK: Clients that don't read
+
+    /// Sends a client something that it hasn't asked for.
+    mutating func push(
+        _ bytes: Span<UInt8>, to index: SessionIndex, using services: inout LoopServices
+    ) {
+        guard services.connections.push(bytes, to: index) > limits.hardByteCount else { return }
+        dropSlowReader(index, using: &services)
+    }
+
+    private mutating func dropSlowReaders(now: Instant, using services: inout LoopServices) {
+        guard now.milliseconds(since: lastLimitCheckAt) >= 1000 else { return }
+        lastLimitCheckAt = now
+        for index in clients.indices where listens(index) {
+            guard services.connections[index].unreadPushByteCount > limits.softByteCount,
+                services.connections[index].takesRequests
+            else {
+                clients[index].overLimitSince = nil
+                continue
+            }
+            let since = clients[index].overLimitSince ?? now
+            clients[index].overLimitSince = since
+            if now.milliseconds(since: since) / 1000 > limits.softSeconds {
+                dropSlowReader(index, using: &services)
+            }
+        }
+    }
+
+    private mutating func dropSlowReader(_ index: SessionIndex, using services: inout LoopServices)
+    {
+        services.statistics.stalledClients += 1
+        services.outbox.log(
+            .warning,
+            "the client at \(services.connections.address(of: index)) is closed: it has not read "
+                + "\(services.connections[index].unreadPushByteCount) bytes of messages "
+                + "(client-output-buffer-limit, class pubsub)")
+        services.connections.doom(index)
+    }
+}
+
+/// How much a client may leave unread of what it is sent unasked (`client-output-buffer-limit pubsub`).
+struct PushLimits {
+    var hardByteCount = 32 << 20
+    /// It may have more than this for ``softSeconds``.
+    var softByteCount = 8 << 20
+    var softSeconds = 60
+}
+
+extension PushLimits {
+    /// - Parameter text: The parameter, as `CONFIG GET` shows it.
+    init(_ text: String) {
+        let numbers = text.split(separator: " ").drop { $0 != "pubsub" }.dropFirst().prefix(3)
+            .compactMap { UInt64($0) }.map { Int(clamping: $0) }
+        self.init()
+        guard numbers.count == 3 else { return }
+        hardByteCount = numbers[0] == 0 ? .max : numbers[0]
+        softByteCount = numbers[1] == 0 ? .max : numbers[1]
+        softSeconds = numbers[2]
+    }
+}
+
+/// How long a feed stays that nobody needs: many clients subscribe for one message each.
+private let unusedMilliseconds = 1000

@@ -1,0 +1,322 @@
+import Commands
+import Primitives
+import RESP
+
+/// The clients of a loop that are sent something unasked: subscribers, tracked clients and monitors.
+///
+/// What they hear comes by ``Feeds`` from the leaders of shards. A subscriber that may have missed something is disconnected,
+/// and a tracked client is told to drop what it may have cached (docs/decisions/0048).
+struct Subscribers: ~Copyable {
+    struct Topic {
+        /// How many clients the leaders count: those that wait for their confirmation, and not those that are leaving.
+        var wantedCount = 0
+        /// Those that get its messages, sorted: from one confirmation to the other.
+        var members: [SessionIndex] = []
+    }
+
+    struct Client {
+        /// What it listens to, by ``TopicKind``, once its present request is confirmed.
+        fileprivate var names = Client.noNames
+        var tracker: Tracker?
+        var isMonitor = false
+        /// Since when it has more unread than the soft limit allows.
+        var overLimitSince: Instant?
+        /// Whether it is in ``Subscribers/clientCount``.
+        fileprivate var isCounted = false
+
+        private static var noNames: [NameTable<Void>] {
+            Array(repeating: NameTable(), count: TopicKind.allCases.count)
+        }
+
+        func count(of kind: TopicKind) -> Int { names[Int(kind.rawValue)].count }
+
+        var isSubscribed: Bool {
+            count(of: .channel) + count(of: .shardChannel) + count(of: .pattern) > 0
+        }
+    }
+
+    /// A change of a client's topics whose leaders have not all answered.
+    private struct Change {
+        let ticket: ReplyTicket
+        let kind: TopicKind
+        let isAdding: Bool
+        /// Those that it changes.
+        var names: [[UInt8]] = []
+        /// What the client is sent; empty: `OK`.
+        var confirmation: [UInt8] = []
+        var groups: [GroupID] = []
+        var number: UInt64 = 0
+        let askedAt: Instant
+    }
+
+    private let addressOnly = AddressOnly()
+    var feeds = Feeds()
+    private(set) var topics = Topics<Topic>()
+    var clients = TypedArray<SessionIndex, Client>()
+    /// How many clients listen to anything.
+    private(set) var clientCount = 0
+    /// How many topics concern all shards.
+    private(set) var wideTopicCount = 0
+    private var changes: [Change] = []
+    var trackedKeys = TrackedKeys()
+    var monitors = Monitors()
+    var limits = PushLimits()
+
+    /// Memory for the message that is being delivered.
+    var encoded: [UInt8] = []
+    var lastLimitCheckAt = Instant.zero
+
+    /// Whether the end of a turn has something to do.
+    var isActive: Bool { clientCount > 0 || !feeds.isEmpty || feeds.hasUnsent }
+
+    // MARK: Clients
+
+    /// What is known of a client that listens; `nil` for others.
+    func client(_ index: SessionIndex) -> Client? {
+        listens(index) ? clients[index] : nil
+    }
+
+    func listens(_ index: SessionIndex) -> Bool {
+        index < clients.endIndex && clients[index].isCounted
+    }
+
+    func isSubscribed(_ index: SessionIndex) -> Bool {
+        listens(index) && clients[index].isSubscribed
+    }
+
+    /// Whether a client may ask for nothing as long as it likes.
+    func expectsNews(_ index: SessionIndex) -> Bool {
+        listens(index) && (clients[index].isSubscribed || clients[index].isMonitor)
+    }
+
+    /// Takes note that a client may have begun or stopped to listen.
+    mutating func recount(_ index: SessionIndex, using services: inout LoopServices) {
+        let listens =
+            clients[index].isSubscribed || clients[index].tracker != nil || clients[index].isMonitor
+        clientCount += (listens ? 1 : 0) - (clients[index].isCounted ? 1 : 0)
+        clients[index].isCounted = listens
+        services.connections.hasListeners = clientCount > 0 || monitors.areThere
+    }
+
+    /// Ends all that a client listens to, without a word to it.
+    mutating func forget(_ index: SessionIndex, using services: inout LoopServices) {
+        guard index < clients.endIndex else { return }
+        if let position = changes.firstIndex(where: { $0.ticket.session.index == index }) {
+            let change = changes.remove(at: position)
+            for name in change.names where !change.isAdding {
+                leave(change.kind, name, index, services)
+            }
+            services.endReply(services.connections.beginReply(change.ticket))
+        }
+        stopTracking(index, using: &services)
+        stopMonitoring(index, using: &services)
+        for kind in TopicKind.allCases { removeTopics(kind, of: index, services) }
+        clients[index].overLimitSince = nil
+        recount(index, using: &services)
+    }
+
+    /// Ends a client's subscriptions of one kind at once.
+    mutating func removeTopics(
+        _ kind: TopicKind, of index: SessionIndex, _ services: borrowing LoopServices
+    ) {
+        for item in clients[index].names[Int(kind.rawValue)].items {
+            count(-1, kind, item.name, services)
+            leave(kind, item.name, index, services)
+        }
+        clients[index].names[Int(kind.rawValue)] = NameTable()
+    }
+
+    /// Closes a client that may have missed something, behind what it has been sent.
+    mutating func disconnect(_ index: SessionIndex, using services: inout LoopServices) {
+        forget(index, using: &services)
+        guard services.connections[index].takesRequests else { return }
+        // A request that waits to be served could keep it open for ever.
+        guard services.connections[index].hasNoPendingReplies else {
+            return services.connections.doom(index)
+        }
+        services.connections.close(index, into: &services.outbox)
+    }
+
+    // MARK: Subscribing
+
+    /// Begins a `SUBSCRIBE` or one of its like. It is confirmed once the leaders concerned have answered.
+    ///
+    /// - Parameters:
+    ///   - kind: Of the topics.
+    ///   - names: The topics; none, when they are not added: all that the client has.
+    ///   - isAdding: Whether the client begins to listen, or stops.
+    ///   - ticket: The reply; no other one is pending.
+    ///   - now: The time.
+    ///   - services: The loop's.
+    mutating func change(
+        _ kind: TopicKind, _ names: [[UInt8]], isAdding: Bool, for ticket: ReplyTicket,
+        now: Instant,
+        using services: inout LoopServices
+    ) {
+        let (index, table) = (ticket.session.index, Int(kind.rawValue))
+        clients.extend(through: index, with: Client())
+        let names = names.isEmpty ? clients[index].names[table].items.map(\.name) : names
+        var change = Change(ticket: ticket, kind: kind, isAdding: isAdding, askedAt: now)
+        var writer = ReplyWriter(version: ticket.version)
+        if names.isEmpty { confirm(nil, of: change, into: &writer) }
+        for name in names {
+            let isChanged =
+                isAdding
+                ? clients[index].names[table].insert(name.span, ()).isNew
+                : clients[index].names[table].remove(name.span) != nil
+            confirm(name, of: change, into: &writer)
+            guard isChanged else { continue }
+            for group in Self.groups(of: kind, name, services.cluster) {
+                feeds.need(group, now: now)
+                if !change.groups.contains(group) { change.groups.append(group) }
+            }
+            count(isAdding ? 1 : -1, kind, name, services)
+            change.names.append(name)
+        }
+        if kind != .prefix { change.confirmation = writer.bytes }
+        recount(index, using: &services)
+        guard !change.groups.isEmpty else { return finish(change, using: &services) }
+        change.number = feeds.sync(change.groups)
+        changes.append(change)
+    }
+
+    private func confirm(_ name: [UInt8]?, of change: Change, into writer: inout ReplyWriter) {
+        let index = change.ticket.session.index
+        let letter = change.kind == .pattern ? "p" : change.kind == .shardChannel ? "s" : ""
+        writer.push(3)
+        writer.bulk(letter + (change.isAdding ? "subscribe" : "unsubscribe"))
+        if let name { writer.bulk(name) } else { writer.null() }
+        writer.integer(
+            change.kind == .shardChannel
+                ? clients[index].count(of: .shardChannel)
+                : clients[index].count(of: .channel) + clients[index].count(of: .pattern))
+    }
+
+    /// Confirms the changes whose leaders have all answered.
+    mutating func finishChanges(using services: inout LoopServices) {
+        var waiting: [Change] = []
+        swap(&waiting, &changes)
+        for change in waiting {
+            if change.groups.allSatisfy({ feeds[$0].syncedNumber >= change.number }) {
+                finish(change, using: &services)
+            } else {
+                changes.append(change)
+            }
+        }
+    }
+
+    private mutating func finish(_ change: Change, using services: inout LoopServices) {
+        let index = change.ticket.session.index
+        for name in change.names {
+            guard change.isAdding else {
+                leave(change.kind, name, index, services)
+                continue
+            }
+            guard let place = topics[change.kind].index(of: name.span) else { continue }
+            let position = topics[change.kind, valueAt: place].members.position(of: index) { $0 }
+            topics[change.kind, valueAt: place].members.insert(index, at: position)
+        }
+        // Not as the reply: `CLIENT REPLY OFF` doesn't hold for it.
+        _ = services.connections.push(change.confirmation.span, to: index)
+        let reply = services.connections.beginReply(change.ticket)
+        if change.confirmation.isEmpty { services.connections.writer.ok() }
+        services.endReply(reply)
+    }
+
+    /// Closes the clients whose changes no leader has answered in time.
+    mutating func failOverdueChanges(now: Instant, using services: inout LoopServices) {
+        while let change = changes.first,
+            now.milliseconds(since: change.askedAt) >= services.settings.unknownMilliseconds
+        {
+            let index = change.ticket.session.index
+            let error = Array("-\(CommandError.clusterDown.text)\r\n".utf8)
+            _ = services.connections.push(error.span, to: index)
+            services.statistics.refusals += 1
+            services.connections.closeIfFailover(CommandError.clusterDown.text, index)
+            disconnect(index, using: &services)
+        }
+    }
+
+    /// Whether a change waits for the leader of the group.
+    func awaits(_ group: GroupID) -> Bool { changes.contains { $0.groups.contains(group) } }
+
+    // MARK: Topics
+
+    /// Changes how many clients want a topic, and tells its leaders.
+    private mutating func count(
+        _ difference: Int, _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices
+    ) {
+        let (place, isNew) = topics.insert(kind, name.span, Topic())
+        if isNew { countTopic(1, kind, name, services) }
+        topics[kind, valueAt: place].wantedCount += difference
+        let count = UInt64(topics[kind, valueAt: place].wantedCount)
+        for group in Self.groups(of: kind, name, services.cluster) {
+            feeds.tell(group, .want, detail: kind.rawValue, number: count, name: name)
+        }
+    }
+
+    /// The client gets the topic's messages no more.
+    private mutating func leave(
+        _ kind: TopicKind, _ name: [UInt8], _ index: SessionIndex,
+        _ services: borrowing LoopServices
+    ) {
+        guard let place = topics[kind].index(of: name.span) else { return }
+        let position = topics[kind, valueAt: place].members.position(of: index) { $0 }
+        if topics[kind, valueAt: place].members.dropFirst(position).first == index {
+            topics[kind, valueAt: place].members.remove(at: position)
+        }
+        guard topics[kind, valueAt: place].wantedCount == 0,
+            topics[kind, valueAt: place].members.isEmpty
+        else { return }
+        topics.remove(kind, name.span)
+        countTopic(-1, kind, name, services)
+    }
+
+    private mutating func countTopic(
+        _ difference: Int, _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices
+    ) {
+        guard !Self.isWide(kind, name) else { return wideTopicCount += difference }
+        for group in Self.groups(of: kind, name, services.cluster) where feeds.has(group) {
+            feeds[group].topicCount += difference
+        }
+    }
+
+    /// Whether any shard may have something for the topic, and not its home alone.
+    private static func isWide(_ kind: TopicKind, _ name: [UInt8]) -> Bool {
+        kind == .pattern || kind == .prefix || kind == .channel && EventChannel.isOne(name.span)
+    }
+
+    private static func groups(
+        of kind: TopicKind, _ name: [UInt8], _ cluster: borrowing ClusterView
+    ) -> [GroupID] {
+        if isWide(kind, name) { return cluster.directory.shards.keys }
+        return cluster.directory.shard(of: SlotID(key: name.span)).map { [$0] } ?? []
+    }
+
+    /// The topics that a shard may have something for.
+    func topics(
+        of group: GroupID, _ cluster: borrowing ClusterView
+    ) -> [(kind: TopicKind, name: [UInt8], topic: Topic)] {
+        var found: [(kind: TopicKind, name: [UInt8], topic: Topic)] = []
+        for kind in TopicKind.allCases {
+            for item in topics[kind].items {
+                let home = cluster.directory.shard(of: SlotID(key: item.name.span))
+                guard home == group || Self.isWide(kind, item.name) else { continue }
+                found.append((kind, item.name, item.value))
+            }
+        }
+        return found
+    }
+}
+
+extension Array {
+    /// Where the element of a session is, or would be, in an array that is sorted by sessions.
+    func position(of session: SessionIndex, by key: (Element) -> SessionIndex) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if key(self[middle]) < session { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

@@ -1,0 +1,352 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+
+/// Pub/sub, `CLIENT TRACKING` and `MONITOR`: where their requests go, and how ``Subscribers`` and the audiences of shards
+/// reach each other.
+extension LoopCore {
+    // MARK: Requests
+
+    /// Does a request while clients are paused, or some listen. Otherwise none of this costs anything.
+    @inline(never)
+    mutating func screen(
+        _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
+        slot hint: SlotID?, row: inout Int, now: Moment
+    ) -> Disposition {
+        let (index, found) = (requester.session, row)
+        if services.connections.pause.kind != nil,
+            let pause = pause(holding: kind, from: index, now: now)
+        {
+            return .wait(.pause(pause))
+        }
+        guard subscribers.listens(index) || subscribers.monitors.areThere,
+            services.connections[index].hasSocket
+        else { return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now) }
+        if let error = refusal(ofListener: index, found, kind) {
+            return services.refuse(requester, error)
+        }
+        if let disposition = trackKeys(of: request, found, kind, for: requester, now: now) {
+            return disposition
+        }
+        let database = services.connections[index].database.number ?? 0
+        let disposition = dispatch(request, kind, for: requester, slot: hint, row: &row, now: now)
+        if case .wait = disposition { return disposition }
+        if subscribers.isTracked(index) { noteTracked(found, kind, of: index) }
+        if case .refused = disposition { return disposition }
+        if subscribers.monitors.areThere,
+            !services.executor.table.commands[found].flags.contains(.admin)
+        {
+            let line = Monitors.line(
+                of: request, database: database, address: services.connections.address(of: index),
+                now: now)
+            subscribers.show(line, isRelayed: false, using: &services)
+        }
+        return disposition
+    }
+
+    /// Whether a client is a subscriber in RESP2, where a reply could be taken for a message.
+    func takesMessagesOnly(_ index: SessionIndex) -> Bool {
+        services.connections[index].version == .two && subscribers.isSubscribed(index)
+    }
+
+    private func refusal(
+        ofListener index: SessionIndex, _ row: Int, _ kind: DispatchTable.Kind
+    ) -> CommandError? {
+        if kind.concernsShard, subscribers.listens(index), subscribers.clients[index].isMonitor {
+            return CommandError("ERR Replica can't interact with the keyspace")
+        }
+        guard takesMessagesOnly(index) else { return nil }
+        if case .session(let command) = kind,
+            Subscription(command) != nil || [.ping, .quit, .reset].contains(command)
+        {
+            return nil
+        }
+        return CommandError(
+            "ERR Can't execute '\(services.executor.table.commands[row].fullName)': only (P|S)SUBSCRIBE / "
+                + "(P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+    }
+
+    // MARK: Publishing
+
+    /// Has the home of a channel do `PUBLISH` or `SPUBLISH`.
+    @inline(never)
+    mutating func publish(
+        _ request: borrowing Request, _ row: Int, _ command: MessageCommand,
+        for requester: Requester, now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        let location = KeyLocation(sharded: SlotID(key: request[1]))
+        let isOwn = requester.sequence == nil
+        // Who gets the message must find what the client has written before.
+        guard
+            !isOwn || services.connections[index].hasNoPendingReplies
+                || services.connections[index].publishedEnd
+                    == services.connections[index].replies.next
+        else { return .wait(.replies) }
+        if isOwn, command == .publish, !services.connections[index].isStandaloneClient,
+            !leadsHere(location.slot, now: now)
+        {
+            // No client expects `MOVED` for it.
+            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+            let words = [request.copy(0), request.copy(1), request.copy(2)]
+            return split(
+                [Subrequest(location: location, words: words)], .same, row: row, for: index,
+                now: now)
+        }
+        let disposition = send(request, row, isWrite: true, at: location, for: requester, now: now)
+        if isOwn {
+            services.connections[index].publishedEnd = services.connections[index].replies.next
+        }
+        return disposition
+    }
+
+    /// Whether a message can be sent from this loop at once.
+    private mutating func leadsHere(_ slot: SlotID, now: Moment) -> Bool {
+        guard let shard = replicas.shard(of: slot) else { return false }
+        let view = replicas.view(of: shard, now: now)
+        return view.isLeader && !view.isTransferring && now.boot < view.readableUntil
+    }
+
+    // MARK: Subscribing
+
+    /// What `SUBSCRIBE` or one of its like does.
+    struct Subscription {
+        let kind: TopicKind
+        let isAdding: Bool
+
+        init?(_ command: SessionCommand) {
+            switch command {
+            case .subscribe, .unsubscribe: kind = .channel
+            case .psubscribe, .punsubscribe: kind = .pattern
+            case .ssubscribe, .sunsubscribe: kind = .shardChannel
+            default: return nil
+            }
+            isAdding = command == .subscribe || command == .psubscribe || command == .ssubscribe
+        }
+    }
+
+    mutating func subscribe(
+        _ subscription: Subscription, _ request: borrowing Request, for requester: Requester,
+        now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        guard services.cluster.directory.isFormed else {
+            return waitForLeader(.directory, for: requester, now: now)
+        }
+        let names = (1..<request.count).map { request.copy($0) }
+        if subscription.kind == .pattern, subscription.isAdding {
+            do throws(CommandError) {
+                for name in names { _ = try GlobPattern(argument: name.span) }
+            } catch {
+                return services.refuse(requester, error)
+            }
+        }
+        if subscription.kind == .shardChannel, !services.connections[index].isStandaloneClient,
+            let first = names.first
+        {
+            let slot = SlotID(key: first.span)
+            guard names.allSatisfy({ SlotID(key: $0.span) == slot }) else {
+                return services.refuse(requester, .crossSlot)
+            }
+            // A subscription outlives its leader, and is ended where it was made.
+            if subscription.isAdding,
+                let disposition = redirectIfElsewhere(slot, for: requester, now: now)
+            {
+                return disposition
+            }
+        }
+        subscribers.change(
+            subscription.kind, names, isAdding: subscription.isAdding,
+            for: services.connections.reserveReply(for: requester), now: now.boot, using: &services)
+        aimFeeds(onlyClosed: true, now: now)
+        return dispositionOfQuery(of: index)
+    }
+
+    /// `PUBSUB`.
+    mutating func takeCensus(
+        _ request: borrowing Request, row: Int, for requester: Requester, now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        do throws(CommandError) {
+            let census = try Census(request)
+            guard services.connections[index].isStandaloneClient else {
+                return run(.census(census), for: index, now: now)
+            }
+            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+            return take(
+                census.step(slots: shardLocations.map(\.slot)), row: row, for: index, now: now)
+        } catch {
+            return services.refuse(requester, error)
+        }
+    }
+
+    // MARK: Tracking
+
+    /// `CLIENT TRACKING`.
+    mutating func track(
+        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
+    ) -> Disposition {
+        let requester = Requester(index)
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        let options: TrackingOptions
+        do throws(CommandError) {
+            options = try TrackingOptions(request)
+            if options.isOn {
+                try options.check(after: subscribers.client(index)?.tracker?.options)
+            }
+        } catch {
+            return services.refuse(requester, error)
+        }
+        guard options.isOn else {
+            subscribers.stopTracking(index, using: &services)
+            let reply = services.connections.beginReply(to: requester)
+            services.connections.writer.ok()
+            services.endReply(reply)
+            return .executed
+        }
+        guard services.cluster.directory.level >= ApplyLevel.messages,
+            services.cluster.directory.isFormed
+        else {
+            return waitForLevel(ApplyLevel.messages, of: row, for: requester, now: now)
+        }
+        if options.redirect != nil { return run(.redirect(options), for: index, now: now) }
+        startTracking(
+            options, redirect: nil, for: services.connections.reserveReply(for: requester), now: now
+        )
+        return dispositionOfQuery(of: index)
+    }
+
+    /// Turns tracking on; `redirect` is the client that the options name, if the node has it.
+    mutating func startTracking(
+        _ options: TrackingOptions, redirect: NodeConnection?, for ticket: ReplyTicket, now: Moment
+    ) {
+        guard services.connections.session(ticket.session) != nil else { return }
+        guard options.redirect == nil || redirect != nil else {
+            return services.fail(ticket, TrackingOptions.noSuchClient.text)
+        }
+        subscribers.startTracking(
+            options, redirect: redirect, for: ticket, now: now.boot, using: &services)
+        aimFeeds(onlyClosed: true, now: now)
+    }
+
+    /// Has the leaders track the keys that a request is about to read.
+    ///
+    /// - Returns: `nil` when the request may go on.
+    private mutating func trackKeys(
+        of request: borrowing Request, _ row: Int, _ kind: DispatchTable.Kind,
+        for requester: Requester,
+        now: Moment
+    ) -> Disposition? {
+        let index = requester.session
+        guard subscribers.isTracked(index), subscribers.clients[index].tracker?.tracksReads == true
+        else { return nil }
+        var keys: [[UInt8]] = []
+        if case .session(.exec) = kind {
+            keys = subscribers.clients[index].tracker?.queuedKeys ?? []
+        } else if mayRead(row, kind) {
+            keys = (services.executor.table.rows[row].keys.indices(in: request) ?? []).map {
+                request.copy($0)
+            }
+            guard !services.connections[index].transaction.isOpen else {
+                subscribers.clients[index].tracker?.queuedKeys += keys
+                return nil
+            }
+        }
+        for key in keys {
+            let slot = services.connections[index].database.slot ?? SlotID(key: key.span)
+            guard let group = services.cluster.directory.shard(of: slot) else { continue }
+            guard let target = target(of: group, now: now) else {
+                return waitForLeader(group, for: requester, now: now)
+            }
+            // It gets `MOVED`.
+            if case .node = target, !services.connections[index].isStandaloneClient { continue }
+            subscribers.feeds.need(group, now: now.boot)
+            subscribers.aim(group, at: target, now: now.boot, using: &services)
+            guard subscribers.feeds[group].target == target else { return .wait(.leader(group)) }
+            subscribers.track(key, of: group, for: services.connections.reference(to: index))
+        }
+        if subscribers.feeds.hasUnsent { sendWishes(now: now) }
+        return nil
+    }
+
+    /// Whether a client may cache the reply to a command.
+    private func mayRead(_ row: Int, _ kind: DispatchTable.Kind) -> Bool {
+        if case .read = kind { return true }
+        return services.executor.table.rows[row].mayRunScript
+    }
+
+    /// Takes note of a tracked client's request, which is used up.
+    private mutating func noteTracked(
+        _ row: Int, _ kind: DispatchTable.Kind, of index: SessionIndex
+    ) {
+        var isRead = mayRead(row, kind)
+        if case .session(.exec) = kind { isRead = true }
+        if isRead {
+            subscribers.clients[index].tracker?.readsEnd = services.connections[index].replies.next
+            subscribers.clients[index].tracker?.hasNothingCached = false
+        }
+        guard !services.connections[index].transaction.isOpen else { return }
+        subscribers.clients[index].tracker?.queuedKeys = []
+        // As in Redis, `CLIENT CACHING` outlasts all subcommands of `CLIENT`.
+        if case .session(.client) = kind { return }
+        subscribers.clients[index].tracker?.isCachingTurned = false
+    }
+
+    // MARK: Feeds
+
+    /// Keeps the feeds at the leaders of their shards.
+    mutating func aimFeeds(onlyClosed: Bool = false, now: Moment) {
+        for group in subscribers.feeds.groups
+        where !onlyClosed || subscribers.feeds[group].target == nil {
+            subscribers.aim(group, at: target(of: group, now: now), now: now.boot, using: &services)
+        }
+    }
+
+    /// Sends what this loop's clients, and the audiences of its shards, have for each other and for others.
+    ///
+    /// - Returns: Whether there was something: clients may go on then.
+    mutating func exchangeMessages(now: Moment) -> Bool {
+        guard subscribers.isActive || replicas.hasAudience || announcements.hasUnsent else {
+            return false
+        }
+        let requests =
+            announcements.hasUnsent ? announcements.takeRequests(now: now, using: &services) : []
+        for (session, words, isNew) in requests {
+            if isNew { forwarding.open(session) }
+            use(words, of: session, now: now)
+        }
+        if subscribers.feeds.hasUnsent { sendWishes(now: now) }
+        let news = replicas.hasAudience ? replicas.takeNews() : []
+        for (address, chunk) in news { send(chunk, to: address, now: now) }
+        subscribers.sendInvalidations(using: &services)
+
+        return !requests.isEmpty || !news.isEmpty
+    }
+
+    private mutating func sendWishes(now: Moment) {
+        for (target, chunk) in subscribers.feeds.takeChunks() {
+            if case .here = target {
+                receive(chunk, from: services.outbox.ownAddress, now: now)
+            } else {
+                services.outbox.send(wishes: chunk, to: target)
+            }
+        }
+    }
+
+    /// Takes what a loop wants of a shard of this one.
+    mutating func receive(_ chunk: FeedChunk, from address: Audience.Address, now: Moment) {
+        if !replicas.receive(chunk, from: address, now: now) {
+            send(chunk.refusal, to: address, now: now)
+        }
+    }
+
+    private mutating func send(_ chunk: FeedChunk, to address: Audience.Address, now: Moment) {
+        if address == services.outbox.ownAddress {
+            subscribers.receive(chunk, isOwn: true, now: now.boot, using: &services)
+        } else if !services.outbox.send(news: chunk, to: address) {
+            replicas.forgetListeners(on: address.origin.node)
+        }
+    }
+}

@@ -1,0 +1,131 @@
+import Commands
+import Consensus
+import Keyspace
+import Primitives
+import RESP
+
+/// The ``Audience`` of each shard that is led here, and the messages that its entries publish.
+extension Replicas {
+    // MARK: Terms and time
+
+    /// The first entry of a term is applied.
+    mutating func beginTerm(
+        of entry: LogEntry, on shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let machine = shards[shard].machine
+        machine.audience.close(before: entry.term)
+        let known = services.cluster.leaders[shards[shard].group]
+        machine.recentChannels.beginTerm(
+            of: known?.term == entry.term ? known?.leader : nil, stamp: entry.stamp, now: now.boot)
+        guard machine.kind == .shard, shards[shard].isLeader, shards[shard].raft.term == entry.term
+        else { return }
+        machine.audience.eventClasses = eventClasses
+        machine.audience.open(entry.term, fault: services.settings.fault, now: now.boot)
+    }
+
+    mutating func adopt(_ classes: EventClasses) {
+        eventClasses = classes
+        for shard in shards.indices { shards[shard].machine.audience.eventClasses = classes }
+    }
+
+    mutating func tickAudiences(now: Moment, using services: inout LoopServices) {
+        for shard in shards.indices {
+            let machine = shards[shard].machine
+            if machine.audience.term != nil {
+                machine.audience.tick(isLeader: shards[shard].isLeader, now: now.boot)
+            }
+            if !machine.recentChannels.isEmpty {
+                doubtRecentChannels(of: shard, now: now, services)
+            }
+        }
+    }
+
+    /// What was sent to a node may be lost.
+    mutating func forgetListeners(on node: NodeID) {
+        for shard in shards.indices { shards[shard].machine.audience.forget(node) }
+    }
+
+    // MARK: Feeds
+
+    /// Takes a chunk of a loop's feed.
+    ///
+    /// - Returns: `false` when the shard isn't here.
+    mutating func receive(_ chunk: FeedChunk, from address: Audience.Address, now: Moment) -> Bool {
+        guard let shard = shardIndexes[chunk.group] else { return false }
+        let (machine, stamp) = (shards[shard].machine, shards[shard].appliedStamp)
+        hasAudience = true
+        machine.audience.receive(
+            chunk, from: address, isLeader: shards[shard].isLeader, now: now.boot
+        ) { key in
+            // The entries of a sharded stream are in other shards.
+            machine.keyspace.shardedStreamCount == 0
+                || machine.keyspace.locate(key, now: stamp).type != .sharding
+        }
+        return true
+    }
+
+    /// Hands out what the audiences are to be sent.
+    mutating func takeNews() -> [(address: Audience.Address, chunk: FeedChunk)] {
+        var news: [(address: Audience.Address, chunk: FeedChunk)] = []
+        hasAudience = false
+        for shard in shards.indices where shards[shard].machine.audience.isThere {
+            hasAudience = true
+            news += shards[shard].machine.audience.takeNews()
+        }
+        return news
+    }
+
+    // MARK: Writes
+
+    /// Ends the reply to a write of an entry while the shard is heard, and tells of what it has done.
+    @inline(never)
+    mutating func endHeardWrite(
+        _ reply: consuming OpenReply, for ticket: ReplyTicket?, stamp: Int64, on shard: ShardIndex,
+        now: Moment, using services: inout LoopServices
+    ) {
+        let machine = shards[shard].machine
+        machine.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
+        guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
+        var announcement = Announcement(messages: machine.loggedMessages, ticket: ticket)
+        machine.loggedMessages = []
+        guard ticket != nil || machine.audience.term != nil else {
+            for message in announcement.messages {
+                machine.recentChannels.add(message, stamp: stamp, now: now.boot)
+            }
+            return services.endReply(reply)
+        }
+        // What the client publishes next must come after these.
+        announcement.reply = Array(
+            services.connections.writer.bytes[services.connections.writer.replyStart...])
+        services.connections.cancelReply(reply)
+        add(.announces(announcement))
+    }
+
+    private func writer(
+        of ticket: ReplyTicket, _ services: borrowing LoopServices
+    ) -> (address: ForwardOrigin.Key, id: ConnectionID)? {
+        guard let session = services.connections.session(ticket.session) else { return nil }
+        if case .channel(let address) = services.connections[session].origin {
+            return (address.origin, address.key.connection)
+        }
+        let own = ForwardOrigin.Key(
+            node: services.settings.nodeID, loop: services.settings.loopIndex)
+        return (own, services.connections.id(of: session))
+    }
+
+    /// See ``RecentChannels``.
+    private mutating func doubtRecentChannels(
+        of shard: ShardIndex, now: Moment, _ services: borrowing LoopServices
+    ) {
+        let machine = shards[shard].machine
+        let (links, absent) = (services.outbox.bulkLinks, services.cluster.absentNodes)
+        let isLost = { (node: NodeID, since: Instant) in
+            absent.contains(node) || links[node].map { $0.boot > since } ?? true
+        }
+        let leads = shards[shard].isLeader && machine.audience.term == shards[shard].raft.term
+        let doubted = machine.recentChannels.sweep(
+            hasLeader: services.cluster.leaders[shards[shard].group]?.leader != nil,
+            stamp: shards[shard].appliedStamp, now: now.boot, isLost: leads ? isLost : nil)
+        for (kind, channel) in doubted { add(.doubts(channel, kind)) }
+    }
+}
