@@ -32,7 +32,9 @@ package enum Simulation {
         world.trace.record(.fault, at: 0, host: 0, text: "plan: \(plan)")
         var undecidedCount = 0
         live(in: world)
-        if isJudged, world.violations.isEmpty { undecidedCount = world.checkHistories() }
+        if isJudged, world.violations.isEmpty, !plan.isAboutMessages {
+            undecidedCount = world.checkHistories()
+        }
         for node in world.nodes {
             for host in node.process?.loops ?? [] { world.marks.add(host.core.counters) }
         }
@@ -44,7 +46,8 @@ package enum Simulation {
         world.marks.jointElections = world.majorities.jointElectionCount
         world.marks.jointCommits = world.majorities.jointCommitCount
         var report = SeedReport(seed: seed, plan: plan.description)
-        report.counts = world.workload.counts
+        report.counts = world.messages?.counts ?? world.workload.counts
+        report.messageMarks = world.messages?.marks
         report.marks = world.marks
         report.digest = world.trace.digest
         report.eventCount = world.trace.count
@@ -62,6 +65,7 @@ package enum Simulation {
     private static func live(in world: World) {
         found(world)
         guard let formedAt = world.formedAt, world.violations.isEmpty else { return }
+        if let messages = world.messages { return world.live(with: messages) }
         world.beginWork()
         var end = formedAt + SimulationPlan.duration
         while true {
@@ -174,20 +178,24 @@ extension World {
 
     /// The cluster is formed: the clients begin, and so does the trouble.
     func beginWork() {
+        beginTrouble()
+        withWorkload { workload, now, effects in
+            workload.pace = .steady(meanPause: calmPause)
+            workload.start(now: now, into: &effects)
+        }
+    }
+
+    func beginTrouble() {
         for (number, fault) in plan.faults.enumerated() {
             schedule(.fault(number), after: fault.time)
         }
         scheduleUpgrades()
-        changeScriptWorkLimit()
+        if !plan.isAboutMessages { changeScriptWorkLimit() }
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)
         }
         schedule(.errand, after: .milliseconds(500))
         if let time = plan.lossOfMajority { schedule(.step(.loseMajority), after: time) }
-        withWorkload { workload, now, effects in
-            workload.pace = .steady(meanPause: calmPause)
-            workload.start(now: now, into: &effects)
-        }
     }
 
     /// Ends all trouble: paths are whole, machines run, and clocks and disks are as planned.

@@ -2,11 +2,16 @@
 package struct SimulationBatch: Sendable {
     /// A batch of at least this many seeds must have reached every rare path.
     package static let representativeCount = 200
+    /// The same for the seeds that are about messages, and their paths.
+    package static let representativeMessageCount = 40
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
     package private(set) var counts = OperationCounts()
     package private(set) var marks = Marks()
+    /// How many of the seeds were about messages.
+    package private(set) var messageSeedCount = 0
+    package private(set) var messageMarks = MessageMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -29,6 +34,10 @@ package struct SimulationBatch: Sendable {
         seedCount += 1
         counts += report.counts
         marks += report.marks
+        if let reached = report.messageMarks {
+            messageSeedCount += 1
+            messageMarks += reached
+        }
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -48,6 +57,8 @@ package struct SimulationBatch: Sendable {
         seedCount += other.seedCount
         counts += other.counts
         marks += other.marks
+        messageSeedCount += other.messageSeedCount
+        messageMarks += other.messageMarks
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -58,6 +69,8 @@ package struct SimulationBatch: Sendable {
     /// A summary of the batch, for people.
     package var lines: [String] {
         let share = counts.total == 0 ? 0 : counts.done * 100 / counts.total
+        let paths = MessageMarks.Path.allCases.map { "\($0.rawValue) \(messageMarks[$0])" }
+        let ofMessages = messageSeedCount == 0 ? [] : ["judged: " + paths.joined(separator: ", ")]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
@@ -65,7 +78,7 @@ package struct SimulationBatch: Sendable {
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ]
+        ] + ofMessages
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -78,7 +91,10 @@ package struct SimulationBatch: Sendable {
         if counts.done * 2 < counts.total {
             faults.append("only \(counts.done) of \(counts.total) operations were done")
         }
-        guard seedCount >= Self.representativeCount else { return faults }
+        if messageSeedCount >= Self.representativeMessageCount {
+            faults += messageMarks.missing.map { "no seed reached: \($0)" }
+        }
+        guard seedCount - messageSeedCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
         if counts.unknown == 0 { faults.append("no operation had an unknown outcome") }
@@ -109,6 +125,8 @@ package struct SeedReport: Equatable, Sendable {
     package var plan: String
     package var counts = OperationCounts()
     package var marks = Marks()
+    /// Only of a seed that is about messages.
+    package var messageMarks: MessageMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
     package var eventCount = 0

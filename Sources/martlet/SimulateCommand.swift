@@ -14,11 +14,15 @@ struct SimulateCommand: ParsableCommand {
             Each seed is a whole life of a cluster: it is founded, works under faults, and heals. The \
             first seed and each tenth one after it run twice, and both runs must be equal. The exit \
             status is 0 when nothing was violated; with --bug it is 0 when the planted bug was found, \
-            by a seed that is clean without it, and the batch ends there.
+            by a seed that is clean without it, and the batch ends there. Seeds from \
+            \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking.
             """)
 
-    @Option(help: "The seeds to run, as FIRST..LAST, both included.")
-    var seeds: SeedRange = SeedRange(first: 1, last: 200)
+    @Option(
+        help:
+            "The seeds to run, as FIRST..LAST, both included. (default: the first 200; with --bug, of those that can show it)"
+    )
+    var seeds: SeedRange?
 
     @Option(help: "Run one seed and show what happened.")
     var replay: UInt64?
@@ -45,11 +49,16 @@ struct SimulateCommand: ParsableCommand {
 
     func run() throws {
         if listBugs {
-            for bug in PlantedBug.allCases { Console.print("\(bug.rawValue)  \(bug.summary)") }
+            for bug in PlantedBug.allCases {
+                let hint = bug.firstSeed == 1 ? "" : " (seeds from \(bug.firstSeed))"
+                Console.print("\(bug.rawValue)  \(bug.summary)\(hint)")
+            }
             return
         }
         if let replay { return try show(replay) }
-        let runner = SeedRunner(seeds: seeds, bug: bug)
+        let first = bug?.firstSeed ?? 1
+        let runner = SeedRunner(
+            seeds: seeds ?? SeedRange(first: first, last: first + 199), bug: bug)
         if digests {
             DispatchQueue.concurrentPerform(iterations: jobs) { _ in runner.collectDigests() }
             for (seed, digest) in runner.digests.sorted(by: { $0.key < $1.key }) {
@@ -89,7 +98,9 @@ struct SimulateCommand: ParsableCommand {
     private func judge(_ bug: PlantedBug, _ batch: SimulationBatch) throws {
         guard let seed = batch.tellingSeeds.min() else {
             Console.print("NOT FOUND \(bug.rawValue) in \(batch.seedCount) seeds")
-            if batch.seedCount < 500 { Console.print("Some bugs take --seeds 1..500.") }
+            if batch.seedCount < 500 {
+                Console.print("Some bugs take --seeds \(bug.firstSeed)..\(bug.firstSeed + 499).")
+            }
             throw ExitCode.failure
         }
         Console.print("\(bug.rawValue) found by seed \(seed), after \(batch.seedCount) seeds")
@@ -119,8 +130,6 @@ struct SeedRange: ExpressibleByArgument {
         else { return nil }
         self.init(first: first, last: last)
     }
-
-    var defaultValueDescription: String { "\(first)..\(last)" }
 }
 
 /// Hands seeds to threads and adds up their results.

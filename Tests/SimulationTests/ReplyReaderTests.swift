@@ -20,7 +20,14 @@ import Testing
         #expect(replies == Self.replies)
     }
 
-    @Test("refuses what is no reply", arguments: ["!x\r\n", ":x\r\n", "$-2\r\n", "\r\n"])
+    @Test("reads pushes, maps and null of RESP3 when it is told to")
+    func resp3() throws {
+        var reader = ReplyReader(acceptsRESP3: true)
+        reader.feed(.ascii(">2\r\n_\r\n%1\r\n:1\r\n:2\r\n"))
+        #expect(try reader.next() == .array([.null, .array([.integer(1), .integer(2)])]))
+    }
+
+    @Test("refuses what is no reply", arguments: ["_\r\n", "!x\r\n", ":x\r\n", "$-2\r\n", "\r\n"])
     func faults(text: String) {
         var reader = ReplyReader()
         reader.feed(.ascii(text))

@@ -94,6 +94,19 @@ import Testing
         #expect(batch.faults.contains("no operation had an unknown outcome"))
     }
 
+    @Test("a batch about messages must have reached their marks, and no others")
+    func messageMarks() {
+        var marks = MessageMarks()
+        for path in MessageMarks.Path.allCases where path != .expiry { marks[path] = 1 }
+        var batch = SimulationBatch()
+        for seed in 0..<SimulationBatch.representativeCount {
+            var next = report(UInt64(seed))
+            next.messageMarks = marks
+            batch.add(next)
+        }
+        #expect(batch.faults == ["no seed reached: events of expiry"])
+    }
+
     @Test("failures and second runs that differ are faults")
     func faults() {
         var batch = SimulationBatch()

@@ -52,6 +52,18 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case lowerScoreIgnored = "lower-score-ignored"
     case scriptOrderByAddress = "script-order-by-address"
     case scriptLimitByClock = "script-limit-by-clock"
+    case silentGap = "silent-gap"
+    case messagesReplayedTwice = "messages-replayed-twice"
+    case trackedKeysSurviveLeader = "tracked-keys-survive-leader"
+    case eventLeftOut = "event-left-out"
+
+    /// The first of the seeds whose clients can show it.
+    package var firstSeed: UInt64 {
+        let ofMessages: [Self] = [
+            .silentGap, .messagesReplayedTwice, .trackedKeysSurviveLeader, .eventLeftOut,
+        ]
+        return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
+    }
 
     /// What the bug does, in one line.
     package var summary: String {
@@ -112,6 +124,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .lowerScoreIgnored: "a member keeps its score when it is given a lower one"
         case .scriptOrderByAddress: "the order of a script's table goes by addresses that differ"
         case .scriptLimitByClock: "how much a script may do depends on the replica's clock"
+        case .silentGap: "subscribers stay connected when their channel's home is lost"
+        case .messagesReplayedTwice: "after a hand-over the new home repeats its first messages"
+        case .trackedKeysSurviveLeader: "tracked keys are not invalidated when their leader changes"
+        case .eventLeftOut: "some keyspace events are not told"
         }
     }
 
@@ -174,6 +190,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .lowerScoreIgnored: .node(.lowerScoreIgnored)
         case .scriptOrderByAddress: .node(.scriptOrderByAddress)
         case .scriptLimitByClock: .node(.scriptLimitByClock)
+        case .silentGap: .node(.silentGap)
+        case .messagesReplayedTwice: .node(.messagesReplayedTwice)
+        case .trackedKeysSurviveLeader: .node(.trackedKeysSurviveLeader)
+        case .eventLeftOut: .node(.eventLeftOut)
         }
     }
 

@@ -80,6 +80,12 @@ package struct SimulationPlan: Sendable {
     package static let clientCount = 8
     /// How long the faults go on.
     package static let duration: UInt64 = .seconds(25)
+    /// From this seed on, runs are about messages, keyspace events and tracking.
+    package static let firstMessageSeed: UInt64 = 1_000_001
+    /// How long the faults go on in those.
+    static let messageTroubleDuration: UInt64 = .seconds(14)
+
+    package var isAboutMessages: Bool { seed >= Self.firstMessageSeed }
 
     /// Draws the plan of `seed`.
     ///
@@ -157,6 +163,26 @@ package struct SimulationPlan: Sendable {
         weather.nanosecondsPerByte = generator.choice(of: [1, 10, 200, 1_000])
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
+        if isAboutMessages { adaptToMessages(&generator) }
+    }
+
+    /// A shorter run, with a calm beginning, and with more of the faults that cut a node off from a channel's home.
+    private mutating func adaptToMessages(_ generator: inout SeededGenerator) {
+        troublesFounding = false
+        lossOfMajority = nil
+        upgrades = []
+        partitionKinds = PartitionKind.withoutStreams
+        diskSpeed.stallPercent = 0
+        let old = kinds[1]
+        kinds[1] = generator.choice(of: [
+            .isolation, .oneWayCut, .linkCut, .silentLinks, .crash, .pause, .leaderHunt,
+            .transferThenDeafness,
+        ])
+        faults.removeAll { $0.time > Self.messageTroubleDuration - .seconds(2) }
+        for number in faults.indices where faults[number].kind == old {
+            faults[number].kind = kinds[1]
+        }
+        machineStops.removeAll { $0.time > Self.messageTroubleDuration }
     }
 
     /// One node after the other is upgraded. Before the last one is, another may go back for a while.
@@ -205,6 +231,7 @@ extension SimulationPlan: CustomStringConvertible {
             + (plainDatabaseZero.isSharded ? ", plain database 0 is sharded" : "")
             + (partitionKinds.contains(.stream) ? ", streams" : "")
             + (partitionKinds == PartitionKind.collections ? ", collections" : "")
+            + (isAboutMessages ? ", messages" : "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")
             + (upgrades.isEmpty ? "" : ", \(upgrades.count) upgrades")
             + (machineStops.isEmpty ? "" : ", machines are paused")

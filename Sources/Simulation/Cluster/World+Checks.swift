@@ -175,6 +175,7 @@ extension World {
                     .leader, at: now, host: life.node, UInt64(report.group.rawValue),
                     report.term.rawValue)
                 leaders[report.group] = KnownLeader(term: report.term, node: life.node)
+                leaderChanges.append((report.group, now))
             }
         case .directory(let state):
             let (hash, isInDoubt) = (state.stateHash(), isInDoubt(.directory, on: life.node))

@@ -30,6 +30,9 @@ extension World: WorkloadHost {
     }
 
     func wake(_ client: Int, _ token: UInt64) {
+        if let messages = messages(of: client) {
+            return tell(messages) { $0.wake(client, token: token) }
+        }
         withWorkload { workload, now, effects in
             workload.wake(client: client, token: token, now: now, into: &effects)
         }
@@ -77,6 +80,7 @@ extension World: WorkloadHost {
     func clientConnected(_ client: Int, _ id: StreamID) {
         guard clientStreams[client] == id, streams.isOpen(id) else { return }
         trace.record(.connection, at: now, host: host(of: client))
+        if let messages = messages(of: client) { return tell(messages) { $0.connected(client) } }
         withWorkload { workload, now, effects in
             workload.connected(client: client, now: now, into: &effects)
         }
@@ -104,6 +108,9 @@ extension World: WorkloadHost {
         trace.record(
             .clientBytes, at: now, host: host(of: client), UInt64(bytes.count),
             UInt64(crc32c(bytes.span)), detail: readable(bytes))
+        if let messages = messages(of: client) {
+            return tell(messages) { $0.received(client, bytes) }
+        }
         withWorkload { workload, now, effects in
             workload.received(client: client, bytes, now: now, into: &effects)
         }
@@ -112,6 +119,10 @@ extension World: WorkloadHost {
     func clientClosed(_ client: Int, _ id: StreamID) {
         guard clientStreams[client] == id else { return }
         clientStreams[client] = nil
+        if let messages = messages(of: client) {
+            trace.record(.connection, at: now, host: host(of: client), text: "closed")
+            return tell(messages) { $0.closed(client) }
+        }
         withWorkload { workload, now, effects in
             workload.closed(client: client, now: now, into: &effects)
         }
@@ -181,8 +192,10 @@ extension World: WorkloadHost {
     }
 
     func closeByServer(_ life: NodeLife, _ loop: Int, _ id: ConnectionID) {
-        guard let host = process(life)?.loops[loop], connection(life, loop, id) != nil else {
-            return
+        guard let host = process(life)?.loops[loop], let connection = connection(life, loop, id)
+        else { return }
+        if case .client(let client, _, _, _)? = purpose(of: connection.stream) {
+            messages(of: client)?.marks[.disconnection] += 1
         }
         host.connections[Int(id.index)]?.isClosing = true
         if !host.core.hasOutput(id) { end(life, loop, id) }

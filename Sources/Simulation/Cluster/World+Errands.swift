@@ -14,7 +14,8 @@ extension World {
         case 5: quarantineSomeReplicas()
         case 6: replaceSomeNode()
         case 7: spoilSomeReplica()
-        case 8: changeScriptWorkLimit()
+        // The scripts that publish must run to their end.
+        case 8 where !plan.isAboutMessages: changeScriptWorkLimit()
         default: writeToDirectory()
         }
     }

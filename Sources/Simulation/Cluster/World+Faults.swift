@@ -144,6 +144,7 @@ extension World {
     func beginBurst(for time: UInt64) {
         if now >= readingUntil { workload.pace = .steady(meanPause: .milliseconds(50)) }
         burstUntil = max(burstUntil, now + time)
+        messages?.burstUntil = burstUntil
         schedule(.step(.endOfBurst), after: time)
     }
 
@@ -183,7 +184,7 @@ extension World {
             cuts += [Cut(from: node, to: other), Cut(from: other, to: node)]
         }
         if random.chance(percent: 25) {
-            for client in 0..<SimulationPlan.clientCount {
+            for client in clientStreams.indices {
                 let host = nodes.count + client
                 cuts += [Cut(from: node, to: host), Cut(from: host, to: node)]
             }
@@ -257,6 +258,7 @@ extension World {
         guard nodes[node].process != nil, !nodes[node].isPaused else { return }
         trace.record(.process, at: now, host: node, text: "pause")
         nodes[node].isPaused = true
+        deliveryBound.pauses.append((node, now...now + time))
         schedule(.step(.resume(node: node)), after: time)
     }
 

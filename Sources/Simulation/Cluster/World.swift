@@ -23,6 +23,8 @@ final class World {
     var purposes: [StreamPurpose?] = []
 
     var workload: Workload
+    /// The clients of a run that is about messages; those of ``workload`` rest then.
+    var messages: MessageWorkload?
     /// The stream of each client, by client.
     var clientStreams: [StreamID?]
 
@@ -31,6 +33,7 @@ final class World {
     /// Whether it is of a replica that may hold what a majority has lost.
     var isDirectoryInDoubt = false
     var leaders = SortedMap<GroupID, KnownLeader>()
+    var leaderChanges: [(group: GroupID, time: UInt64)] = []
     /// What the newest leader of each group said last.
     var leaderStatuses = SortedMap<GroupID, GroupStatus>()
     var loss: Loss?
@@ -52,6 +55,7 @@ final class World {
     var majorities = MajorityHistory()
     var stamps = StampHistory()
     var directories: DirectoryHistory
+    var deliveryBound: DeliveryBound
     var violations: [String] = []
     var marks = Marks()
     /// Stretches of time in which the durability mode allows acknowledged writes to be lost.
@@ -84,11 +88,15 @@ final class World {
         // What the plan draws and what the run draws must not be the same numbers.
         random = SeededGenerator(seed: plan.seed ^ 0x4D41_5254_4C45_5400)
         trace = Trace(capacity: traceCapacity)
-        let hostCount = plan.nodeCount + SimulationPlan.clientCount
+        let clientCount =
+            SimulationPlan.clientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
+        let hostCount = plan.nodeCount + clientCount
         paths = Paths(hostCount: hostCount, weather: plan.weather, seed: random.next())
         streams = Streams(seed: random.next())
         directories = DirectoryHistory(nodeCount: plan.nodeCount)
-        clientStreams = Array(repeating: nil, count: SimulationPlan.clientCount)
+        clientStreams = Array(repeating: nil, count: clientCount)
+        // The slowest packet takes sixteen times the mean.
+        deliveryBound = DeliveryBound(inCalm: .milliseconds(60) + 16 * plan.weather.meanExtraDelay)
         var clientAddresses: [Address] = []
         for index in 0..<plan.nodeCount {
             let host = "10.0.0.\(index + 1)"
@@ -114,6 +122,10 @@ final class World {
         workload = Workload(
             clientCount: SimulationPlan.clientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
+            seed: random.next())
+        guard plan.isAboutMessages else { return }
+        messages = MessageWorkload(
+            nodeCount: plan.nodeCount, isPlainSharded: plan.plainDatabaseZero.isSharded,
             seed: random.next())
     }
 

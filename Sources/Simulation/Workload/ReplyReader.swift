@@ -2,8 +2,10 @@
 package struct ReplyReader: Sendable {
     private var bytes: [UInt8] = []
     private var offset = 0
+    private let acceptsRESP3: Bool
 
-    package init() {}
+    /// With `acceptsRESP3`, it also reads RESP3's null, and pushes and maps as arrays.
+    package init(acceptsRESP3: Bool = false) { self.acceptsRESP3 = acceptsRESP3 }
 
     package mutating func feed(_ more: [UInt8]) {
         if offset == bytes.count {
@@ -40,8 +42,11 @@ package struct ReplyReader: Sendable {
             guard bytes.count - position >= count + 2 else { return nil }
             defer { position += count + 2 }
             return .bulk(Array(bytes[position..<position + count]))
-        case UInt8(ascii: "*"):
-            let count = Int(try number(rest, position))
+        case UInt8(ascii: "_") where acceptsRESP3: return .null
+        case UInt8(ascii: "*"),
+            UInt8(ascii: ">") where acceptsRESP3,
+            UInt8(ascii: "%") where acceptsRESP3:
+            let count = Int(try number(rest, position)) * (type == UInt8(ascii: "%") ? 2 : 1)
             if count == -1 { return .null }
             guard count >= 0 else { throw ReplyFault(offset: position, byte: type) }
             var elements: [Reply] = []

@@ -1,0 +1,30 @@
+/// How long a node may take to tell a client of something, or else to disconnect it.
+struct DeliveryBound: Sendable {
+    /// While nothing is wrong: the time of one message, and of the turns at its ends.
+    var inCalm: UInt64
+    /// Otherwise: the 2 s after which a silent node is given up, and a second for slow clocks and ticks.
+    var inTrouble: UInt64 = .seconds(3)
+    /// When nothing was wrong. Leaders may have handed over.
+    var calms: [ClosedRange<UInt64>] = []
+    /// When nodes stood still, oldest first.
+    var pauses: [(node: Int, times: ClosedRange<UInt64>)] = []
+
+    /// By when `node` must have told its clients of what was done at `time`.
+    func deadline(after time: UInt64, on node: Int) -> UInt64 {
+        guard time != HistoryEntry.openEnd else { return time }
+        if calms.contains(where: { $0.contains(time) && $0.contains(time + inCalm) }) {
+            return time + inCalm
+        }
+        var deadline = time + inTrouble
+        for pause in pauses where pause.node == node && pause.times.overlaps(time...deadline) {
+            deadline = pause.times.upperBound + inTrouble
+        }
+        return deadline
+    }
+}
+
+/// A virtual time as the trace shows it.
+func timeText(_ time: UInt64) -> String {
+    guard time != HistoryEntry.openEnd else { return "no known time" }
+    return "\(time / .seconds(1))." + "\(time / 1_000 % 1_000_000 + 1_000_000)".dropFirst()
+}

@@ -1,0 +1,133 @@
+/// Judges what subscribers got: each channel has one order, and each subscription gets a run of it without a gap.
+struct MessageHistory {
+    /// A message that a client sent. Its text is its index among all of them.
+    struct Publication: Sendable {
+        var channel: String
+        var connection: Int
+        /// The key of the transaction or script that it is a part of.
+        var key: String?
+        var sent: UInt64
+        /// When it was answered without an error.
+        var answered = HistoryEntry.openEnd
+        /// Whether it took place. `nil`: unknown. Of a transaction, its key tells in the end.
+        var isDone: Bool?
+
+        var isAnswered: Bool { answered != HistoryEntry.openEnd }
+    }
+
+    var publications: [Publication]
+    var subscribers: [SubscriberRecord]
+    var bound: DeliveryBound
+    /// From when on nothing was under way any more.
+    var settledAt: UInt64
+
+    /// Which message came right after which, and to whom.
+    private struct Neighbour {
+        var message: Int
+        var subscriber: Int
+    }
+
+    /// The first thing that is wrong.
+    var fault: String? {
+        var channels: [String] = []
+        for publication in publications where !channels.contains(publication.channel) {
+            channels.append(publication.channel)
+        }
+        if let fault = subscribers.lazy.compactMap(unpublishedFault).first { return fault }
+        return channels.lazy.compactMap(fault(on:)).first
+    }
+
+    private func unpublishedFault(of subscriber: SubscriberRecord) -> String? {
+        if let fault = subscriber.strayFault { return fault }
+        for delivery in subscriber.deliveries {
+            guard let message = Int(delivery.text), publications.indices.contains(message),
+                publications[message].channel == delivery.subject
+            else {
+                return
+                    "\(subscriber) got \(delivery.text), which nobody sent to \(delivery.subject)"
+            }
+            if publications[message].isDone == false {
+                return "\(subscriber) got \(text(message)), which was refused or never committed"
+            }
+        }
+        return nil
+    }
+
+    private func fault(on channel: String) -> String? {
+        let messages = publications.indices.filter { publications[$0].channel == channel }
+        var successors = [Neighbour?](repeating: nil, count: publications.count)
+        var predecessors = successors
+        for (number, subscriber) in subscribers.enumerated() where subscriber.covers(channel) {
+            let run = subscriber.deliveries.filter { $0.subject == channel }
+                .compactMap { Int($0.text) }
+            if let fault = fault(in: run, of: subscriber, among: messages) { return fault }
+            for (first, second) in zip(run, run.dropFirst()) {
+                if let other = successors[first], other.message != second {
+                    return "after \(text(first)), \(subscriber) got \(text(second)), and "
+                        + "\(subscribers[other.subscriber]) got \(text(other.message))"
+                }
+                if let other = predecessors[second], other.message != first {
+                    return "before \(text(second)), \(subscriber) got \(text(first)), and "
+                        + "\(subscribers[other.subscriber]) got \(text(other.message))"
+                }
+                successors[first] = Neighbour(message: second, subscriber: number)
+                predecessors[second] = Neighbour(message: first, subscriber: number)
+            }
+        }
+        // Each message has one neighbour on each side at most. What no first message leads to lies on a circle.
+        for first in messages where predecessors[first] == nil {
+            var message = first
+            while let next = successors[message].take() { message = next.message }
+        }
+        return messages.first { successors[$0] != nil }.map {
+            "subscribers got \(text($0)) both before and after others"
+        }
+    }
+
+    private func fault(in run: [Int], of subscriber: SubscriberRecord, among messages: [Int])
+        -> String?
+    {
+        for (place, message) in run.enumerated() {
+            for earlier in run[..<place] {
+                if earlier == message { return "\(subscriber) got \(text(message)) twice" }
+                if precedes(message, earlier) {
+                    return "\(subscriber) got \(text(earlier)) before \(text(message))"
+                }
+            }
+        }
+        for message in messages
+        where publications[message].isDone == true && !run.contains(message) {
+            let publication = publications[message]
+            guard
+                publication.sent > subscriber.confirmed
+                    || run.contains(where: { precedes($0, message) })
+            else { continue }
+            if let later = run.first(where: { precedes(message, $0) }) {
+                return "\(subscriber) got \(text(later)), but not \(text(message))"
+            }
+            let done = min(publication.answered, settledAt)
+            if bound.deadline(after: done, on: subscriber.node) < subscriber.aliveAt {
+                return "\(subscriber) was still connected at \(timeText(subscriber.aliveAt)), "
+                    + "without \(text(message))"
+            }
+        }
+        return nil
+    }
+
+    /// Whether the clients know that `first` is before `second` in the channel's order.
+    private func precedes(_ first: Int, _ second: Int) -> Bool {
+        let (one, other) = (publications[first], publications[second])
+        guard one.isAnswered else { return false }
+        if one.answered < other.sent { return true }
+        // The transactions of a pipeline may be on different shards, which have no common order.
+        let isSideBySide = one.key != nil && other.key != nil && one.key != other.key
+        return one.connection == other.connection && first < second && !isSideBySide
+    }
+
+    private func text(_ message: Int) -> String {
+        let publication = publications[message]
+        return "message \(message) of \(publication.channel) (connection \(publication.connection)"
+            + (publication.key.map { ", with a write of \($0)" } ?? "")
+            + ", sent at \(timeText(publication.sent)), answered at \(timeText(publication.answered)))"
+    }
+}

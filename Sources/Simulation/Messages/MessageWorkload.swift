@@ -1,0 +1,201 @@
+import Node
+import Primitives
+import RESP
+
+/// Clients that publish, subscribe, listen to keyspace events and cache what they read, on any node and both listeners.
+///
+/// Each write appends its number to one of a few keys. So a key's length is its version, and its last value tells which
+/// writes were committed and in what order, also of those that were never answered.
+final class MessageWorkload {
+    /// A request, transaction or script that changes one key.
+    struct Write: Sendable {
+        var key: String
+        /// The keyspace events that it causes at once.
+        var events: [String]
+        /// The numbers of what it publishes.
+        var messages: Range<Int>
+        var sent: UInt64
+        var answered = HistoryEntry.openEnd
+        var isRefused = false
+    }
+
+    static let roles: [MessageClient.Role] = [
+        .writer, .writer, .writer, .subscriber, .subscriber, .subscriber, .subscriber,
+        .eventSubscriber, .eventSubscriber, .tracker, .tracker, .tracker, .inspector,
+    ]
+    static let channels = ["c0", "c1", "c2"]
+    /// Keys that begin with `k` are sharded, those with `w` are in whole database 1. After that letter, keys that expire
+    /// have an `x` and the number of their only write.
+    static let shardedKeys = ["k0", "k1", "k2"]
+    static let wholeKeys = ["w0", "w1"]
+
+    let clients: [MessageClient]
+    let nodeCount: Int
+    /// Whether plain clients reach the sharded database.
+    let isPlainSharded: Bool
+    var generator: SeededGenerator
+    private(set) var now: UInt64 = 0
+    private var effects: [Workload.Effect] = []
+    private var connectionCount = 0
+
+    /// Whether nothing is wrong, so that nobody may be disconnected and no outcome unknown.
+    var isCalm = false
+    /// Whether clients begin nothing new. They still send `PING`.
+    var isQuiet = false
+    /// Until when writers send more.
+    var burstUntil: UInt64 = 0
+    /// What the inspector still has to get an answer to, and the answers so far.
+    var inspections: [[String]] = []
+    var inspected: [Reply] = []
+
+    var writes: [Write] = []
+    var publications: [MessageHistory.Publication] = []
+    var records: [SubscriberRecord] = []
+    var tracking = TrackingHistory()
+    var counts = OperationCounts()
+    var marks = MessageMarks()
+    /// What no server may do, whatever else has happened.
+    var faults: [String] = []
+
+    /// Its clients have the numbers after those of ``Workload``.
+    init(nodeCount: Int, isPlainSharded: Bool, seed: UInt64) {
+        clients = Self.roles.enumerated().map {
+            MessageClient(number: SimulationPlan.clientCount + $0.offset, role: $0.element)
+        }
+        self.nodeCount = nodeCount
+        self.isPlainSharded = isPlainSharded
+        generator = SeededGenerator(seed: seed)
+    }
+
+    /// Whether no write waits for its reply.
+    var isIdle: Bool {
+        clients.allSatisfy { $0.role != .writer || $0.connection?.pending.isEmpty ?? true }
+    }
+
+    /// Calls `body` at a virtual time, and returns what the world must do then.
+    func step(at time: UInt64, _ body: (MessageWorkload) -> Void) -> [Workload.Effect] {
+        now = time
+        body(self)
+        defer { effects = [] }
+        return effects
+    }
+
+    // MARK: Events
+
+    func start(where isChosen: (MessageClient.Role) -> Bool) {
+        for client in clients where isChosen(client.role) { pause(client) }
+    }
+
+    func wake(_ number: Int, token: UInt64) {
+        let client = client(number)
+        guard client.token == token else { return }
+        guard let connection = client.connection else { return connect(client) }
+        // Subscribers outwait the node, which gives up after 5 s.
+        let patience: UInt64 = client.role == .writer ? .seconds(3) : .seconds(7)
+        if !connection.isOpen || now - (connection.pending.first?.sent ?? now) > patience {
+            if isCalm { complain(client, "waits in vain while nothing is wrong") }
+            return disconnect(client)
+        }
+        pause(client)
+        act(client, connection)
+    }
+
+    func connected(_ number: Int) {
+        let client = client(number)
+        client.connection?.isOpen = true
+        guard let connection = client.connection else { return }
+        pause(client)
+        greet(client, connection)
+    }
+
+    /// The connection is gone, or could not be made.
+    func closed(_ number: Int) {
+        let client = client(number)
+        if isCalm, client.connection?.isOpen == true {
+            complain(client, "is disconnected while nothing is wrong")
+        }
+        forgetConnection(client)
+    }
+
+    func received(_ number: Int, _ bytes: [UInt8]) {
+        let client = client(number)
+        client.connection?.reader.feed(bytes)
+        do {
+            while let reply = try client.connection?.reader.next() { take(reply, client) }
+        } catch {
+            complain(client, "received bytes that are not RESP: \(error)")
+            disconnect(client)
+        }
+    }
+
+    // MARK: Connections
+
+    func send(
+        _ requests: [(words: [String], purpose: MessageClient.Purpose)], _ client: MessageClient
+    ) {
+        var bytes: [UInt8] = []
+        for request in requests {
+            bytes.append(request: request.words.map { .ascii($0) })
+            client.connection?.pending.append((request.purpose, now))
+        }
+        if !bytes.isEmpty { effects.append(.send(client: client.number, bytes)) }
+    }
+
+    func disconnect(_ client: MessageClient) {
+        effects.append(.disconnect(client: client.number))
+        forgetConnection(client)
+    }
+
+    func complain(_ client: MessageClient, _ text: String) {
+        faults.append("at \(timeText(now)), \(name(of: client)) \(text)")
+    }
+
+    /// With the numbers that the trace has for hosts.
+    func name(of client: MessageClient) -> String {
+        let place = client.connection.map { " on the \($0.listener) listener of host \($0.node)" }
+        return "host \(nodeCount + client.number)" + (place ?? "")
+    }
+
+    private func client(_ number: Int) -> MessageClient {
+        clients[number - SimulationPlan.clientCount]
+    }
+
+    private func connect(_ client: MessageClient) {
+        var isSharded = generator.chance(percent: 60)
+        if client.role == .inspector {
+            guard let next = inspections.first else { return }
+            isSharded = !Self.wholeKeys.contains(next[1])
+        } else if isQuiet {
+            return
+        }
+        let isPlain = !isSharded || isPlainSharded && generator.chance(percent: 60)
+        connectionCount += 1
+        let connection = MessageClient.Connection(
+            number: connectionCount, node: generator.below(nodeCount),
+            listener: isPlain ? .plain : .cluster, isSharded: isSharded)
+        client.connection = connection
+        effects.append(.connect(client: client.number, node: connection.node, connection.listener))
+        setWake(client, after: .milliseconds(700))
+    }
+
+    private func forgetConnection(_ client: MessageClient) {
+        for case (.write, _) in client.connection?.pending ?? [] { counts.unknown += 1 }
+        client.connection = nil
+        setWake(client, after: generator.time(in: .milliseconds(1)...(.milliseconds(80))))
+    }
+
+    private func pause(_ client: MessageClient) {
+        let longest =
+            switch client.role {
+            case .writer: now < burstUntil ? 120 : 400
+            case .tracker: 200
+            case .subscriber, .eventSubscriber, .inspector: 500
+            }
+        setWake(client, after: generator.time(in: 1...(.milliseconds(longest))))
+    }
+
+    private func setWake(_ client: MessageClient, after delay: UInt64) {
+        client.token += 1
+        effects.append(.wake(client: client.number, at: now + delay, token: client.token))
+    }
+}

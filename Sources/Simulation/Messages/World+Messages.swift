@@ -1,0 +1,108 @@
+import Primitives
+import Topology
+
+/// The run of a seed that is about messages: calm, faults, and calm again. In calm, leaders hand over.
+extension World {
+    /// The clients of ``MessageWorkload``, if `client` is one of them.
+    func messages(of client: Int) -> MessageWorkload? {
+        client < SimulationPlan.clientCount ? nil : messages
+    }
+
+    /// Tells the clients something, and does what follows from it.
+    func tell(_ messages: MessageWorkload, _ body: (MessageWorkload) -> Void) {
+        for effect in messages.step(at: now, body) { perform(effect) }
+    }
+
+    /// Runs from the founding to the end, and judges.
+    func live(with messages: MessageWorkload) {
+        guard wait(until: { isWhole }, "not all nodes have joined"),
+            inspect([["CONFIG", "SET", "notify-keyspace-events", "KEA"]], messages) != nil
+        else { return }
+        run(until: now + .seconds(1))
+        tell(messages) { $0.start { $0 != .inspector } }
+        calm(messages) { handOver(count: 6) }
+
+        beginTrouble()
+        run(until: now + SimulationPlan.messageTroubleDuration)
+        heal()
+        run(until: now + Simulation.healingBound)
+        guard wait(until: { isWhole }, "replicas are still on their way") else { return }
+        // Who has waited for a node that just left has given it up by then.
+        run(until: now + deliveryBound.inTrouble)
+
+        var values: [Reply]?
+        calm(messages) {
+            handOver(count: 3)
+            messages.isQuiet = true
+            workload.pace = .quiet
+            guard wait(until: { messages.isIdle }, "writers wait for replies") else { return }
+            run(until: now + .seconds(1))
+            settledAt = now
+            let keys = MessageWorkload.shardedKeys + MessageWorkload.wholeKeys
+            values = inspect(keys.map { ["GET", $0] }, messages)
+            // Each subscriber sends another `PING`.
+            run(until: max(now, settledAt + .seconds(1)))
+        }
+        guard isJudged, let values, violations.isEmpty else { return }
+        let found = messages.judge(
+            values: allowedLosses.isEmpty ? values.compactMap(\.text) : nil, bound: deliveryBound,
+            settledAt: settledAt)
+        for fault in found { violate(fault) }
+        messages.markLeaderChanges(leaderChangeTimes)
+    }
+
+    /// Whether all nodes are members at the newest level, and no replica is moving.
+    private var isWhole: Bool {
+        isFormed && !isMoving && unraisedLevel == nil
+            && nodes.allSatisfy { node in
+                node.isGone || node.process.map { directory.nodes[$0.nodeID] != nil } ?? false
+            }
+    }
+
+    private func wait(until isReached: () -> Bool, _ complaint: String) -> Bool {
+        let limit = now + Simulation.movingBound
+        while !isReached(), violations.isEmpty {
+            if now > limit { violate("after a long calm, \(complaint)") }
+            run(until: now + .milliseconds(100))
+        }
+        return violations.isEmpty
+    }
+
+    /// The replies to `requests`, each of which is tried until it succeeds.
+    private func inspect(_ requests: [[String]], _ messages: MessageWorkload) -> [Reply]? {
+        (messages.inspections, messages.inspected) = (requests, [])
+        tell(messages) { $0.start { $0 == .inspector } }
+        let isDone = wait(until: { messages.inspections.isEmpty }, "one of \(requests) still fails")
+        return isDone ? messages.inspected : nil
+    }
+
+    private func calm(_ messages: MessageWorkload, during body: () -> Void) {
+        let start = now
+        trace.record(.fault, at: now, host: 0, text: "calm begins")
+        messages.isCalm = true
+        body()
+        messages.isCalm = false
+        trace.record(.fault, at: now, host: 0, text: "calm ends")
+        deliveryBound.calms.append(start...now)
+    }
+
+    private func handOver(count: Int) {
+        messages?.burstUntil = now + UInt64(count) * .milliseconds(400)
+        for _ in 0..<count {
+            run(until: now + .milliseconds(200))
+            let group = random.choice(of: directory.shards.keys)
+            if let leader = leaders[group], let target = otherMember(of: group, than: leader.node) {
+                transfer(group, from: leader.node, to: target)
+            }
+            run(until: now + .milliseconds(200))
+        }
+    }
+
+    /// When the shard of a channel or key got another leader.
+    private func leaderChangeTimes(_ subject: String) -> [UInt64] {
+        let name = [UInt8].ascii(subject)
+        let wholeSlot = subject.hasPrefix("w") ? DatabaseID.whole(1).slot : nil
+        let shard = directory.slotTable.range(of: wholeSlot ?? SlotID(key: name.span))?.shard
+        return leaderChanges.filter { $0.group == shard }.map(\.time)
+    }
+}
