@@ -378,7 +378,7 @@ final class LoopShell {
     private func continueDisconnecting(now: Moment) {
         guard let disconnectingSince, !hasDisconnected else { return }
         let waited = now.boot.milliseconds(since: disconnectingSince)
-        var isDone = true
+        var isDone = !core.owesMessages || waited >= Self.messageMilliseconds
         for case let client? in clients {
             if client.finishedAt == nil,
                 core.owesNothing(client.id) && !client.connection.isFlushing
@@ -427,6 +427,8 @@ final class LoopShell {
     /// How long a connection is kept after its end was sent, for clients that are still sending: closing it
     /// then would destroy replies that they have not read.
     private static let lingerMilliseconds = 300
+    /// How long it may take to tell other nodes all that their subscribers must hear from this one.
+    private static let messageMilliseconds = 1000
     private static let stopMilliseconds = 5000
 
     /// Whether nothing is taken from clients any more.

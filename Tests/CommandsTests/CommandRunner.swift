@@ -91,6 +91,7 @@ struct CommandRunner: ~Copyable {
         case .write(let body, let peek, _, _):
             try write(body, peek, request, &context, &reply)
         case .script: reply.error("ERR the runner has no scripts")
+        case .message: reply.error("ERR the runner has no channels")
         case .session(let session):
             guard session == .backupWrite, case .write(let body)? = command.wholeBody else {
                 return try run(session, request, &reply)

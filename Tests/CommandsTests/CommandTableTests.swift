@@ -36,7 +36,8 @@ import Testing
         case .read: #expect(command.flags.contains(.readonly) && hasKeys)
         case .write: #expect(command.flags.contains(.write) && hasKeys)
         case .script: #expect(hasKeys)
-        case .session: #expect(!hasKeys || name == "watch")
+        case .message: #expect(command.flags.contains(.pubsub))
+        case .session: #expect(!hasKeys || name == "watch" || command.flags.contains(.pubsub))
         }
     }
 

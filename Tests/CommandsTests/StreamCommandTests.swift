@@ -28,7 +28,7 @@ import Testing
             let isFinal = try peek?(runner.keyspace, request, &peekContext, &peeked) ?? false
             try body(&runner.keyspace, request, &context, &reply)
             #expect(!isFinal || context.report.wait == nil, "a peek can't wait")
-        case .session, .script: Issue.record("\(line) is the node's")
+        case .session, .script, .message: Issue.record("\(line) is the node's")
         }
         return (String(decoding: reply.bytes, as: UTF8.self), context.report.wait)
     }

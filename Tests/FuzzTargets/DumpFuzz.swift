@@ -82,7 +82,7 @@ enum DumpFuzz {
             switch (command.subcommand(request[1]) ?? command).body {
             case .read(let body): try body(keyspace, request, &context, &reply)
             case .write(let body, _, _, _): try body(&keyspace, request, &context, &reply)
-            case .session, .script: preconditionFailure("a command of the node: \(line)")
+            case .session, .script, .message: preconditionFailure("a command of the node: \(line)")
             }
         } catch {
             reply.error(error.text)

@@ -90,7 +90,14 @@ enum FrameFuzz {
                 ForwardFrame.append(
                     request: body.span.extracting(range), at: target, version: version, of: key,
                     place, occasion, to: &bytes)
-            case .closed, .reply, .wishes, .news: return
+            case .closed, .reply: return
+            case .wishes(let chunk), .news(let chunk):
+                // Nobody reads the connection that such an item names.
+                ForwardFrame.append(.news, chunk, to: &bytes)
+                try expect(
+                    bytes[(start + 9)...] == body[start + 9..<bytes.count],
+                    "a chunk at \(start) is written otherwise")
+                continue
             case .refusal(let key, let place):
                 ForwardFrame.append(refusalFrom: place, of: key, to: &bytes)
             case .waits(let key, let place, let waiter, let range):

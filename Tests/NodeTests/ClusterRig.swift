@@ -30,6 +30,8 @@ final class ClusterRig {
         var stops: [StopReason] = []
         /// Clients from which nothing is read.
         var paused: Set<ConnectionID> = []
+        /// For each loop the clients that it has closed.
+        var closed: [Int: Set<ConnectionID>] = [:]
         /// Whether there is no room for new files, nor for more in those of snapshots.
         var isDiskFull = false
         /// Whether disk requests are left undone.
@@ -340,6 +342,11 @@ final class ClusterRig {
     /// Whether the node reads nothing from a client, and so doesn't see its end.
     func isPaused(_ client: Client) -> Bool { machines[client.node].paused.contains(client.id) }
 
+    /// Whether the node has closed the connection.
+    func isClosed(_ client: Client) -> Bool {
+        machines[client.node].closed[client.loop]?.contains(client.id) ?? false
+    }
+
     func disconnect(_ client: Client) {
         core(client.node, loop: client.loop).core.clientClosed(client.id, now: now)
         settle()
@@ -431,7 +438,9 @@ final class ClusterRig {
         case .log(_, let text): machines[node].log.append(text)
         case .pauseClient(let id): machines[node].paused.insert(id)
         case .resumeClient(let id): machines[node].paused.remove(id)
-        case .post, .closeClient, .dropClient: break
+        case .closeClient(let id), .dropClient(let id):
+            machines[node].closed[loop, default: []].insert(id)
+        case .post: break
         }
     }
 

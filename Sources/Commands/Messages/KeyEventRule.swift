@@ -13,6 +13,8 @@ package enum KeyEventRule: Sendable {
     /// The same for a destination that counts as `new` even if it was there.
     case replace(String)
     case rename
+    /// `ltrim`, even if nothing is removed.
+    case trim
     case moveElement
     case moveMember
     /// A word behind the keys says from which end.
@@ -86,6 +88,7 @@ package enum KeyEventRule: Sendable {
         case "blpop", "brpop", "bzpopmin", "bzpopmax": .change(String(name.dropFirst()), eventClass)
         case "lmove", "blmove", "rpoplpush", "brpoplpush": .moveElement
         case "lmpop", "blmpop", "zmpop", "bzmpop": .popOfSeveral
+        case "ltrim": .trim
         case "smove": .moveMember
         case "zadd": .addScores
         case "geoadd": .change("zadd", eventClass)
@@ -108,5 +111,31 @@ package enum KeyEventRule: Sendable {
             .consumers
         default: name.hasPrefix("stream.") ? .change(name, .module) : .none
         }
+    }
+}
+
+/// Which keys of a command have the event `keymiss` when they are absent.
+package enum MissRule: Sendable {
+    case none
+    case all
+    case first
+    case allButFirst
+    /// The first, if the request has the option `GET`.
+    case firstWithGet
+
+    package init(of command: Command) {
+        self =
+            switch command.fullName {
+            case let name where name.hasPrefix("object") || name.hasPrefix("memory"): .none
+            case "getset", "getdel", "getex", "copy", "sort", "georadius", "georadiusbymember":
+                .first
+            case "set": .firstWithGet
+            case "pfmerge": .all
+            case let name where name == "bitop" || name.hasSuffix("store") && name != "restore":
+                .allButFirst
+            default:
+                command.flags.contains(.readonly) && command.documentation.group != .scripting
+                    ? .all : .none
+            }
     }
 }

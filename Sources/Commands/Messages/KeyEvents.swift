@@ -68,7 +68,7 @@ package struct KeyEvents {
     package consuming func events(
         after request: borrowing Request, in keyspace: borrowing Keyspace
     ) -> [Event] {
-        guard !named.isEmpty, !keyspace.changes.isEmpty else { return [] }
+        if case .trim = rule, let key = named.first { keys[key].isChanged = true }
         keyspace.changes.forEach { _, key in
             if let index = position(of: [UInt8](copying: key)) { keys[index].isChanged = true }
         }
@@ -99,13 +99,21 @@ package struct KeyEvents {
         return events
     }
 
-    /// The events of a read: `keymiss` for each key that is absent.
+    /// `keymiss` for each key that a command reads and that is absent.
     package static func events(
-        ofRead request: borrowing Request, _ positions: KeyPositions,
+        ofMisses request: borrowing Request, _ positions: KeyPositions, _ rule: MissRule,
         in keyspace: borrowing Keyspace, now: Int64
     ) -> [Event] {
         var events: [Event] = []
-        for index in positions.indices(in: request) ?? []
+        var indices = (positions.indices(in: request) ?? [])[...]
+        switch rule {
+        case .all: break
+        case .first: indices = indices.prefix(1)
+        case .firstWithGet where Self.has("get", in: request, from: 3): break
+        case .allButFirst: indices = indices.dropFirst()
+        case .none, .firstWithGet: return []
+        }
+        for index in indices
         where !keyspace.locate(request[index], now: now).isPresent
             && !PartitionKey.isOne(request[index])
         {
@@ -123,7 +131,7 @@ package struct KeyEvents {
         case .none: break
         case .change(let name, let eventClass): change(name, eventClass, first)
         case .set:
-            let keepsDeadline = has("keepttl", in: request, from: lastKeyIndex + 2)
+            let keepsDeadline = Self.has("keepttl", in: request, from: lastKeyIndex + 2)
             for key in changed { set("set", key, setsDeadline: !keepsDeadline) }
         case .delete: for key in changed { deleteIfGone(key) }
         case .deadline: changeDeadline(of: first)
@@ -134,6 +142,7 @@ package struct KeyEvents {
             add("new", .new, last)
             add("rename_from", .generic, named[0])
             add("rename_to", .generic, last)
+        case .trim: change("ltrim", .list, first)
         case .moveElement:
             let hasEnds = request.count > 4
             let isToLeft = !hasEnds || request[4].equalsIgnoringCase("left")
@@ -146,7 +155,7 @@ package struct KeyEvents {
         case .addScores: change(addsToScore(request) ? "zincr" : "zadd", .sortedSet, first)
         case .incrementWithDeadline:
             set(
-                has("byfloat", in: request, from: 2) ? "incrbyfloat" : "incrby", first,
+                Self.has("byfloat", in: request, from: 2) ? "incrbyfloat" : "incrby", first,
                 setsDeadline: keys[first].after.deadline != keys[first].before.deadline)
         case .fieldDeadlines, .setFields: changeFields(of: first, request)
         case .addEntry, .removeEntries, .destroyGroup, .consumers:
@@ -211,13 +220,13 @@ package struct KeyEvents {
         }
         let isShorter = keys[key].after.elementCount < keys[key].before.elementCount
         guard case .setFields = rule else {
-            let persists = has("persist", in: request, from: 2, before: options)
+            let persists = Self.has("persist", in: request, from: 2, before: options)
             return change(isShorter ? "hdel" : persists ? "hpersist" : "hexpire", .hash, key)
         }
         guard !isShorter, keys[key].after.isPresent else { return change("hdel", .hash, key) }
         tell("hset", .hash, key)
         for unit in ["ex", "px", "exat", "pxat"]
-        where has(unit, in: request, from: 2, before: options) {
+        where Self.has(unit, in: request, from: 2, before: options) {
             add("hexpire", .hash, key)
         }
     }
@@ -299,7 +308,7 @@ package struct KeyEvents {
         return low < keys.count && keys[low].name == name ? low : nil
     }
 
-    private func has(
+    private static func has(
         _ word: String, in request: borrowing Request, from start: Int, before end: Int = .max
     ) -> Bool {
         for index in start..<max(start, min(end, request.count))

@@ -64,7 +64,9 @@ package struct TrackingOptions: Sendable {
         if isBroadcast, optsIn || optsOut {
             throw CommandError("ERR OPTIN and OPTOUT are not compatible with BCAST")
         }
-        if optsIn, optsOut { throw CommandError("ERR You can't use both OPTIN and OPTOUT") }
+        if optsIn, optsOut {
+            throw CommandError("ERR You can't specify both OPTIN mode and OPTOUT mode")
+        }
         if let present, optsIn && present.optsOut || optsOut && present.optsIn {
             throw CommandError("ERR You can't switch OPTIN/OPTOUT mode \(again)")
         }

@@ -63,6 +63,7 @@ extension CommandExecutor {
         guard wantsEvents || machine.audience.wantsKeys else {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)
         }
+        tellMisses(of: row, request, on: machine, context)
         // What earlier commands of a transaction have changed is kept for those who wait.
         var earlier = KeyChanges()
         var events: KeyEvents?
@@ -88,7 +89,7 @@ extension CommandExecutor {
         }
     }
 
-    /// Tells of the keys that a read has missed.
+    /// Tells of the keys that a command reads and that are absent.
     @inline(never)
     mutating func tellMisses(
         of row: Int, _ request: borrowing Request, on machine: StateMachine,
@@ -96,13 +97,13 @@ extension CommandExecutor {
     ) {
         // A read that met such a deadline is done again.
         guard machine.audience.eventClasses.contains(.miss), machine.audience.wantsEvents,
-            !context.report.sawUncertainDeadline, context.waiter == nil,
-            table.rows[row].script == nil
+            !context.report.sawUncertainDeadline, context.waiter == nil
         else { return }
         let (database, now) = (context.database, context.now)
         machine.withKeyspace(of: database) { keyspace in
             let events = KeyEvents.events(
-                ofRead: request, table.rows[row].keys, in: keyspace, now: now)
+                ofMisses: request, table.rows[row].keys, table.missRules[row], in: keyspace,
+                now: now)
             machine.audience.tell(events, in: database, work: &workInTurn)
         }
     }

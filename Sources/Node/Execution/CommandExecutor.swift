@@ -96,9 +96,7 @@ struct CommandExecutor: ~Copyable {
         do throws(CommandError) {
             if let body = table.reads[row] {
                 try machine.read(body, request, &context, &reply)
-                if machine.isHeard, context.report.misses > 0 {
-                    tellMisses(of: row, request, on: machine, context)
-                }
+
             } else if table.messages[row] != nil {
                 try count(request, on: machine, into: &reply)
             } else {
@@ -110,6 +108,7 @@ struct CommandExecutor: ~Copyable {
         } catch {
             reply.replace(by: error)
         }
+        if machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         workInTurn += context.report.work
     }
 
@@ -225,6 +224,7 @@ struct CommandExecutor: ~Copyable {
             isFinal = true
         }
         workInTurn += context.report.work
+        if isFinal, machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         return isFinal && !context.report.sawUncertainDeadline
     }
 

@@ -147,6 +147,7 @@ struct DispatchTable: Sendable {
     /// Of the commands that the home of a channel does.
     private(set) var messages: [MessageCommand?] = []
     private(set) var eventRules: [KeyEventRule] = []
+    private(set) var missRules: [MissRule] = []
     /// Where the rows of ``PartitionRequests``, ``StoreRequests`` and ``MessageCommands/nodeRows`` are.
     private var partitionRows = 0..<0
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
@@ -193,6 +194,7 @@ struct DispatchTable: Sendable {
         scriptWalks.append(nil)
         messages.append(nil)
         eventRules.append(.none)
+        missRules.append(.none)
     }
 
     private mutating func append(_ command: Command) {
@@ -262,6 +264,7 @@ struct DispatchTable: Sendable {
         scriptWalks.append(ScriptWalks.body(of: command))
         messages.append(message)
         eventRules.append(KeyEventRule(of: command))
+        missRules.append(MissRule(of: command))
     }
 
     // MARK: Hot path

@@ -184,6 +184,9 @@ package struct LoopCore: ~Copyable {
         endTurn(now: now)
     }
 
+    /// Whether subscribers of other nodes would be disconnected if the loop stopped now, though its shards are handed over.
+    package var owesMessages: Bool { replicas.hasAudienceOfPastTerm || !announcements.isIdle }
+
     /// Whether everything that ``stop(now:)`` asked for is done.
     package var hasStopped: Bool {
         replicas.isJournalEnded && replicas.requestsUnderWay.isEmpty

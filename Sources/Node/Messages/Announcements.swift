@@ -37,6 +37,8 @@ struct Announcements {
 
     var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty }
 
+    var isIdle: Bool { !hasUnsent && waiting.isEmpty }
+
     mutating func add(_ announcement: Announcement) { unsent.append(announcement) }
 
     mutating func doubt(_ channel: [UInt8], _ kind: TopicKind) {

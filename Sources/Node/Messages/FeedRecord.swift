@@ -180,6 +180,8 @@ enum FeedTimes {
     static let silence = 2000
     /// The same while another node is known to lead.
     static let silenceOfDeposed = 1000
+    /// The same once the link to the leader is lost.
+    static let lastWords = 100
     /// Without one for so long, a leader forgets the loop.
     static let forgetting = 5000
     /// For so long a new leader keeps what it has sent, for the loops that are still to come.

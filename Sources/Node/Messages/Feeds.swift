@@ -21,8 +21,8 @@ struct Feeds {
         var heardAt: Instant
         fileprivate var beatAt = Instant.zero
         fileprivate var retryAt = Instant.zero
-        /// Since when another target than ``target`` is known.
-        var deposedSince: Instant?
+        /// By when it must have ended, since ``target`` leads no more, or can't be reached.
+        var lastChance: Instant?
         /// When it was last seen to be of use.
         var neededAt: Instant
         /// How many topics concern this shard alone.
@@ -109,7 +109,7 @@ struct Feeds {
         }
         self[group].target = nil
         self[group].isStarted = false
-        self[group].deposedSince = nil
+        self[group].lastChance = nil
         self[group].retryAt = now.advanced(milliseconds: FeedTimes.retry)
     }
 

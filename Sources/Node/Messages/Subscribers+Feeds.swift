@@ -13,19 +13,18 @@ extension Subscribers {
     ) {
         if let present = feeds[group].target, let target {
             if target == present {
-                feeds[group].deposedSince = nil
+                feeds[group].lastChance = nil
             } else if !feeds[group].isStarted {
                 close(group, isRefused: false, now: now, using: &services)
-            } else if feeds[group].deposedSince == nil {
+            } else if feeds[group].lastChance == nil {
                 // The last leader may yet tell its term to the end, but the next one is changing keys already.
-                feeds[group].deposedSince = now
+                feeds[group].lastChance = now.advanced(milliseconds: FeedTimes.silenceOfDeposed)
                 invalidateAll(of: group, using: &services)
             }
         }
         let isAwaited = feeds[group].target != nil || feeds[group].nextTerm != nil
         if isAwaited && now.milliseconds(since: feeds[group].heardAt) >= FeedTimes.silence
-            || now.milliseconds(since: feeds[group].deposedSince ?? now)
-                >= FeedTimes.silenceOfDeposed
+            || feeds[group].lastChance.map({ now >= $0 }) ?? false
         {
             lose(group, now: now, using: &services)
         }
@@ -55,9 +54,12 @@ extension Subscribers {
     }
 
     mutating func linkLost(to node: NodeID, now: Instant, using services: inout LoopServices) {
+        let last = now.advanced(milliseconds: FeedTimes.lastWords)
         for group in feeds.groups where feeds[group].target == .node(node) {
             if feeds[group].isStarted {
-                lose(group, now: now, using: &services)
+                // A node that stops has said its last words by its own link, and they may be read a moment later.
+                feeds[group].lastChance = min(feeds[group].lastChance ?? last, last)
+                invalidateAll(of: group, using: &services)
             } else {
                 close(group, isRefused: true, now: now, using: &services)
             }

@@ -40,6 +40,11 @@ extension Replicas {
         }
     }
 
+    /// Whether loops listen to a shard that is led elsewhere now, and haven't been told its last term to the end.
+    var hasAudienceOfPastTerm: Bool {
+        shards.indices.contains { !shards[$0].isLeader && shards[$0].machine.audience.isThere }
+    }
+
     /// What was sent to a node may be lost.
     mutating func forgetListeners(on node: NodeID) {
         for shard in shards.indices { shards[shard].machine.audience.forget(node) }

@@ -1,0 +1,235 @@
+import Primitives
+import Testing
+import Topology
+
+@testable import Node
+
+/// Node 0 leads at first. Group 1 has database 0 and the channel `b`, group 2 the channel `a`.
+@Suite("Messages, events and tracking") struct MessageTests {
+    private let rig: ClusterRig
+
+    init() throws {
+        rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
+        rig.link()
+        rig.advance(milliseconds: 300)
+    }
+
+    private func ask(_ words: String..., node: Int = 1) -> String {
+        rig.run([words], on: rig.connect(node, .plain))
+    }
+
+    private func client(_ commands: [String]..., node: Int = 2) -> ClusterRig.Client {
+        let client = rig.connect(node, .plain)
+        for command in commands { #expect(!rig.run([command], on: client).hasPrefix("-")) }
+        return client
+    }
+
+    private func message(_ channel: String, _ text: String) -> String {
+        resp(["message", channel, text])
+    }
+
+    private func invalidation(of key: String) -> String {
+        ">2\r\n$10\r\ninvalidate\r\n" + resp([key])
+    }
+
+    private func set(_ name: String, to value: String) {
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue(name, value)])
+        rig.propose(.setParameters(change))
+    }
+
+    private func kill(_ node: Int) {
+        rig.crash(node)
+        rig.unlink(node)
+        rig.advance(milliseconds: 4000)
+    }
+
+    @Test("a message takes no entry, and reaches no node without subscribers")
+    func notLogged() {
+        let subscriber = client(["SUBSCRIBE", "b"])
+        let before = rig.inspect(0)?.appliedIndex
+        #expect(ask("PUBLISH", "b", "x") == ":1\r\n")
+        #expect(rig.take(subscriber) == message("b", "x"))
+        #expect(rig.inspect(0)?.appliedIndex == before)
+        #expect((0..<3).map { rig.counters($0).receivedMessages } == [0, 0, 1])
+    }
+
+    @Test("a new leader repeats what it has sent before a subscriber's node came to it")
+    func handOver() {
+        let subscriber = client(["SUBSCRIBE", "b"])
+        rig.deliversBulk = { from, to in (from, to) != (2, 1) }
+        rig.lead(1)
+        #expect(ask("PUBLISH", "b", "early") == ":0\r\n")
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 600)
+        #expect(ask("PUBLISH", "b", "late") == ":1\r\n")
+        #expect(rig.take(subscriber) == message("b", "early") + message("b", "late"))
+        #expect(!rig.isClosed(subscriber))
+    }
+
+    @Test("a subscriber gets nothing behind a message that was lost")
+    func lostChunk() {
+        let (subscriber, other) = (client(["SUBSCRIBE", "b"]), client(["SUBSCRIBE", "a"]))
+        rig.deliversBulk = { _, to in to != 2 }
+        #expect(ask("PUBLISH", "b", "lost") == ":1\r\n")
+        rig.deliversBulk = { _, _ in true }
+        _ = ask("PUBLISH", "b", "next")
+        #expect(rig.take(subscriber) == "")
+        #expect(rig.isClosed(subscriber) && !rig.isClosed(other))
+    }
+
+    @Test("the death of a home disconnects its subscribers and those of patterns, and no others")
+    func death() {
+        rig.lead(1, group: 2)
+        let clients = [["SUBSCRIBE", "b"], ["PSUBSCRIBE", "x*"], ["SUBSCRIBE", "a"]].map {
+            client($0)
+        }
+        kill(0)
+        #expect(clients.map(rig.isClosed) == [true, true, false])
+        #expect(rig.counters(2).gapDisconnections == 2)
+    }
+
+    @Test("SUBSCRIBE without a home is refused after five seconds")
+    func noHome() {
+        rig.deliversBulk = { _, _ in false }
+        let subscriber = client(["SUBSCRIBE", "b"])
+        rig.advance(milliseconds: 5100)
+        #expect(rig.take(subscriber).hasPrefix("-CLUSTERDOWN") && rig.isClosed(subscriber))
+    }
+
+    @Test("a transaction's message comes before what its client publishes next")
+    func order() {
+        rig.lead(1, group: 2)
+        let subscriber = client(["SUBSCRIBE", "a"])
+        let replies = rig.run(
+            [
+                ["MULTI"], ["SET", "k", "v"], ["PUBLISH", "a", "1"], ["EXEC"],
+                ["PUBLISH", "a", "2"],
+            ],
+            on: rig.connect(1, .plain))
+        #expect(replies.hasSuffix("*2\r\n+OK\r\n:0\r\n:1\r\n"))
+        #expect(rig.take(subscriber) == message("a", "1") + message("a", "2"))
+    }
+
+    @Test(
+        "when a leader dies with the message of a committed script, its subscribers are disconnected"
+    )
+    func committedAndLost() {
+        rig.lead(1, group: 2)
+        let subscriber = client(["SUBSCRIBE", "a"])
+        rig.deliversBulk = { from, _ in from != 0 }
+        #expect(
+            ask("EVAL", "redis.call('SET', 'k', 1) redis.call('PUBLISH', 'a', 1)", "0", node: 0)
+                == "")
+        kill(0)
+        #expect(ask("GET", "k") == "$1\r\n1\r\n")
+        #expect(rig.isClosed(subscriber))
+    }
+
+    @Test("a hand-over after a script's message disconnects nobody")
+    func committedAndSent() {
+        let subscriber = client(["SUBSCRIBE", "a"])
+        _ = ask("EVAL", "redis.call('PUBLISH', 'a', 1)", "0")
+        rig.lead(1)
+        rig.advance(milliseconds: 1000)
+        #expect(rig.take(subscriber) == message("a", "1") && !rig.isClosed(subscriber))
+    }
+
+    @Test("a script knows no PUBLISH below its level, like a replica of the release before")
+    func level() throws {
+        let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.scripts)
+        let client = rig.connect(0, .plain)
+        for script in ["redis.call('PUBLISH', 'a', 1)", "redis.acl_check_cmd('PUBLISH', 'a', 1)"] {
+            #expect(rig.run([["EVAL", script, "0"]], on: client).hasPrefix("-ERR"), "\(script)")
+            #expect(ask("EVAL", script, "0") == "$-1\r\n", "\(script)")
+        }
+    }
+
+    @Test("replicas serve the same waiters whether their leader is listened to or not")
+    func sameStates() {
+        set("notify-keyspace-events", to: "KEA")
+        let subscriber = client(["SUBSCRIBE", "__keyspace@0__:l"])
+        _ = ask("RPUSH", "l", "old")
+        _ = ask("LPOP", "l")
+        let waiter = client(["BLPOP", "l", "0"])
+        _ = rig.run(
+            [["MULTI"], ["RPUSH", "l", "x"], ["SET", "k", "v"], ["EXEC"]],
+            on: rig.connect(1, .plain))
+        #expect(rig.take(waiter) == resp(["l", "x"]))
+        let events = ["rpush", "lpop", "del"].map { message("__keyspace@0__:l", $0) }.joined()
+        #expect(rig.take(subscriber) == events + events)
+        rig.advance(milliseconds: 500)
+        #expect(Set((0..<3).map { rig.stateHash($0) }).count == 1)
+    }
+
+    @Test(
+        "commands that Redis 7.0 lacks have events",
+        arguments: [
+            (["HSETEX k PX 100 FIELDS 1 f v"], "hset hexpire hexpired del"),
+            (
+                ["HSET k f v", "HEXPIRE k 9 FIELDS 1 f", "HPERSIST k FIELDS 1 f"],
+                "hset hexpire hpersist"
+            ),
+            (["HSET k f v", "HGETEX k PXAT 1 FIELDS 1 f"], "hset hdel del"),
+            (["XADD k DELAY 100 * f v"], "xadd"), (["LOCK.ACQUIRE k me 100"], "lock.acquire del"),
+            (["INCREX k PX 100"], "incrby expire expired"), (["CACHE.FETCH k LEASE 100"], ""),
+        ])
+    func ownEvents(commands: [String], events: String) {
+        set("notify-keyspace-events", to: "KA")
+        let subscriber = client(["SUBSCRIBE", "__keyspace@0__:k"])
+        for command in commands { _ = client(command.split(separator: " ").map(String.init)) }
+        rig.advance(milliseconds: 500)
+        let expected = events.split(separator: " ").map { message("__keyspace@0__:k", String($0)) }
+        #expect(rig.take(subscriber) == expected.joined())
+    }
+
+    @Test("an invalidation waits for the value that it is about")
+    func behindValue() {
+        let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"])
+        rig.lead(1, group: 2)
+        // The reply to the read waits behind that of another shard.
+        for node in 0..<3 { rig.setDisk(of: node, isHung: node > 0) }
+        let waiting = rig.run(
+            [["SELECT", "9"], ["SET", "x", "1"], ["SELECT", "0"], ["GET", "k"]], on: reader)
+        #expect(waiting == "+OK\r\n")
+        rig.delivers = { _, _, message in message.group != GroupID(2) }
+        for node in 0..<3 { rig.setDisk(of: node) }
+        #expect(ask("SET", "k", "v") == "+OK\r\n")
+        #expect(rig.take(reader) == "")
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 300)
+        #expect(rig.take(reader) == "+OK\r\n+OK\r\n_\r\n" + invalidation(of: "k"))
+    }
+
+    @Test("a client that waits in BLPOP gets its invalidations")
+    func whileBlocked() {
+        let reader = client(
+            ["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "k"], ["BLPOP", "l", "0"])
+        _ = ask("SET", "k", "v")
+        #expect(rig.take(reader) == invalidation(of: "k"))
+    }
+
+    @Test("what was read of a leader that is silent is invalidated")
+    func silentLeader() {
+        let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "k"])
+        rig.advance(milliseconds: 10_000)
+        #expect(rig.take(reader) == "")
+        rig.deliversBulk = { _, _ in false }
+        rig.advance(milliseconds: 2100)
+        #expect(rig.take(reader) == invalidation(of: "k"))
+    }
+
+    @Test(
+        "with failover-errors close a plain client is closed instead of being told",
+        arguments: ["reply", "close"])
+    func failoverErrors(value: String) {
+        set("failover-errors", to: value)
+        rig.deliversBulk = { _, _ in false }
+        let writer = client(["SET", "k", "v"])
+        kill(0)
+        #expect(rig.take(writer).hasPrefix("-UNCERTAIN") == (value == "reply"))
+        #expect(rig.isClosed(writer) == (value == "close"))
+    }
+}
