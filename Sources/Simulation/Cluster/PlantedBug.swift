@@ -127,7 +127,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .silentGap: "subscribers stay connected when their channel's home is lost"
         case .messagesReplayedTwice: "after a hand-over the new home repeats its first messages"
         case .trackedKeysSurviveLeader: "tracked keys are not invalidated when their leader changes"
-        case .eventLeftOut: "some keyspace events are not told"
+        case .eventLeftOut: "the keyspace event del is not told"
         }
     }
 

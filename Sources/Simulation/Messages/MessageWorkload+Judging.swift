@@ -81,7 +81,8 @@ extension MessageWorkload {
             let end = write.answered == HistoryEntry.openEnd ? write.answered : settledAt
             events[write.key] =
                 write.events.map { .init(name: $0, sent: write.sent, doneBy: write.answered) }
-                + [.init(name: "expired", sent: write.sent, doneBy: end)]
+            if write.events.last == "del" { continue }
+            events[write.key]?.append(.init(name: "expired", sent: write.sent, doneBy: end))
         }
         return events
     }

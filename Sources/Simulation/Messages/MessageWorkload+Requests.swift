@@ -83,10 +83,14 @@ extension MessageWorkload {
         let number = writes.count
         var write = Write(key: key, events: ["append"], messages: first..<first, sent: now)
         var commands = [["APPEND", key, ",\(number)"]]
-        if generator.chance(percent: 12) {
+        if generator.chance(percent: 16) {
             write.key = "\(key.prefix(1))x\(number)"
             write.events = ["set", "expire"]
             commands = [["SET", write.key, "v", "PX", "\(generator.number(in: 20...500))"]]
+            if generator.chance(percent: 30) {
+                write.events.append("del")
+                commands.append(["DEL", write.key])
+            }
         } else if generator.chance(percent: 65) {
             // Events of several names make it hard for a run with a gap to fit anywhere.
             let more = generator.below(3)
@@ -101,7 +105,7 @@ extension MessageWorkload {
         let purpose = MessageClient.Purpose.write(number, messages: write.messages)
         if commands.count == 1 { return [(commands[0], purpose)] }
         if generator.chance(percent: 50) { return transaction(commands, purpose) }
-        return [(script(commands, key: key), purpose)]
+        return [(script(commands, key: write.key), purpose)]
     }
 
     private func publication(

@@ -24,7 +24,7 @@ final class MessageWorkload {
         .eventSubscriber, .eventSubscriber, .tracker, .tracker, .tracker, .inspector,
     ]
     static let channels = ["c0", "c1", "c2"]
-    /// Keys that begin with `k` are sharded, those with `w` are in whole database 1. After that letter, keys that expire
+    /// Keys that begin with `k` are sharded, those with `w` are in whole database 1. After that letter, short-lived keys
     /// have an `x` and the number of their only write.
     static let shardedKeys = ["k0", "k1", "k2"]
     static let wholeKeys = ["w0", "w1"]
