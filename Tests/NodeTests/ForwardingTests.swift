@@ -39,8 +39,8 @@ import Testing
             refusalFrom: ForwardNumber(attempt: 0, number: 0),
             of: ChannelKey(connection: services.connections.id(of: client), group: group), to: &body
         )
-        try forwarding.receiveReplies(
-            PeerFrame(type: .forwarded, body: body), from: leader, now: ComponentRig.now,
+        _ = try forwarding.receiveReplies(
+            PeerFrame(type: .forwarded, body: body), now: ComponentRig.now,
             using: &services)
         #expect(services.connections[client].hasRefusedRequests)
         #expect(forwarding.takeResending().map(\.index) == [client])
@@ -66,8 +66,8 @@ import Testing
                 refusalFrom: ForwardNumber(attempt: UInt32(second), number: 0),
                 of: ChannelKey(connection: services.connections.id(of: client), group: group),
                 to: &body)
-            try forwarding.receiveReplies(
-                PeerFrame(type: .forwarded, body: body), from: leader, now: now, using: &services)
+            _ = try forwarding.receiveReplies(
+                PeerFrame(type: .forwarded, body: body), now: now, using: &services)
             #expect(forwarding.takeResending().count == 1)
             let later = ComponentRig.later(second * 1000 + 950)
             let again = forwarding.requestsToResend(of: client, 0, now: later, using: &services)

@@ -37,6 +37,7 @@ import Topology
             node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
             values: [ParameterValue(name, value)])
         rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 200)
     }
 
     private func kill(_ node: Int) {
@@ -130,10 +131,11 @@ import Topology
     @Test("a hand-over after a script's message disconnects nobody")
     func committedAndSent() {
         let subscriber = client(["SUBSCRIBE", "a"])
-        _ = ask("EVAL", "redis.call('PUBLISH', 'a', 1)", "0")
-        rig.lead(1)
-        rig.advance(milliseconds: 1000)
-        #expect(rig.take(subscriber) == message("a", "1") && !rig.isClosed(subscriber))
+        for leader in [1, 2, 0, 1] {
+            _ = ask("EVAL", "redis.call('PUBLISH', 'a', 1)", "0")
+            rig.lead(leader)
+            #expect(rig.take(subscriber) == message("a", "1") && !rig.isClosed(subscriber))
+        }
     }
 
     @Test("a script knows no PUBLISH below its level, like a replica of the release before")
@@ -173,8 +175,9 @@ import Topology
                 "hset hexpire hpersist"
             ),
             (["HSET k f v", "HGETEX k PXAT 1 FIELDS 1 f"], "hset hdel del"),
-            (["XADD k DELAY 100 * f v"], "xadd"), (["LOCK.ACQUIRE k me 100"], "lock.acquire del"),
-            (["INCREX k PX 100"], "incrby expire expired"), (["CACHE.FETCH k LEASE 100"], ""),
+            (["XADD k DELAY 100 * f v"], "xadd"),
+            (["LOCK.ACQUIRE k me PX 100"], "lock.acquire del"),
+            (["INCREX k PX 100"], "incrby expire expired"), (["CACHE.FETCH k 100"], ""),
         ])
     func ownEvents(commands: [String], events: String) {
         set("notify-keyspace-events", to: "KA")
@@ -185,19 +188,18 @@ import Topology
         #expect(rig.take(subscriber) == expected.joined())
     }
 
-    @Test("an invalidation waits for the value that it is about")
+    @Test("an invalidation that overtakes the value that it is about comes again behind it")
     func behindValue() {
         let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"])
         rig.lead(1, group: 2)
         // The reply to the read waits behind that of another shard.
-        for node in 0..<3 { rig.setDisk(of: node, isHung: node > 0) }
+        rig.delivers = { _, _, message in message.group != GroupID(2) }
         let waiting = rig.run(
             [["SELECT", "9"], ["SET", "x", "1"], ["SELECT", "0"], ["GET", "k"]], on: reader)
         #expect(waiting == "+OK\r\n")
-        rig.delivers = { _, _, message in message.group != GroupID(2) }
-        for node in 0..<3 { rig.setDisk(of: node) }
+
         #expect(ask("SET", "k", "v") == "+OK\r\n")
-        #expect(rig.take(reader) == "")
+        #expect(rig.take(reader) == invalidation(of: "k"))
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 300)
         #expect(rig.take(reader) == "+OK\r\n+OK\r\n_\r\n" + invalidation(of: "k"))

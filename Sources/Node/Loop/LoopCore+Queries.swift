@@ -358,7 +358,7 @@ extension LoopCore {
     mutating func finishSplits(now: Moment) -> Bool {
         let answered = services.connections.takeAnswered()
         for session in answered {
-            if announcements.takeReplies(of: session, using: &services) { continue }
+            if announcements.takeReplies(of: session, now: now.boot, using: &services) { continue }
             if gathers.pipelines.carriesRequests(session) {
                 passReplies(from: session, now: now)
                 continue

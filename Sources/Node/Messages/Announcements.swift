@@ -12,13 +12,14 @@ struct Announcement: Sendable {
 
 /// Sends the messages of transactions and scripts to their channels' homes, as a client would.
 ///
-/// A message is sent once. If its home doesn't confirm it, that home is told of the doubt until it confirms that.
+/// A message is sent once. If its home doesn't confirm it, that home is told of the doubt until it confirms that. The
+/// reply waits for it too, for a while: what the client publishes next must not reach a subscriber who has missed this.
 struct Announcements {
     private struct Request {
         let kind: TopicKind
         let channel: [UInt8]
-        /// The number of its announcement; `nil` for a doubt.
-        let number: UInt64?
+        /// The announcements that wait for it.
+        let numbers: [UInt64]
     }
 
     /// The requests to one home, in a session of their own: a home that is down delays no other one's.
@@ -28,11 +29,13 @@ struct Announcements {
     }
 
     private var unsent: [Announcement] = []
-    private var waiting = SortedMap<UInt64, (announcement: Announcement, openCount: Int)>()
+    private var waiting = SortedMap<
+        UInt64, (announcement: Announcement, openCount: Int, since: Instant)
+    >()
     private var lastNumber: UInt64 = 0
     private var lines = SortedMap<GroupID, Line>()
-    /// Those to be sent, by their channels' names, each behind its ``TopicKind``.
-    private var doubts = NameTable<Void>()
+    /// Those to be sent, by their channels' names, each behind its ``TopicKind``, with the announcements that wait for them.
+    private var doubts = NameTable<[UInt64]>()
     private var doubtsSentAt = Instant.zero
 
     var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty }
@@ -41,9 +44,9 @@ struct Announcements {
 
     mutating func add(_ announcement: Announcement) { unsent.append(announcement) }
 
-    mutating func doubt(_ channel: [UInt8], _ kind: TopicKind) {
+    mutating func doubt(_ channel: [UInt8], _ kind: TopicKind, of numbers: [UInt64] = []) {
         let name = [kind.rawValue] + channel
-        doubts.insert(name.span, ())
+        doubts[valueAt: doubts.insert(name.span, []).index] += numbers
     }
 
     /// Hands out the requests to be made now, each with the session for it.
@@ -56,7 +59,7 @@ struct Announcements {
             for item in doubts.items {
                 let request = Request(
                     kind: TopicKind(rawValue: item.name[0]) ?? .channel,
-                    channel: Array(item.name[1...]), number: nil)
+                    channel: Array(item.name[1...]), numbers: item.value)
                 requests.append(
                     (request, MessageCommands.request(doubting: request.channel, request.kind)))
             }
@@ -67,14 +70,15 @@ struct Announcements {
             for message in announcement.messages {
                 requests.append(
                     (
-                        Request(kind: message.kind, channel: message.channel, number: lastNumber),
+                        Request(
+                            kind: message.kind, channel: message.channel, numbers: [lastNumber]),
                         MessageCommands.request(
                             publishing: message.text, to: message.channel, message.kind)
                     ))
             }
             let count = announcement.messages.count
             announcement.messages = []
-            waiting[lastNumber] = (announcement, count)
+            waiting[lastNumber] = (announcement, count, now.boot)
         }
         unsent = []
         return requests.map { request, words in
@@ -91,8 +95,9 @@ struct Announcements {
     /// Takes the replies that a session has got, and answers the clients whose messages are all sent.
     ///
     /// - Returns: `false` if the session is none of these.
-    mutating func takeReplies(of session: SessionIndex, using services: inout LoopServices) -> Bool
-    {
+    mutating func takeReplies(
+        of session: SessionIndex, now: Instant, using services: inout LoopServices
+    ) -> Bool {
         guard
             let position = (0..<lines.count).first(where: { lines[valueAt: $0].session == session })
         else { return false }
@@ -100,20 +105,31 @@ struct Announcements {
         swap(&output, &services.connections[session].output)
         var start = 0
         while start < output.count, let request = lines[valueAt: position].requests.popFirst() {
-            if output[start] == UInt8(ascii: "-") { doubt(request.channel, request.kind) }
+            let hasFailed = output[start] == UInt8(ascii: "-")
             start = SubrequestReplies.end(of: output, at: start)
-            guard let number = request.number, let place = waiting.index(of: number) else {
-                continue
+            var patient: [UInt64] = []
+            for number in request.numbers {
+                let waited = now.milliseconds(since: waiting[number]?.since ?? now)
+                if hasFailed, waited < services.settings.unknownMilliseconds {
+                    patient.append(number)
+                } else {
+                    endMessage(of: number, using: &services)
+                }
             }
-            waiting[valueAt: place].openCount -= 1
-            guard waiting[valueAt: place].openCount == 0 else { continue }
-            let announcement = waiting[valueAt: place].announcement
-            waiting[number] = nil
-            let reply = services.connections.beginReply(announcement.ticket)
-            services.connections.writer.raw(announcement.reply)
-            services.endReply(reply)
+            if hasFailed { doubt(request.channel, request.kind, of: patient) }
         }
         return true
+    }
+
+    private mutating func endMessage(of number: UInt64, using services: inout LoopServices) {
+        guard let place = waiting.index(of: number) else { return }
+        waiting[valueAt: place].openCount -= 1
+        guard waiting[valueAt: place].openCount == 0 else { return }
+        let announcement = waiting[valueAt: place].announcement
+        waiting[number] = nil
+        let reply = services.connections.beginReply(announcement.ticket)
+        services.connections.writer.raw(announcement.reply)
+        services.endReply(reply)
     }
 }
 

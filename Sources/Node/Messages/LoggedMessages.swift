@@ -20,7 +20,7 @@ struct RecentChannels {
         var appliedAt: Instant
     }
 
-    /// By the channels' names, each behind its ``TopicKind``.
+    /// By ``TopicKind``, sender and channel: an earlier sender may be the one that is lost.
     private var uses = NameTable<Use>()
     /// Who leads in the term that is being applied.
     private var sender: NodeID?
@@ -34,15 +34,11 @@ struct RecentChannels {
     var isEmpty: Bool { uses.isEmpty }
 
     mutating func add(_ message: LoggedMessage, stamp: Int64, now: Instant) {
-        let name = [message.kind.rawValue] + message.channel
+        var name = [message.kind.rawValue]
+        name.append(littleEndian: sender?.rawValue ?? 0)
+        name += message.channel
         let use = Use(sender: sender, stamp: stamp, appliedAt: now)
-        let (place, isNew) = uses.insert(name.span, use)
-        let earlier = uses[valueAt: place]
-        uses[valueAt: place] = use
-        // An earlier sender may be the one that is lost.
-        if !isNew, earlier.sender != sender, !isOld(earlier, stamp: stamp) {
-            uses[valueAt: place].sender = nil
-        }
+        uses[valueAt: uses.insert(name.span, use).index] = use
         // A long log is applied at once after a start.
         guard uses.count > 2 * sweptCount + 1000 else { return }
         let recent = self
@@ -74,7 +70,7 @@ struct RecentChannels {
             let use = item.value
             if let isLost, use.sender.map({ isLost($0, use.appliedAt) }) ?? true {
                 doubted.append(
-                    (TopicKind(rawValue: item.name[0]) ?? .channel, Array(item.name[1...])))
+                    (TopicKind(rawValue: item.name[0]) ?? .channel, Array(item.name[9...])))
                 return true
             }
             return recent.isOld(use, stamp: stamp)

@@ -124,17 +124,17 @@ extension Subscribers {
         defer { clients[index].tracker = tracker }
         if keys == nil {
             // Each shard tells of the same `FLUSHALL`. With `BCAST` other connections may do the reads.
-            let isOwed = tracker.unsent.last.map { $0.keys == nil && $0.end == tracker.readsEnd }
+            let isOwed = tracker.unsent.last.map { $0.keys == nil && !$0.wasSent }
             if isOwed == true || tracker.hasNothingCached && !tracker.options.isBroadcast { return }
             tracker.hasNothingCached = true
         }
         if tracker.unsent.isEmpty { trackedKeys.owed.append(index) }
-        tracker.unsent.append((tracker.readsEnd, keys))
+        tracker.unsent.append((tracker.readsEnd, keys, false))
     }
 
     // MARK: Invalidations
 
-    /// Sends the invalidations that overtake no reply.
+    /// Sends invalidations at once. One that may overtake the value that it is about is sent again behind it.
     mutating func sendInvalidations(using services: inout LoopServices) {
         while let (group, key) = trackedKeys.surplusKey() {
             feeds.tell(group, .untrack, name: key)
@@ -150,8 +150,7 @@ extension Subscribers {
             let end =
                 services.connections[index].replies.head
                 + (services.connections[index].waitsToBeServed ? 1 : 0)
-            let due = clients[index].tracker?.unsent.prefix { $0.end <= end }.map(\.keys) ?? []
-            clients[index].tracker?.unsent.removeFirst(due.count)
+            let due = clients[index].tracker?.takeInvalidations(answered: end) ?? []
             if clients[index].tracker?.unsent.isEmpty == false { trackedKeys.owed.append(index) }
             for keys in due { send(keys, for: index, using: &services) }
         }

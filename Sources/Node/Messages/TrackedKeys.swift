@@ -21,8 +21,19 @@ struct Tracker {
     var readsEnd: UInt64 = 0
     /// Whether it was told to drop all, and has read nothing since.
     var hasNothingCached = false
-    /// What it is to be told once all replies before `end` have left: an invalidation must not overtake the value.
-    var unsent: [(end: UInt64, keys: Invalidation)] = []
+    /// What it is to be told, and again once all replies before `end` have left.
+    var unsent: [(end: UInt64, keys: Invalidation, wasSent: Bool)] = []
+
+    /// Hands out what is to be sent now that all replies before `answered` have left.
+    mutating func takeInvalidations(answered: UInt64) -> [Invalidation] {
+        var due = unsent.prefix { $0.end <= answered }.map(\.keys)
+        unsent.removeFirst(due.count)
+        for index in (unsent.lastIndex(where: \.wasSent).map { $0 + 1 } ?? 0)..<unsent.count {
+            unsent[index].wasSent = true
+            due.append(unsent[index].keys)
+        }
+        return due
+    }
 
     /// As `CLIENT TRACKINGINFO` shows them.
     var flags: [String] {
