@@ -261,3 +261,9 @@ struct SubrequestReplies {
         }
     }
 }
+
+extension Subrequest {
+    init(_ request: PartitionRequest) {
+        self.init(location: KeyLocation(sharded: request.slot), words: request.words)
+    }
+}

@@ -59,14 +59,10 @@ extension LoopCore {
         case .latency: result = .latency(services.executor.latency)
         case .resetLatency(let names): result = .names(services.executor.latency.reset(names))
         case .histograms: result = .calls(services.executor.calls)
-        case .census(let census):
-            result = .subscriptions(subscribers.topics.counts(for: census) { $0.members.count })
-        case .redirect(let options):
-            result = client(withID: options.redirect ?? 0).map { .client(key(of: $0)) } ?? .done
+        case .census(let census): result = .subscriptions(subscribers.counts(for: census))
+        case .redirect(let options): result = findRedirect(of: options)
         case .monitor(let loop):
-            if loop != services.settings.loopIndex {
-                subscribers.note(monitors: true, of: loop, using: &services)
-            }
+            subscribers.note(monitors: true, of: loop, using: &services)
             result = .done
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
@@ -82,20 +78,7 @@ extension LoopCore {
         {
             services.connections[index].waitNumber = nil
         }
-        if case .redirect(let options) = query.query {
-            var client: NodeConnection?
-            if case .client(let found) = query.result { client = found }
-            return startTracking(
-                options, redirect: client, for: query.ticket, now: services.executor.present)
-        }
-        defer {
-            // Its reply comes before the first line.
-            if case .monitor = query.query,
-                let index = services.connections.session(query.ticket.session)
-            {
-                subscribers.startMonitoring(index, using: &services)
-            }
-        }
+        if finishListening(query) { return }
         let reply = services.connections.beginReply(query.ticket)
         if let failure = query.failure {
             services.connections.writer.error(
@@ -610,17 +593,4 @@ extension LoopCore {
             }
         }
     }
-}
-
-extension Subrequest {
-    init(_ request: PartitionRequest) {
-        self.init(location: KeyLocation(sharded: request.slot), words: request.words)
-    }
-}
-
-extension CommandError {
-    static let unblockedByClient = CommandError("UNBLOCKED client unblocked via CLIENT UNBLOCK")
-    static let unblocked = CommandError(
-        "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
-    )
 }

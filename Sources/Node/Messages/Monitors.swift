@@ -72,7 +72,7 @@ extension Subscribers {
     /// Takes note of whether another loop has monitors.
     mutating func note(monitors areThere: Bool, of loop: Int, using services: inout LoopServices) {
         monitors.loops.removeAll { $0 == loop }
-        if areThere { monitors.loops.append(loop) }
+        if areThere, loop != services.settings.loopIndex { monitors.loops.append(loop) }
         services.connections.hasListeners = clientCount > 0 || monitors.areThere
     }
 

@@ -242,6 +242,11 @@ struct Subscribers: ~Copyable {
 
     // MARK: Topics
 
+    /// This loop's part of the answer to `PUBSUB`.
+    func counts(for census: Census) -> [Census.Count] {
+        topics.counts(for: census) { $0.members.count }
+    }
+
     /// Changes how many clients want a topic, and tells its leaders.
     private mutating func count(
         _ difference: Int, _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices

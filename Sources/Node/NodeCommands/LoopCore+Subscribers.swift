@@ -218,8 +218,30 @@ extension LoopCore {
         return dispositionOfQuery(of: index)
     }
 
+    /// This loop's answer to ``NodeQuery/redirect(_:)``.
+    func findRedirect(of options: TrackingOptions) -> QueryResult {
+        client(withID: options.redirect ?? 0).map { .client(key(of: $0)) } ?? .done
+    }
+
+    /// Has a client begin to listen, if its query was for that.
+    ///
+    /// - Returns: Whether the query's reply is taken care of.
+    mutating func finishListening(_ query: Gathers.Finished) -> Bool {
+        if case .monitor = query.query,
+            let index = services.connections.session(query.ticket.session)
+        {
+            subscribers.startMonitoring(index, using: &services)
+        }
+        guard case .redirect(let options) = query.query else { return false }
+        var redirect: NodeConnection?
+        if case .client(let found) = query.result { redirect = found }
+        startTracking(
+            options, redirect: redirect, for: query.ticket, now: services.executor.present)
+        return true
+    }
+
     /// Turns tracking on; `redirect` is the client that the options name, if the node has it.
-    mutating func startTracking(
+    private mutating func startTracking(
         _ options: TrackingOptions, redirect: NodeConnection?, for ticket: ReplyTicket, now: Moment
     ) {
         guard services.connections.session(ticket.session) != nil else { return }

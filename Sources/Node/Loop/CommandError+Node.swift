@@ -1,0 +1,46 @@
+import Commands
+
+/// The errors that a node answers itself, and no command.
+extension CommandError {
+    static let noAuth = CommandError("NOAUTH Authentication required.")
+    static let crossSlot = CommandError(
+        "CROSSSLOT Keys in request don't hash to the same slot")
+    static let crossSlotInShardedDatabase = CommandError(
+        "CROSSSLOT Keys in request don't hash to the same slot: database 0 is sharded here "
+            + "(plain.database0), so give the keys one tag, as in {tag}key, or use another database"
+    )
+    static let keyOfPartition = CommandError(
+        "ERR the key is one of those that the partitions of sharded streams have")
+    static let unknownFate = CommandError(
+        "UNCERTAIN the write's fate is not known: it may or may not have been done")
+    static let lostRead = CommandError("TRYAGAIN the read could not be served in its place")
+    static let readLostTooOften = CommandError(
+        "TRYAGAIN the read was lost with each leader that was asked, and is not sent again")
+    static let clusterDown = CommandError("CLUSTERDOWN The cluster is down")
+    /// As Redis says it while it loads its data: clients then ask again.
+    static let loading = CommandError(
+        "LOADING the node has just started, and doesn't know the leaders of all shards yet")
+
+    static let askingSeeds = CommandError(
+        "LOADING the node has just started, and asks its seeds which cluster they have")
+    static let otherCluster = CommandError(
+        "CLUSTERDOWN there is another cluster of this name: martlet cluster status says what to do"
+    )
+
+    static func replyTooLong(_ limit: Int) -> CommandError {
+        CommandError("ERR the reply would have more than \(limit) bytes")
+    }
+
+    static func replyTooLongOfWrite(_ limit: Int) -> CommandError {
+        CommandError("ERR the write was done, and its reply would have more than \(limit) bytes")
+    }
+
+    static func writeTooLarge(_ limit: Int) -> CommandError {
+        CommandError("ERR the request is larger than max-write-size (\(limit) bytes)")
+    }
+
+    static let unblockedByClient = CommandError("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+    static let unblocked = CommandError(
+        "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
+    )
+}
