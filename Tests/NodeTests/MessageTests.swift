@@ -205,6 +205,21 @@ import Topology
         #expect(rig.take(reader) == "+OK\r\n+OK\r\n_\r\n" + invalidation(of: "k"))
     }
 
+    @Test("with NOLOOP what is read behind one's own write is tracked")
+    func readBehindOwnWrite() {
+        let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON", "NOLOOP"])
+        #expect(rig.run([["SET", "k", "1"], ["GET", "k"]], on: reader) == "+OK\r\n$1\r\n1\r\n")
+        _ = ask("SET", "k", "2")
+        #expect(rig.take(reader) == invalidation(of: "k"))
+    }
+
+    @Test("a message whose copies would fill the memory disconnects its subscribers")
+    func tooManyCopies() {
+        let subscribers = (0..<130).map { _ in client(["SUBSCRIBE", "b"]) }
+        #expect(ask("PUBLISH", "b", String(repeating: "x", count: 8 << 20), node: 0) == ":0\r\n")
+        #expect(subscribers.allSatisfy { rig.isClosed($0) && rig.take($0) == "" })
+    }
+
     @Test("a client that waits in BLPOP gets its invalidations")
     func whileBlocked() {
         let reader = client(

@@ -200,6 +200,7 @@ struct Connections: ~Copyable {
     /// Has a client's connection closed at the end of the turn, whatever it is owed.
     mutating func doom(_ index: SessionIndex) {
         sessions[index].isClosing = true
+        sessions[index].input = []
         doomed.append(reference(to: index))
     }
 
@@ -502,14 +503,15 @@ struct Connections: ~Copyable {
 
     /// Sends a client something that is no reply, ahead of those that are pending. Not while a reply is being written.
     ///
-    /// - Returns: See ``Session/unreadPushByteCount``; 0 when the client takes nothing any more.
-    mutating func push(_ bytes: Span<UInt8>, to index: SessionIndex) -> Int {
-        guard sessions[index].takesRequests else { return 0 }
+    /// - Returns: `false`, and nothing is sent, when ``Session/unreadPushByteCount`` would exceed `limit`.
+    mutating func push(_ bytes: Span<UInt8>, to index: SessionIndex, limit: Int = .max) -> Bool {
+        guard sessions[index].takesRequests else { return true }
         let byteCount = sessions[index].unreadPushByteCount + bytes.count
+        guard byteCount <= limit else { return false }
         sessions[index].pushedByteCount = byteCount
         sessions[index].output.append(copying: bytes)
         listForOutput(index)
-        return byteCount
+        return true
     }
 
     /// Hands out the sessions with subrequests of which one was answered.

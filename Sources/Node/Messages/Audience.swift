@@ -43,8 +43,12 @@ struct Audience {
                 }
             }
             guard count > 0 else { return 0 }
-            feed.add(kind, detail: detail, name: channel, text: text)
             let byteCount = FeedRecord.headerByteCount + channel.count + text.count
+            guard count <= copiedByteLimit / byteCount else {
+                feed.add(.doubt, detail: topic.rawValue, name: channel, text: Span())
+                return 0
+            }
+            feed.add(kind, detail: detail, name: channel, text: text)
             work += byteCount + byteCount * count / copiesInWork
             return count
         }
@@ -254,8 +258,11 @@ struct Audience {
         for index in listeners.indices where listeners[index].wantsKeys {
             let isOwn = listeners[index].address.origin == writer?.address
             for (database, key) in changedKeys {
+                // The writer's loop says whether it stays tracked: with `NOLOOP` the writer may have read it since.
+                let place = listeners[index].trackedKeys.index(of: key.span)
+                if let place, !isOwn { listeners[index].trackedKeys.remove(at: place) }
                 guard
-                    listeners[index].trackedKeys.remove(key.span) != nil
+                    place != nil
                         || !listeners[index].topics.indices(
                             of: .prefix, matching: key.span, work: &work
                         ).isEmpty
@@ -295,6 +302,8 @@ extension FeedChunk {
 
 /// With more, a loop that comes late to a new leader has its subscribers disconnected.
 private let backlogByteLimit = 16 << 20
+/// The subscribers of a loop are disconnected instead of getting a message whose copies would take more memory.
+private let copiedByteLimit = 1 << 30
 /// So many copies of a message for subscribers count as its bytes once. A turn that sends more of them needs fewer
 /// system calls for each.
 private let copiesInWork = 16

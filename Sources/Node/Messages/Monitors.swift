@@ -8,6 +8,9 @@ struct Monitors {
     /// The other loops that have some.
     fileprivate(set) var loops: [Int] = []
 
+    /// How many of this loop wait for the other loops to know of them.
+    fileprivate var comingCount = 0
+
     var areThere: Bool { !clients.isEmpty || !loops.isEmpty }
 
     /// A request as `MONITOR` shows it, without passwords.
@@ -54,7 +57,10 @@ struct Monitors {
 }
 
 extension Subscribers {
-    mutating func startMonitoring(_ index: SessionIndex, using services: inout LoopServices) {
+    /// All loops know of a new monitor; `nil` if it is gone meanwhile.
+    mutating func startMonitoring(_ index: SessionIndex?, using services: inout LoopServices) {
+        monitors.comingCount -= 1
+        guard let index else { return tellIfNoMonitor(using: &services) }
         clients.extend(through: index, with: Client())
         guard !clients[index].isMonitor else { return }
         clients[index].isMonitor = true
@@ -66,13 +72,19 @@ extension Subscribers {
         guard clients[index].isMonitor else { return }
         clients[index].isMonitor = false
         monitors.clients.removeAll { $0 == index }
-        if monitors.clients.isEmpty { services.outbox.postToOtherLoops(.lastMonitorGone) }
+        tellIfNoMonitor(using: &services)
     }
 
-    /// Takes note of whether another loop has monitors.
+    private func tellIfNoMonitor(using services: inout LoopServices) {
+        guard monitors.clients.isEmpty, monitors.comingCount == 0 else { return }
+        services.outbox.postToOtherLoops(.lastMonitorGone)
+    }
+
+    /// Takes note of whether a loop has monitors, or is about to.
     mutating func note(monitors areThere: Bool, of loop: Int, using services: inout LoopServices) {
+        guard loop != services.settings.loopIndex else { return monitors.comingCount += 1 }
         monitors.loops.removeAll { $0 == loop }
-        if areThere, loop != services.settings.loopIndex { monitors.loops.append(loop) }
+        if areThere { monitors.loops.append(loop) }
         services.connections.hasListeners = clientCount > 0 || monitors.areThere
     }
 

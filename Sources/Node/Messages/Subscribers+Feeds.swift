@@ -93,7 +93,8 @@ extension Subscribers {
     private mutating func disconnect(
         missing members: [SessionIndex], using services: inout LoopServices
     ) {
-        for index in members where services.connections[index].takesRequests {
+        // The last one of a topic leaves it most cheaply.
+        for index in members.reversed() where services.connections[index].takesRequests {
             services.statistics.gapDisconnections += 1
             disconnect(index, using: &services)
         }
@@ -248,8 +249,8 @@ extension Subscribers {
     mutating func push(
         _ bytes: Span<UInt8>, to index: SessionIndex, using services: inout LoopServices
     ) {
-        guard services.connections.push(bytes, to: index) > limits.hardByteCount else { return }
-        dropSlowReader(index, using: &services)
+        if services.connections.push(bytes, to: index, limit: limits.hardByteCount) { return }
+        dropSlowReader(index, over: limits.hardByteCount, using: &services)
     }
 
     private mutating func dropSlowReaders(now: Instant, using services: inout LoopServices) {
@@ -265,18 +266,19 @@ extension Subscribers {
             let since = clients[index].overLimitSince ?? now
             clients[index].overLimitSince = since
             if now.milliseconds(since: since) / 1000 > limits.softSeconds {
-                dropSlowReader(index, using: &services)
+                dropSlowReader(index, over: limits.softByteCount, using: &services)
             }
         }
     }
 
-    private mutating func dropSlowReader(_ index: SessionIndex, using services: inout LoopServices)
-    {
+    private mutating func dropSlowReader(
+        _ index: SessionIndex, over limit: Int, using services: inout LoopServices
+    ) {
         services.statistics.stalledClients += 1
         services.outbox.log(
             .warning,
-            "the client at \(services.connections.address(of: index)) is closed: it has not read "
-                + "\(services.connections[index].unreadPushByteCount) bytes of messages "
+            "the client at \(services.connections.address(of: index)) is closed: more than "
+                + "\(limit) bytes of messages wait for it "
                 + "(client-output-buffer-limit, class pubsub)")
         services.connections.doom(index)
     }

@@ -59,12 +59,17 @@ extension Subscribers {
         using services: inout LoopServices
     ) {
         let name = [UInt8](copying: key)
-        for reader in trackedKeys.remove(key, of: group) {
-            guard let index = tracked(reader, services), !skips(writer, index, services) else {
-                continue
+        let readers = trackedKeys.remove(key, of: group)
+        var staysTracked = false
+        for reader in readers {
+            guard let index = tracked(reader, services) else { continue }
+            if skips(writer, index, services) {
+                staysTracked = trackedKeys.add(key, of: group, reader: reader)
+            } else {
+                owe([name], to: index)
             }
-            owe([name], to: index)
         }
+        if writer != 0, !readers.isEmpty, !staysTracked { feeds.tell(group, .untrack, name: name) }
         for place in topics.indices(of: .prefix, matching: key, work: &services.executor.workInTurn)
         {
             let prefix = topics[.prefix].items[place].name
@@ -124,8 +129,10 @@ extension Subscribers {
         defer { clients[index].tracker = tracker }
         if keys == nil {
             // Each shard tells of the same `FLUSHALL`. With `BCAST` other connections may do the reads.
-            let isOwed = tracker.unsent.last.map { $0.keys == nil && !$0.wasSent }
-            if isOwed == true || tracker.hasNothingCached && !tracker.options.isBroadcast { return }
+            if let last = tracker.unsent.last, last.keys == nil, !last.wasSent {
+                return tracker.unsent[tracker.unsent.count - 1].end = tracker.readsEnd
+            }
+            if tracker.hasNothingCached, !tracker.options.isBroadcast { return }
             tracker.hasNothingCached = true
         }
         if tracker.unsent.isEmpty { trackedKeys.owed.append(index) }
@@ -146,10 +153,7 @@ extension Subscribers {
         var owed: [SessionIndex] = []
         swap(&owed, &trackedKeys.owed)
         for index in owed {
-            // A read that waits to be served may do so for ever.
-            let end =
-                services.connections[index].replies.head
-                + (services.connections[index].waitsToBeServed ? 1 : 0)
+            let end = services.connections[index].replies.head
             let due = clients[index].tracker?.takeInvalidations(answered: end) ?? []
             if clients[index].tracker?.unsent.isEmpty == false { trackedKeys.owed.append(index) }
             for keys in due { send(keys, for: index, using: &services) }
@@ -159,13 +163,23 @@ extension Subscribers {
     private mutating func oweBroadcasts(_ services: borrowing LoopServices) {
         for item in trackedKeys.broadcasts.items {
             guard let place = topics[.prefix].index(of: item.name.span) else { continue }
+            // The clients of one listener share a list, but for those that are told nothing of their own writes.
+            var shared: [[[UInt8]]?] = [nil, nil]
             for index in topics[.prefix, valueAt: place].members {
-                var keys = NameTable<Void>()
-                for (key, database, writer) in item.value
-                where Self.reaches(index, database, services) && !skips(writer, index, services) {
-                    keys.insert(key.span, ())
+                let listener = services.connections[index].isStandaloneClient ? 0 : 1
+                let isShared = clients[index].tracker?.options.skipsOwn == false
+                var keys = isShared ? shared[listener] : nil
+                if keys == nil {
+                    var names = NameTable<Void>()
+                    for (key, database, writer) in item.value
+                    where Self.reaches(index, database, services) && !skips(writer, index, services)
+                    {
+                        names.insert(key.span, ())
+                    }
+                    keys = names.items.map(\.name)
                 }
-                if !keys.isEmpty { owe(keys.items.map(\.name), to: index) }
+                if isShared { shared[listener] = keys }
+                if keys?.isEmpty == false { owe(keys, to: index) }
             }
         }
         trackedKeys.broadcasts = NameTable()

@@ -1,4 +1,5 @@
 import Commands
+import DequeModule
 import Primitives
 import RESP
 
@@ -57,7 +58,7 @@ struct Subscribers: ~Copyable {
     private(set) var clientCount = 0
     /// How many topics concern all shards.
     private(set) var wideTopicCount = 0
-    private var changes: [Change] = []
+    private var changes = Deque<Change>()
     var trackedKeys = TrackedKeys()
     var monitors = Monitors()
     var limits = PushLimits()
@@ -194,7 +195,7 @@ struct Subscribers: ~Copyable {
 
     /// Confirms the changes whose leaders have all answered.
     mutating func finishChanges(using services: inout LoopServices) {
-        var waiting: [Change] = []
+        var waiting = Deque<Change>()
         swap(&waiting, &changes)
         for change in waiting {
             if change.groups.allSatisfy({ feeds[$0].syncedNumber >= change.number }) {

@@ -80,7 +80,7 @@ struct Topics<Value> {
 
 /// Patterns or prefixes by the bytes that every match begins with, so that a name is compared with few of them.
 private struct Beginnings {
-    private var names = NameTable<[(name: [UInt8], pattern: GlobPattern?)]>()
+    private var names = NameTable<NameTable<GlobPattern?>>()
     /// How many have a beginning of each length.
     private var lengths = SortedMap<Int, Int>()
 
@@ -89,16 +89,16 @@ private struct Beginnings {
     ///   - pattern: `nil` for a prefix.
     mutating func add(_ name: Span<UInt8>, _ pattern: GlobPattern?) {
         let length = Self.length(of: name, isPattern: pattern != nil)
-        let index = names.insert(name.extracting(first: length), []).index
-        names[valueAt: index].append(([UInt8](copying: name), pattern))
+        let index = names.insert(name.extracting(first: length), NameTable()).index
+        names[valueAt: index].insert(name, pattern)
         lengths[length, default: 0] += 1
     }
 
     mutating func remove(_ name: Span<UInt8>, isPattern: Bool) {
         let length = Self.length(of: name, isPattern: isPattern)
-        let copy = [UInt8](copying: name)
+
         guard let index = names.index(of: name.extracting(first: length)),
-            let position = names[valueAt: index].lastIndex(where: { $0.name == copy })
+            let position = names[valueAt: index].index(of: name)
         else { return }
         names[valueAt: index].remove(at: position)
         if names[valueAt: index].isEmpty { names.remove(at: index) }
@@ -111,7 +111,8 @@ private struct Beginnings {
         for length in lengths.keys where length <= name.count {
             work += length
             guard let index = names.index(of: name.extracting(first: length)) else { continue }
-            for (known, pattern) in names[valueAt: index] {
+            for item in names[valueAt: index].items {
+                let (known, pattern) = (item.name, item.value)
                 work += workOfComparison + (pattern?.work(for: name.count) ?? 0)
                 if pattern?.matches(name)
                     ?? name.extracting(first: known.count).isSame(as: known.span)

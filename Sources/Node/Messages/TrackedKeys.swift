@@ -32,6 +32,8 @@ struct Tracker {
             unsent[index].wasSent = true
             due.append(unsent[index].keys)
         }
+        // A read that waits to be served may do so for ever.
+        if unsent.count > 1000 { unsent = [(readsEnd, nil, true)] }
         return due
     }
 

@@ -227,10 +227,9 @@ extension LoopCore {
     ///
     /// - Returns: Whether the query's reply is taken care of.
     mutating func finishListening(_ query: Gathers.Finished) -> Bool {
-        if case .monitor = query.query,
-            let index = services.connections.session(query.ticket.session)
-        {
-            subscribers.startMonitoring(index, using: &services)
+        if case .monitor = query.query {
+            subscribers.startMonitoring(
+                services.connections.session(query.ticket.session), using: &services)
         }
         guard case .redirect(let options) = query.query else { return false }
         var redirect: NodeConnection?
@@ -272,7 +271,9 @@ extension LoopCore {
                 request.copy($0)
             }
             guard !services.connections[index].transaction.isOpen else {
-                subscribers.clients[index].tracker?.queuedKeys += keys
+                if !services.connections[index].transaction.hasFailed {
+                    subscribers.clients[index].tracker?.queuedKeys += keys
+                }
                 return nil
             }
         }
