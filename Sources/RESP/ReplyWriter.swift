@@ -24,6 +24,8 @@ package struct ReplyWriter: ~Copyable, Sendable {
     package private(set) var replyStart = 0
     /// How many bytes of the reply are written.
     package var replyByteCount: Int { bytes.count - replyStart }
+    /// Whether the reply is an error.
+    package var isError: Bool { replyStart < bytes.count && bytes[replyStart] == UInt8(ascii: "-") }
     /// Whether errors are counted. Not for the parts that a client's request was split into: what the
     /// client is answered counts.
     package private(set) var countsErrors = true

@@ -91,9 +91,9 @@ enum FrameFuzz {
                     request: body.span.extracting(range), at: target, version: version, of: key,
                     place, occasion, to: &bytes)
             case .closed, .reply: return
-            case .wishes(let chunk), .news(let chunk):
+            case .wishes(let place), .news(let place):
                 // Nobody reads the connection that such an item names.
-                ForwardFrame.append(.news, chunk, to: &bytes)
+                ForwardFrame.append(.news, place.chunk(in: body), to: &bytes)
                 try expect(
                     bytes[(start + 9)...] == body[start + 9..<bytes.count],
                     "a chunk at \(start) is written otherwise")

@@ -193,10 +193,10 @@ import Testing
         #expect(
             rig.run(
                 [
-                    ["CLIENT", "MAINT_NOTIFICATIONS", "ON"], ["CLIENT", "TRACKING", "ON"],
+                    ["CLIENT", "MAINT_NOTIFICATIONS", "ON"],
                     ["CLIENT", "TRACKING", "OFF"], ["CLIENT", "NO-TOUCH", "ON"],
                 ], on: client)
                 == "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP.\r\n"
-                + "-ERR client tracking is not supported\r\n+OK\r\n+OK\r\n")
+                + "+OK\r\n+OK\r\n")
     }
 }

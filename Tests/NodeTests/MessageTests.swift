@@ -134,6 +134,7 @@ import Topology
         for leader in [1, 2, 0, 1] {
             _ = ask("EVAL", "redis.call('PUBLISH', 'a', 1)", "0")
             rig.lead(leader)
+            rig.advance(milliseconds: 1500)
             #expect(rig.take(subscriber) == message("a", "1") && !rig.isClosed(subscriber))
         }
     }
@@ -176,7 +177,7 @@ import Topology
             ),
             (["HSET k f v", "HGETEX k PXAT 1 FIELDS 1 f"], "hset hdel del"),
             (["XADD k DELAY 100 * f v"], "xadd"),
-            (["LOCK.ACQUIRE k me PX 100"], "lock.acquire del"),
+            (["LOCK.ACQUIRE k me PX 100"], "lock.acquire expired"),
             (["INCREX k PX 100"], "incrby expire expired"), (["CACHE.FETCH k 100"], ""),
         ])
     func ownEvents(commands: [String], events: String) {

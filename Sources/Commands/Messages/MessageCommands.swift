@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 /// The rows of pub/sub (Redis: "Pub/Sub"), and what nodes ask each other for it.
 package enum MessageCommands {
@@ -59,6 +59,7 @@ package enum MessageCommands {
     package static let nodeRows: [Command] = [
         row("PUBLISH-DOUBT key", "", keys: "not_key", .message(.doubt)),
         row("SPUBLISH-DOUBT key", "", keys: "not_key", .message(.doubtSharded)),
+        row("PUBLISH-SENT term:integer", "", .message(.termSent)),
         row(
             "\(Census.requestName) subcommand [argument [argument ...]]", "", flags: .readonly,
             .message(.count)),
@@ -74,6 +75,11 @@ package enum MessageCommands {
     /// The request that has a channel's home disconnect its subscribers.
     package static func request(doubting channel: [UInt8], _ kind: TopicKind) -> [[UInt8]] {
         [Array((kind == .channel ? "PUBLISH-DOUBT" : "SPUBLISH-DOUBT").utf8), channel]
+    }
+
+    /// The request that tells a shard that all messages of a term's entries are sent.
+    package static func request(ending term: Term) -> [[UInt8]] {
+        [Array("PUBLISH-SENT".utf8), Array("\(term)".utf8)]
     }
 
     private static let inTransactions =

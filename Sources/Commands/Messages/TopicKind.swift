@@ -16,6 +16,8 @@ package enum MessageCommand: Sendable {
     /// Tells that a message may be lost: the channel's subscribers are disconnected.
     case doubt
     case doubtSharded
+    /// Tells the replicas of a shard that all messages of a term's entries are sent.
+    case termSent
     /// A shard's part of `PUBSUB`; see ``Census``.
     case count
 

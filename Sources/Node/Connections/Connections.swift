@@ -404,7 +404,7 @@ struct Connections: ~Copyable {
             listForOutput(index)
             return
         case .outputInTurn:
-            noteError(of: index)
+            if writer.isError { noteError(of: index) }
             sessions[index].replies.advance(into: &writer.bytes)
             swap(&writer.bytes, &sessions[index].output)
             listForOutput(index)
@@ -417,7 +417,7 @@ struct Connections: ~Copyable {
         case .queue:
             if !sessions[index].muting.isMuted { append(writer.bytes, to: index) }
         case .reserved:
-            noteError(of: index)
+            if writer.isError { noteError(of: index) }
             if sessions[index].isRemote {
                 outbox.sendReply(writer.bytes, sequence: sequence, to: sessions[index].origin)
             } else {
@@ -462,16 +462,13 @@ struct Connections: ~Copyable {
         return written
     }
 
-    /// Looks whether the reply in ``writer`` is an error that a failover has caused.
+    /// Looks whether the error in ``writer`` is one that a failover has caused.
+    @inline(never)
     private mutating func noteError(of index: SessionIndex) {
-        let start = writer.replyStart
-        guard start < writer.bytes.count, writer.bytes[start] == UInt8(ascii: "-"),
-            sessions[index].hasSocket
-        else { return }
-        let code = String(
-            decoding: writer.bytes[(start + 1)...].prefix(12).prefix { $0 != 0x20 }, as: UTF8.self)
-        if code == "UNCERTAIN" { unknownOutcomeCount += 1 }
-        closeIfFailover(code, index)
+        let text = String(
+            decoding: writer.bytes[(writer.replyStart + 1)...].prefix(12), as: UTF8.self)
+        if sessions[index].hasSocket, text.hasPrefix("UNCERTAIN ") { unknownOutcomeCount += 1 }
+        closeIfFailover(text, index)
     }
 
     /// Closes a client of the plain listener that would get an error of a failover, if the operator has asked for that.

@@ -26,6 +26,10 @@ extension CommandExecutor {
         _ command: MessageCommand, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
+        if command == .termSent {
+            machine.recentChannels.forget(Term(UInt64(clamping: request[1].decimalInteger() ?? 0)))
+            return reply.ok()
+        }
         // Only a command by itself may wait.
         guard !context.mayWait else {
             return send(command, request, on: machine, into: &reply)
@@ -71,7 +75,7 @@ extension CommandExecutor {
             swap(&earlier, &keyspace.changes)
             guard wantsEvents else { return }
             events = KeyEvents(
-                before: request, table.rows[row].keys, table.eventRules[row], in: keyspace,
+                before: request, table.rows[row].keys, table.heard[row].events, in: keyspace,
                 now: context.now)
         }
         defer {
@@ -102,7 +106,7 @@ extension CommandExecutor {
         let (database, now) = (context.database, context.now)
         machine.withKeyspace(of: database) { keyspace in
             let events = KeyEvents.events(
-                ofMisses: request, table.rows[row].keys, table.missRules[row], in: keyspace,
+                ofMisses: request, table.rows[row].keys, table.heard[row].misses, in: keyspace,
                 now: now)
             machine.audience.tell(events, in: database, work: &workInTurn)
         }

@@ -182,7 +182,7 @@ extension CommandExecutor {
     ) throws(CommandError) {
         switch table.rows[row].kind(onOneShard: true) {
         case .write:
-            if table.messages[row] == nil { script.lacksMemory = false }
+            if table.heard[row].message == nil { script.lacksMemory = false }
             script.hasWritten = true
             write(row, request, on: machine, &context, into: &reply)
         case .read:

@@ -97,7 +97,7 @@ struct CommandExecutor: ~Copyable {
             if let body = table.reads[row] {
                 try machine.read(body, request, &context, &reply)
 
-            } else if table.messages[row] != nil {
+            } else if table.heard[row].message != nil {
                 try count(request, on: machine, into: &reply)
             } else {
                 guard let script = table.rows[row].script else {
@@ -125,7 +125,7 @@ struct CommandExecutor: ~Copyable {
         defer { reply.byteLimit = byteLimit }
         do throws(CommandError) {
             guard let body = table.writes[row] else {
-                if let message = table.messages[row] {
+                if let message = table.heard[row].message {
                     return write(message, request, on: machine, &context, into: &reply)
                 }
                 guard let script = table.rows[row].script else {
@@ -203,7 +203,7 @@ struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
         guard let body = table.dryRuns[row] else {
-            if let message = table.messages[row], machine.audience.term != nil {
+            if let message = table.heard[row].message, machine.audience.term != nil {
                 send(message, request, on: machine, into: &reply)
                 return true
             }

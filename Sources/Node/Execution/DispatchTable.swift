@@ -136,6 +136,15 @@ struct DispatchTable: Sendable {
         }
     }
 
+    /// What listeners hear of a command.
+    struct Heard: Sendable {
+        /// Of a command that the home of a channel does.
+        var message: MessageCommand?
+        var events = KeyEventRule.none
+        var misses = MissRule.none
+    }
+
+    private let addressOnly = AddressOnly()
     private(set) var rows: [Row] = []
     private(set) var commands: [Command] = []
     private(set) var reads: [ReadBody?] = []
@@ -144,10 +153,7 @@ struct DispatchTable: Sendable {
     private(set) var growthEstimates: [WeighBody?] = []
     /// See ``ScriptWalks``.
     private(set) var scriptWalks: [ReadBody?] = []
-    /// Of the commands that the home of a channel does.
-    private(set) var messages: [MessageCommand?] = []
-    private(set) var eventRules: [KeyEventRule] = []
-    private(set) var missRules: [MissRule] = []
+    private(set) var heard: [Heard] = []
     /// Where the rows of ``PartitionRequests``, ``StoreRequests`` and ``MessageCommands/nodeRows`` are.
     private var partitionRows = 0..<0
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
@@ -192,9 +198,7 @@ struct DispatchTable: Sendable {
         dryRuns.append(name.isWrite ? TransactionRequest.peek : nil)
         growthEstimates.append(nil)
         scriptWalks.append(nil)
-        messages.append(nil)
-        eventRules.append(.none)
-        missRules.append(.none)
+        heard.append(Heard())
     }
 
     private mutating func append(_ command: Command) {
@@ -220,10 +224,11 @@ struct DispatchTable: Sendable {
             kind = isRead ? .read : .write
             if case .run = command { (runsScript, peekCount) = (true, 0) }
         case .message(let command):
-            (message, peekCount) = (command, 0)
+            message = command
+            if command != .termSent { peekCount = 0 }
             kind = isRead ? .read : .write
         }
-        var shardKind: Kind? = message == .count ? .read : nil
+        var shardKind: Kind? = message == .count || message == .termSent ? kind : nil
         switch command.wholeBody {
         case .read(let body)?:
             shardKind = .read
@@ -262,9 +267,9 @@ struct DispatchTable: Sendable {
         dryRuns.append(bodies.peek)
         growthEstimates.append(bodies.weigh)
         scriptWalks.append(ScriptWalks.body(of: command))
-        messages.append(message)
-        eventRules.append(KeyEventRule(of: command))
-        missRules.append(MissRule(of: command))
+        heard.append(
+            Heard(
+                message: message, events: KeyEventRule(of: command), misses: MissRule(of: command)))
     }
 
     // MARK: Hot path

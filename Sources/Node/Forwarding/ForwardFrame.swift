@@ -231,8 +231,20 @@ package struct ForwardReader {
         case unblock(ChannelKey, ending: UInt8)
         case sharded(ChannelKey, key: Range<Int>, sharding: Range<Int>)
         case part(ChannelKey, bytes: Range<Int>)
-        case wishes(FeedChunk)
-        case news(FeedChunk)
+        case wishes(ChunkPlace)
+        case news(ChunkPlace)
+    }
+
+    /// A ``FeedChunk`` within its frame. An item that held it would be slower to read, whatever its kind.
+    package struct ChunkPlace {
+        fileprivate let group: GroupID
+        fileprivate let attempt: UInt32
+        fileprivate let offset: UInt64
+        fileprivate let bytes: Range<Int>
+
+        package func chunk(in frame: [UInt8]) -> FeedChunk {
+            FeedChunk(group: group, attempt: attempt, offset: offset, bytes: Array(frame[bytes]))
+        }
     }
 
     package init(_ bytes: [UInt8]) throws(DecodingFailure) {
@@ -286,10 +298,10 @@ package struct ForwardReader {
         case .sharded: return .sharded(channel, key: try readBytes(), sharding: try readBytes())
         case .part: return .part(channel, bytes: try readBytes())
         case .wishes, .news:
-            let chunk = FeedChunk(
+            let chunk = ChunkPlace(
                 group: channel.group, attempt: try reader.read(UInt32.self, "attempt"),
                 offset: try reader.read(UInt64.self, "offset"),
-                bytes: try reader.readSized("records"))
+                bytes: try readBytes())
             return kind == .wishes ? .wishes(chunk) : .news(chunk)
         }
     }

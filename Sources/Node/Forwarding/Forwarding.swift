@@ -182,7 +182,7 @@ struct Forwarding: ~Copyable {
         var news: [FeedChunk] = []
         while let item = try reader.next() {
             switch item {
-            case .news(let chunk): news.append(chunk)
+            case .news(let place): news.append(place.chunk(in: frame.body))
             case .reply(let key, let number, let before, let after, let bytes):
                 take(
                     frame.body.span.extracting(bytes), before: before, after: after, of: key,

@@ -101,7 +101,8 @@ extension LoopCore {
                 if let session = incoming.session(key, of: origin) {
                     endWait(of: session, ending, now: now)
                 }
-            case .wishes(let chunk):
+            case .wishes(let place):
+                let chunk = place.chunk(in: frame.body)
                 let loop = services.cluster.loop(of: chunk.group)
                 guard loop == services.settings.loopIndex || isRelayed else {
                     ForwardFrame.append(.wishes, chunk, to: &elsewhere[loop, default: header])

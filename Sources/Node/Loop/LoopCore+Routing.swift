@@ -111,7 +111,7 @@ extension LoopCore {
             return splitBySlot(request, row: found, from: index, now: now)
         case .crossSlot: return services.refuse(requester, .crossSlot)
         case .none:
-            guard let message = services.executor.table.messages[found] else {
+            guard let message = services.executor.table.heard[found].message else {
                 return services.refuse(requester, services.wrongArgumentCount(of: found))
             }
             return publish(request, found, message, for: requester, now: now)

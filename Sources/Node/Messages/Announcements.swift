@@ -8,6 +8,8 @@ struct Announcement: Sendable {
     /// `nil` when nobody waits for it.
     var ticket: ReplyTicket?
     var reply: [UInt8] = []
+    /// Instead of all that: this term of a shard is over, and its next leader is to learn once its messages are sent.
+    var lastOf: (group: GroupID, term: Term)?
 }
 
 /// Sends the messages of transactions and scripts to their channels' homes, as a client would.
@@ -16,8 +18,8 @@ struct Announcement: Sendable {
 /// reply waits for it too, for a while: what the client publishes next must not reach a subscriber who has missed this.
 struct Announcements {
     private struct Request {
-        let kind: TopicKind
-        let channel: [UInt8]
+        /// `nil` for the end of a term.
+        let topic: (kind: TopicKind, channel: [UInt8])?
         /// The announcements that wait for it.
         let numbers: [UInt64]
     }
@@ -37,10 +39,12 @@ struct Announcements {
     /// Those to be sent, by their channels' names, each behind its ``TopicKind``, with the announcements that wait for them.
     private var doubts = NameTable<[UInt64]>()
     private var doubtsSentAt = Instant.zero
+    /// Terms that are over, each with the number of the last announcement before.
+    private var endedTerms: [(group: GroupID, term: Term, number: UInt64)] = []
 
-    var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty }
+    var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty || !endedTerms.isEmpty }
 
-    var isIdle: Bool { !hasUnsent && waiting.isEmpty }
+    var isIdle: Bool { !hasUnsent && lines.values.allSatisfy { $0.requests.isEmpty } }
 
     mutating func add(_ announcement: Announcement) { unsent.append(announcement) }
 
@@ -53,43 +57,71 @@ struct Announcements {
     mutating func takeRequests(
         now: Moment, using services: inout LoopServices
     ) -> [(session: SessionIndex, words: [[UInt8]], isNew: Bool)] {
-        var requests: [(request: Request, words: [[UInt8]])] = []
+        var requests: [(slot: SlotID, request: Request, words: [[UInt8]])] = []
+        func add(_ kind: TopicKind, _ channel: [UInt8], _ numbers: [UInt64], _ words: [[UInt8]]) {
+            requests.append(
+                (
+                    SlotID(key: channel.span), Request(topic: (kind, channel), numbers: numbers),
+                    words
+                ))
+        }
         if now.boot.milliseconds(since: doubtsSentAt) >= doubtPauseMilliseconds, !doubts.isEmpty {
             doubtsSentAt = now.boot
             for item in doubts.items {
-                let request = Request(
-                    kind: TopicKind(rawValue: item.name[0]) ?? .channel,
-                    channel: Array(item.name[1...]), numbers: item.value)
-                requests.append(
-                    (request, MessageCommands.request(doubting: request.channel, request.kind)))
+                let (kind, channel) = (
+                    TopicKind(rawValue: item.name[0]) ?? .channel, Array(item.name[1...])
+                )
+                add(kind, channel, item.value, MessageCommands.request(doubting: channel, kind))
             }
             doubts = NameTable()
         }
         for var announcement in unsent {
+            if let (group, term) = announcement.lastOf {
+                endedTerms.append((group, term, lastNumber))
+                continue
+            }
             lastNumber += 1
             for message in announcement.messages {
-                requests.append(
-                    (
-                        Request(
-                            kind: message.kind, channel: message.channel, numbers: [lastNumber]),
-                        MessageCommands.request(
-                            publishing: message.text, to: message.channel, message.kind)
-                    ))
+                add(
+                    message.kind, message.channel, [lastNumber],
+                    MessageCommands.request(
+                        publishing: message.text, to: message.channel, message.kind))
             }
             let count = announcement.messages.count
             announcement.messages = []
             waiting[lastNumber] = (announcement, count, now.boot)
         }
         unsent = []
-        return requests.map { request, words in
-            let slot = SlotID(key: request.channel.span)
-            let group = services.cluster.directory.shard(of: slot) ?? .directory
-            let isNew = lines.index(of: group) == nil
-            if isNew { lines[group] = Line(session: services.connections.open(.split, now: now)) }
-            let position = lines.position(of: group).index
-            lines[valueAt: position].requests.append(request)
-            return (lines[valueAt: position].session, words, isNew)
+        while let ended = endedTerms.first, ended.number < waiting.keys.first ?? .max {
+            endedTerms.removeFirst()
+            guard let slots = services.cluster.directory.slots(of: ended.group).first else {
+                continue
+            }
+            requests.append(
+                (
+                    SlotID(slots.lowerBound), Request(topic: nil, numbers: []),
+                    MessageCommands.request(ending: ended.term)
+                ))
         }
+        return requests.map { slot, request, words in
+            let (session, isNew) = line(to: slot, adding: request, now: now, using: &services)
+            return (session, words, isNew)
+        }
+    }
+
+    private mutating func line(
+        to slot: SlotID, adding request: Request, now: Moment, using services: inout LoopServices
+    ) -> (session: SessionIndex, isNew: Bool) {
+        let group = services.cluster.directory.shard(of: slot) ?? .directory
+        let isNew = lines.index(of: group) == nil
+        if isNew {
+            let session = services.connections.open(.split, now: now)
+            services.connections[session].shardSlot = slot
+            lines[group] = Line(session: session)
+        }
+        let position = lines.position(of: group).index
+        lines[valueAt: position].requests.append(request)
+        return (lines[valueAt: position].session, isNew)
     }
 
     /// Takes the replies that a session has got, and answers the clients whose messages are all sent.
@@ -116,7 +148,7 @@ struct Announcements {
                     endMessage(of: number, using: &services)
                 }
             }
-            if hasFailed { doubt(request.channel, request.kind, of: patient) }
+            if hasFailed, let (kind, channel) = request.topic { doubt(channel, kind, of: patient) }
         }
         return true
     }

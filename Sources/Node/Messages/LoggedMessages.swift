@@ -10,22 +10,21 @@ struct LoggedMessage: Sendable {
 
 /// The channels on which entries of other nodes have published lately, as a replica knows them.
 ///
-/// The node that has proposed an entry sends its messages. If that node is lost, nobody knows whether it has: so the shard's
-/// next leader has the subscribers of these channels disconnected.
+/// The leader of a term sends the messages of its entries. When its term is over, it says by an entry that it has. If it
+/// doesn't, nobody knows: so the next leader has the subscribers of these channels disconnected.
 struct RecentChannels {
     private struct Use {
-        /// The node that is to send the message; `nil` where that isn't known.
-        var sender: NodeID?
+        var term: Term
         var stamp: Int64
         var appliedAt: Instant
     }
 
-    /// By ``TopicKind``, sender and channel: an earlier sender may be the one that is lost.
+    /// By ``TopicKind``, term and channel.
     private var uses = NameTable<Use>()
-    /// Who leads in the term that is being applied.
-    private var sender: NodeID?
-    /// When that term began, by the shard's clock.
-    private var termStamp: Int64 = 0
+    /// When the term that is being applied began, by the shard's clock and by this node's.
+    private var term = (stamp: Int64(0), appliedAt: Instant.zero)
+    /// Whether this replica has had to send messages in that term.
+    var hasSent = false
     /// When the shard was last seen to have no leader.
     private var leaderlessAt = Instant.zero
     private var sweptAt = Instant.zero
@@ -33,11 +32,11 @@ struct RecentChannels {
 
     var isEmpty: Bool { uses.isEmpty }
 
-    mutating func add(_ message: LoggedMessage, stamp: Int64, now: Instant) {
+    mutating func add(_ message: LoggedMessage, term: Term, stamp: Int64, now: Instant) {
         var name = [message.kind.rawValue]
-        name.append(littleEndian: sender?.rawValue ?? 0)
+        name.append(littleEndian: term.rawValue)
         name += message.channel
-        let use = Use(sender: sender, stamp: stamp, appliedAt: now)
+        let use = Use(term: term, stamp: stamp, appliedAt: now)
         uses[valueAt: uses.insert(name.span, use).index] = use
         // A long log is applied at once after a start.
         guard uses.count > 2 * sweptCount + 1000 else { return }
@@ -46,45 +45,43 @@ struct RecentChannels {
         sweptCount = uses.count
     }
 
-    mutating func beginTerm(of leader: NodeID?, stamp: Int64, now: Instant) {
-        (sender, termStamp, leaderlessAt, sweptAt) = (leader, stamp, now, .zero)
+    mutating func beginTerm(stamp: Int64, now: Instant) {
+        (term, leaderlessAt, hasSent) = ((stamp, now), now, false)
     }
 
-    /// Forgets what a leader has had time for, and hands out the channels whose messages may be lost.
-    ///
-    /// - Parameters:
-    ///   - hasLeader: Whether a leader is known.
-    ///   - stamp: That of the last applied entry.
-    ///   - now: The time.
-    ///   - isLost: Whether a node may have failed since a time. `nil` unless this replica leads.
-    /// - Returns: The channels; none unless this replica leads.
-    mutating func sweep(
-        hasLeader: Bool, stamp: Int64, now: Instant, isLost: ((NodeID, Instant) -> Bool)?
-    ) -> [(kind: TopicKind, channel: [UInt8])] {
+    /// All messages of a term are sent.
+    mutating func forget(_ term: Term) { uses.removeAll { $0.value.term == term } }
+
+    /// Hands out the channels whose messages may be lost, once the leader before has had time to say that none is. Called
+    /// while this replica leads.
+    mutating func takeDoubtful(now: Instant) -> [(kind: TopicKind, channel: [UInt8])] {
+        guard now.milliseconds(since: term.appliedAt) >= awaitedMilliseconds else { return [] }
+        defer { uses = NameTable() }
+        return uses.items.map {
+            (TopicKind(rawValue: $0.name[0]) ?? .channel, Array($0.name[9...]))
+        }
+    }
+
+    /// Forgets what a leader has had time for; `stamp` is that of the last applied entry. Called while this replica follows.
+    mutating func sweep(hasLeader: Bool, stamp: Int64, now: Instant) {
         if !hasLeader { leaderlessAt = now }
-        guard now.milliseconds(since: sweptAt) >= (isLost == nil ? 1000 : 200) else { return [] }
+        guard now.milliseconds(since: sweptAt) >= 1000 else { return }
         sweptAt = now
-        var doubted: [(kind: TopicKind, channel: [UInt8])] = []
         let recent = self
         uses.removeAll { item in
-            let use = item.value
-            if let isLost, use.sender.map({ isLost($0, use.appliedAt) }) ?? true {
-                doubted.append(
-                    (TopicKind(rawValue: item.name[0]) ?? .channel, Array(item.name[9...])))
-                return true
-            }
-            return recent.isOld(use, stamp: stamp)
-                || now.milliseconds(since: max(use.appliedAt, recent.leaderlessAt))
-                    > keptMilliseconds
+            let since = max(item.value.appliedAt, recent.leaderlessAt)
+            return recent.isOld(item.value, stamp: stamp)
+                || now.milliseconds(since: since) > keptMilliseconds
         }
         sweptCount = uses.count
-        return doubted
     }
 
     private func isOld(_ use: Use, stamp: Int64) -> Bool {
-        stamp - max(use.stamp, termStamp) > Int64(keptMilliseconds)
+        stamp - max(use.stamp, term.stamp) > Int64(keptMilliseconds)
     }
 }
 
 /// Longer than a sender waits for a channel's home.
 private let keptMilliseconds = 7000
+/// How long a new leader waits for the word of the one before.
+private let awaitedMilliseconds = 1000

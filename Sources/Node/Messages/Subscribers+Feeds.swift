@@ -254,7 +254,7 @@ extension Subscribers {
     }
 
     private mutating func dropSlowReaders(now: Instant, using services: inout LoopServices) {
-        guard now.milliseconds(since: lastLimitCheckAt) >= 1000 else { return }
+        guard now.milliseconds(since: lastLimitCheckAt) >= 250 else { return }
         lastLimitCheckAt = now
         for index in clients.indices where listens(index) {
             guard services.connections[index].unreadPushByteCount > limits.softByteCount,
@@ -265,7 +265,7 @@ extension Subscribers {
             }
             let since = clients[index].overLimitSince ?? now
             clients[index].overLimitSince = since
-            if now.milliseconds(since: since) / 1000 > limits.softSeconds {
+            if now.milliseconds(since: since) / 1000 >= limits.softSeconds {
                 dropSlowReader(index, over: limits.softByteCount, using: &services)
             }
         }

@@ -330,10 +330,16 @@ extension LoopCore {
     /// Sends what this loop's clients, and the audiences of its shards, have for each other and for others.
     ///
     /// - Returns: Whether there was something: clients may go on then.
+    @inline(__always)
     mutating func exchangeMessages(now: Moment) -> Bool {
         guard subscribers.isActive || replicas.hasAudience || announcements.hasUnsent else {
             return false
         }
+        return exchange(now: now)
+    }
+
+    @inline(never)
+    private mutating func exchange(now: Moment) -> Bool {
         let requests =
             announcements.hasUnsent ? announcements.takeRequests(now: now, using: &services) : []
         for (session, words, isNew) in requests {

@@ -47,7 +47,7 @@ extension LoopCore {
         }
         let database = services.connections[index].database
         // A message, or a script without keys, runs where the other commands do.
-        let isMessage = services.executor.table.messages[row] != nil
+        let isMessage = services.executor.table.heard[row].message != nil
         let isKeyless =
             isMessage
             || services.executor.table.rows[row].script != nil

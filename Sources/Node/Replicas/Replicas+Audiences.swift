@@ -13,10 +13,11 @@ extension Replicas {
         of entry: LogEntry, on shard: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
         let machine = shards[shard].machine
+        if let term = machine.audience.term, machine.recentChannels.hasSent {
+            add(.announces(Announcement(messages: [], lastOf: (shards[shard].group, term))))
+        }
         machine.audience.close(before: entry.term)
-        let known = services.cluster.leaders[shards[shard].group]
-        machine.recentChannels.beginTerm(
-            of: known?.term == entry.term ? known?.leader : nil, stamp: entry.stamp, now: now.boot)
+        machine.recentChannels.beginTerm(stamp: entry.stamp, now: now.boot)
         guard machine.kind == .shard, shards[shard].isLeader, shards[shard].raft.term == entry.term
         else { return }
         machine.audience.eventClasses = eventClasses
@@ -95,10 +96,12 @@ extension Replicas {
         machine.loggedMessages = []
         guard ticket != nil || machine.audience.term != nil else {
             for message in announcement.messages {
-                machine.recentChannels.add(message, stamp: stamp, now: now.boot)
+                machine.recentChannels.add(
+                    message, term: shards[shard].appliedTerm, stamp: stamp, now: now.boot)
             }
             return services.endReply(reply)
         }
+        machine.recentChannels.hasSent = true
         // What the client publishes next must come after these.
         announcement.reply = Array(
             services.connections.writer.bytes[services.connections.writer.replyStart...])
@@ -123,14 +126,13 @@ extension Replicas {
         of shard: ShardIndex, now: Moment, _ services: borrowing LoopServices
     ) {
         let machine = shards[shard].machine
-        let (links, absent) = (services.outbox.bulkLinks, services.cluster.absentNodes)
-        let isLost = { (node: NodeID, since: Instant) in
-            absent.contains(node) || links[node].map { $0.boot > since } ?? true
+        guard shards[shard].isLeader, machine.audience.term == shards[shard].raft.term else {
+            return machine.recentChannels.sweep(
+                hasLeader: services.cluster.leaders[shards[shard].group]?.leader != nil,
+                stamp: shards[shard].appliedStamp, now: now.boot)
         }
-        let leads = shards[shard].isLeader && machine.audience.term == shards[shard].raft.term
-        let doubted = machine.recentChannels.sweep(
-            hasLeader: services.cluster.leaders[shards[shard].group]?.leader != nil,
-            stamp: shards[shard].appliedStamp, now: now.boot, isLost: leads ? isLost : nil)
-        for (kind, channel) in doubted { add(.doubts(channel, kind)) }
+        for (kind, channel) in machine.recentChannels.takeDoubtful(now: now.boot) {
+            add(.doubts(channel, kind))
+        }
     }
 }
