@@ -21,6 +21,8 @@ OPTIONS = [
     "--tags", "-needs:debug -needs:repl"]
 # Of these the suite calls all tests slow. Of other units such tests are left out.
 ALL_SLOW = ["type/list-2", "querybuf"]
+# The suite runs these only with a server that it has started itself.
+NEED_NO_OWN_SERVER = ["info", "pubsubshard", "obuf-limits"]
 
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 STATUS = re.compile(r"\[(?:\d+/\d+ )?([A-Za-z]+)\]: (.*)")
@@ -201,11 +203,12 @@ def suite_with(unit, source):
 @contextlib.contextmanager
 def suite_for(unit):
     """The suite, or a copy in which a unit runs that wants a server of its own but doesn't need one."""
-    if unit != "info":
+    if unit not in NEED_NO_OWN_SERVER:
         yield fetch()
         return
     with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
-        copy.write(original.read().replace('"external:skip"', ""))
+        # Only in the first block: a later one starts a replica.
+        copy.write(original.read().replace("external:skip", "external", 1))
         copy.flush()
         with suite_with(unit, copy.name) as path:
             yield path

@@ -16,12 +16,13 @@ suite = Suite("redis_suite")
 UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
          "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
          "expire", "keyspace", "scan", "multi", "info-command", "quit", "type/list-2", "latency-monitor", "info",
-         "querybuf", "pause", "scripting", "functions"]
-# Nearly all of their time goes into random trials, of which test_collections.py and its like have shorter ones.
-SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo"]
+         "querybuf", "pause", "scripting", "functions", "pubsub", "pubsubshard", "tracking", "introspection",
+         "introspection-2", "obuf-limits"]
+# Nearly all of their time goes into random trials or waiting, of which test_collections.py and its like have shorter ones.
+SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "obuf-limits"]
 # These look at what a node has counted, which is what it has done itself, or expect CONFIG SET to hold at the leader at once.
 # So they get a node that forwards nothing.
-COUNTING = ["latency-monitor", "info", "scripting", "functions"]
+COUNTING = ["latency-monitor", "info", "scripting", "functions", "introspection-2"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
 

@@ -140,6 +140,11 @@ def push(nodes):
         return client.run("RPUSH", "list", "a")
 
 
+def publish(nodes):
+    with nodes.connect() as client:
+        return client.run("PUBLISH", "channel", "a")
+
+
 @suite.test
 def node_by_node(old):
     """a cluster of it is upgraded under load, back and again, and loses nothing; then its level rises"""
@@ -173,16 +178,18 @@ def node_by_node(old):
             install(nodes, MARTLET, number)
         feed()
         time.sleep(3)
-        assert levels(nodes) == {"cluster": 1, "nodes": {4}, "shards": {1}}, levels(nodes)
+        assert levels(nodes) == {"cluster": 1, "nodes": {5}, "shards": {1}}, levels(nodes)
         install(nodes, old, 2)
         feed()
         assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
+        assert publish(nodes).startswith(b"-ERR level 5 is needed for 'publish'")
         install(nodes, MARTLET, 2)
         with client_of(nodes, 2) as client:
             client.config_set("hold-level", "no")
-        wait_until(lambda: levels(nodes) == {"cluster": 4, "nodes": {4}, "shards": {4}}, 20,
+        wait_until(lambda: levels(nodes) == {"cluster": 5, "nodes": {5}, "shards": {5}}, 20,
                    lambda: f"the levels rise: {levels(nodes)}")
         assert push(nodes) == b":1\r\n"
+        assert publish(nodes) == b":0\r\n"
         feed()
         for thread in (*loads, consumer):
             thread.stop.set()
@@ -223,7 +230,7 @@ def too_late(old):
     harness.MARTLET = MARTLET
     with cluster(3) as nodes:
         nodes.wait_ready()
-        wait_until(lambda: levels(nodes)["cluster"] == 4, 20, "the level rises")
+        wait_until(lambda: levels(nodes)["cluster"] == 5, 20, "the level rises")
         nodes.kill(2)
         harness.MARTLET = old
         nodes.restart(2)
