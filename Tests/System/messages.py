@@ -78,12 +78,18 @@ def slot(name):
     return binascii.crc_hqx(name.encode(), 0) % 16384
 
 
-def leaders(nodes, asked=1):
-    """A function that gives the number of the node that now leads a name's slot."""
+def slot_leaders(nodes):
+    """A function that gives the number of the node that now leads a slot."""
     numbers = {node["cluster_port"]: node["number"] for node in nodes.nodes}
-    with connect(nodes, asked, "cluster") as client:
+    with connect(nodes, 1, "cluster") as client:
         ranges = client.ask("CLUSTER", "SLOTS")
-    return lambda name: next(numbers[node[1]] for first, last, node, *_ in ranges if first <= slot(name) <= last)
+    return lambda slot: next(numbers[node[1]] for first, last, node, *_ in ranges if first <= slot <= last)
+
+
+def leaders(nodes):
+    """The same for the name of a key or channel."""
+    leader = slot_leaders(nodes)
+    return lambda name: leader(slot(name))
 
 
 def names_at(nodes, number, prefix, count=1):
@@ -94,16 +100,9 @@ def names_at(nodes, number, prefix, count=1):
 
 
 def databases_at(nodes, number):
-    """The databases of the plain listener that a node leads: it forwards no reads of them."""
-    found = []
-    with connect(nodes, number) as client:
-        for database in range(16):
-            client.ok("SELECT", database)
-            before = client.info("martlet_forwards")
-            client.run("EXISTS", "key")
-            if client.info("martlet_forwards") == before:
-                found.append(database)
-    return found
+    """The databases of the plain listener that a node leads. Their slots are spread evenly."""
+    leader = slot_leaders(nodes)
+    return [database for database in range(16) if leader(database * 1024) == number]
 
 
 def configure(nodes, name, value):

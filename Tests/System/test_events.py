@@ -291,7 +291,7 @@ with cluster(1, ["durability=periodic"]) as nodes, redis_server() as (port, _), 
     for server in servers:
         server.listen_to("KEA")
     alone.check_all(servers)
-with cluster(3, CALM) as nodes:
+with cluster(3, [*CALM, "durability=periodic"]) as nodes:
     nodes.wait_ready()
     nodes.wait_balanced()
     configure(nodes, SETTING, "KEA")

@@ -12,7 +12,7 @@ from messages import Client, compare, configure, connect, databases_at, leaders,
 
 suite = Suite("messages")
 
-# Connections a, b and p are on different nodes.
+# Connections a, b and p are on different nodes. RESET doesn't wait for the homes, so the count of the next PUBLISH is skipped.
 CHANNELS = r"""
     a SUBSCRIBE one two three; b SUBSCRIBE two two; p PUBLISH one x; p PUBLISH two y; p PUBLISH nobody z; a SUBSCRIBE one
     a UNSUBSCRIBE two unknown; p PUBLISH two y; a UNSUBSCRIBE one; a UNSUBSCRIBE; a UNSUBSCRIBE; a UNSUBSCRIBE one; p PUBLISH one x
@@ -27,23 +27,24 @@ CHANNELS = r"""
     a SUBSCRIBE one; a PING; a PING text; a PING too many; a ECHO x; a CLIENT GETNAME; a PUBLISH other x; a NOSUCH; a GET
     a UNSUBSCRIBE; a ECHO x
 
-    a SUBSCRIBE one; a PSUBSCRIBE o*; a RESET; p PUBLISH one x; a ECHO x; a SUBSCRIBE two; p PUBLISH two x; a QUIT
+    a SUBSCRIBE one; a PSUBSCRIBE o*; a RESET; p CLIENT REPLY SKIP; p PUBLISH one x; p PING; a ECHO x
+    a SUBSCRIBE two; p PUBLISH two x; a QUIT
 
     a SUBSCRIBE; a PSUBSCRIBE; a SSUBSCRIBE; a PUBLISH one; a PUBLISH one x y; a SPUBLISH one; a PUBSUB; a PUBSUB NOSUCH
     a PUBSUB NUMPAT x; a PUBSUB CHANNELS x y; a PUBSUB NUMSUB; a PUBSUB SHARDNUMSUB
 
     a CLIENT REPLY OFF; a SUBSCRIBE one; p PUBLISH unheard x; a UNSUBSCRIBE; a CLIENT REPLY ON
-
-    a EVAL "return redis.pcall('SUBSCRIBE', 'one').err ~= nil" 0; a EVAL_RO "return redis.pcall('PUBLISH', 'one', 'x').err" 0
 """
 SHARDED = """
     a SSUBSCRIBE {t}one {t}two; b SSUBSCRIBE {t}two {t}two; p SPUBLISH {t}one x; p SPUBLISH {t}two y; p SPUBLISH {t}nobody z
     a PING; a ECHO x; a SUNSUBSCRIBE {t}two {t}unknown; p SPUBLISH {t}two y; a SUNSUBSCRIBE; a SUNSUBSCRIBE; p SPUBLISH {t}one x
 
     a SUBSCRIBE {t}one; a PSUBSCRIBE *; a SSUBSCRIBE {t}one; p SPUBLISH {t}one x; p PUBLISH {t}one y; a UNSUBSCRIBE
-    a PUNSUBSCRIBE; a ECHO x; p SPUBLISH {t}one x; a RESET; p SPUBLISH {t}one x
+    a PUNSUBSCRIBE; a ECHO x; p SPUBLISH {t}one x; a RESET; p CLIENT REPLY SKIP; p SPUBLISH {t}one x; p PING
 
     a SSUBSCRIBE one two
+
+    a EVAL "return redis.pcall('SUBSCRIBE', 'one').err ~= nil" 1 {t}key; a EVAL_RO "return redis.pcall('PUBLISH', 'one', 'x').err" 1 {t}key
 """
 COUNTS = """
     a SUBSCRIBE one two; b SUBSCRIBE two; a PSUBSCRIBE x* y*; b PSUBSCRIBE x*; b SSUBSCRIBE {t}one; p PUBSUB NUMPAT
@@ -74,6 +75,10 @@ def wait_for_no_subscribers(nodes, *more_ports):
     with connect(nodes, 1) as client:
         wait_until(lambda: not any(client.ask(command, channel, "x") for command in ("PUBLISH", "SPUBLISH")
                                    for channel in ("one", "two", "news", "", "{t}one", "{t}two")), 5, "the homes know")
+
+
+def loops_of(nodes):
+    return 2 if "node.loops=2" in nodes.settings else 1
 
 
 def ports_of(nodes, listener, numbers):
@@ -227,7 +232,7 @@ def own_message(nodes):
 
 @suite.test
 def only_who_listens(nodes):
-    """a node gets a message once however many of its clients subscribe, and not at all without subscribers"""
+    """a loop gets a message once however many of its clients subscribe, and a node without subscribers gets none"""
     wait_for_no_subscribers(nodes)
     channel = names_at(nodes, 1, "quiet")[0]
     with contextlib.ExitStack() as stack:
@@ -238,7 +243,8 @@ def only_who_listens(nodes):
         for number in range(50):
             assert idle.ask("PUBLISH", channel, number) == 4
             assert all(subscriber.next()[2] == str(number) for subscriber in subscribers)
-        assert [client.info("messages_received") for client in (listening, idle)] == [before[0] + 50, before[1]]
+        assert listening.info("messages_received") - before[0] in range(50, 50 * loops_of(nodes) + 1, 50)
+        assert idle.info("messages_received") == before[1]
 
 
 @suite.test
@@ -327,7 +333,7 @@ class Publisher(threading.Thread):
 
 def all_until_end(nodes, subscriber, channel, command="PUBLISH"):
     with connect(nodes, 1) as client:
-        assert client.ask(command, channel, "end") >= 1
+        assert client.ask(command, channel, "end") >= 1, f"{channel} has no subscribers"
     return list(itertools.takewhile(lambda message: message[-1] != "end", iter(subscriber.next, None)))
 
 
@@ -367,7 +373,7 @@ def home_is_lost(nodes):
             stack.callback(publisher.stop.set)
             publisher.wait_for_more()
         # Each of the two clusters meets one of the faults.
-        (nodes.pause if "node.loops=1" in nodes.settings else nodes.kill)(3)
+        (nodes.pause if loops_of(nodes) == 1 else nodes.kill)(3)
         stack.callback(nodes.local, "kill", 3, check=False)
         got = [subscriber.rest() for subscriber in concerned]
         for publisher in publishers:

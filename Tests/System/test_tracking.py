@@ -62,8 +62,10 @@ REDIRECTS = """
 """
 REFUSALS = """
     a CLIENT TRACKING ON REDIRECT 999999; a CLIENT TRACKING ON REDIRECT x; a CLIENT TRACKING ON REDIRECT; a CLIENT TRACKING ON NOSUCH
-    a CLIENT TRACKING ON REDIRECT <a> REDIRECT <a>; a CLIENT TRACKING ON PREFIX k; a CLIENT TRACKING ON OPTIN OPTOUT
+    a CLIENT TRACKING ON REDIRECT <a> REDIRECT <a>; a CLIENT TRACKING ON PREFIX k
     a CLIENT TRACKING ON BCAST OPTIN; a CLIENT TRACKING ON BCAST PREFIX k PREFIX ke; a CLIENT CACHING YES; a CLIENT GETREDIR
+
+    a CLIENT TRACKING ON OPTIN OPTOUT
 
     a CLIENT TRACKING ON; a CLIENT GETREDIR; a CLIENT TRACKING ON BCAST; a CLIENT CACHING YES; a CLIENT CACHING NO; a CLIENT CACHING x
     a CLIENT TRACKING OFF NOLOOP; a CLIENT TRACKING ON OPTIN; a CLIENT TRACKING ON OPTOUT; a CLIENT CACHING NO; a CLIENT TRACKING OFF
@@ -73,7 +75,7 @@ MONITORED = r"""
     r MONITOR; a SET k "a \"b\" \\ \r\n\t\x00\xff"; a get k; a SELECT 3; a GET k; a PING; a NOSUCH; a GET; a CONFIG GET maxmemory
     a PUBLISH channel x; a ECHO last
 
-    r MONITOR; a AUTH secret; a AUTH user secret; a HELLO 9 AUTH user secret; a ECHO last
+    r MONITOR; a AUTH secret; a AUTH user secret; a HELLO 2 AUTH user secret; a ECHO last
 
     r MONITOR; a ECHO first; r RESET; a ECHO second; r ECHO third
 """
@@ -192,8 +194,12 @@ def no_overtaking(nodes):
 @suite.test
 def monitor(nodes):
     """MONITOR shows what redis-server shows, also of requests that another node answers"""
-    compare_at(nodes, leader_of_database_0(nodes) % 3 + 1, MONITORED, (2, 3),
-               comparable=lambda reply: re.sub(rb"^\+\d{10}\.\d{6} (\[\d+ 127.0.0.1):\d+\]", rb"+\1]", reply))
+    def comparable(line):
+        line = re.sub(rb"^\+\d{10}\.\d{6} \[(\d+) 127.0.0.1:\d+\]", rb"\1", line)
+        # Martlet shows a request when it comes, Redis when it is done: of SELECT they name different databases.
+        return re.sub(rb'^\d+ "SELECT"', b"SELECT", line)
+
+    compare_at(nodes, leader_of_database_0(nodes) % 3 + 1, MONITORED, (2, 3), comparable=comparable)
 
 
 @suite.test
