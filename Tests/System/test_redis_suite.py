@@ -22,7 +22,7 @@ UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "ty
 SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "obuf-limits"]
 # These look at what a node has counted, which is what it has done itself, or expect CONFIG SET to hold at the leader at once.
 # So they get a node that forwards nothing.
-COUNTING = ["latency-monitor", "info", "scripting", "functions", "introspection-2"]
+COUNTING = ["latency-monitor", "info", "scripting", "functions", "introspection-2", "pubsub"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
 
