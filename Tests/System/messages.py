@@ -73,6 +73,10 @@ def connect(nodes, number, listener="plain", protocol=2):
     return Client(nodes.nodes[number - 1][f"{listener}_port"], protocol)
 
 
+def loops_of(nodes):
+    return 2 if "node.loops=2" in nodes.settings else 1
+
+
 def slot(name):
     """The slot of a key or channel without a hash tag."""
     return binascii.crc_hqx(name.encode(), 0) % 16384

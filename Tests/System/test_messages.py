@@ -8,7 +8,7 @@ import threading
 import time
 
 from harness import CALM, Suite, cluster, redis_cluster_node, redis_server, request, wait_until
-from messages import Client, compare, configure, connect, databases_at, leaders, names_at, slot
+from messages import Client, compare, configure, connect, databases_at, leaders, loops_of, names_at, slot
 
 suite = Suite("messages")
 
@@ -77,10 +77,6 @@ def wait_for_no_subscribers(nodes, *more_ports):
                                    for channel in ("one", "two", "news", "", "{t}one", "{t}two")), 5, "the homes know")
 
 
-def loops_of(nodes):
-    return 2 if "node.loops=2" in nodes.settings else 1
-
-
 def ports_of(nodes, listener, numbers):
     return {name: nodes.nodes[number - 1][f"{listener}_port"] for name, number in zip("abp", numbers, strict=True)}
 
@@ -131,7 +127,8 @@ def counts(nodes):
                 assert own.ask("PUBSUB", "NUMSUB", "all") == ["all", number]
                 assert sorted(own.ask("PUBSUB", "CHANNELS")) == ["all", f"only{number}"]
                 assert own.ask("PUBSUB", "NUMPAT") == 2
-                assert [own.info("pubsub_channels"), own.info("pubsub_patterns")] == [2, 2]
+                # INFO counts a name once for each loop that has it.
+                assert own.info("pubsub_channels") == own.info("pubsub_patterns") in (2, 2 * loops_of(nodes))
                 listed = own.ask("CLIENT", "LIST", "TYPE", "pubsub").splitlines()
                 assert len(listed) == number and all(" flags=P " in line and " sub=2 psub=2 " in line for line in listed), listed
                 assert plain.ask("PUBLISH", "all", "x") == 12

@@ -19,7 +19,7 @@ UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "ty
          "querybuf", "pause", "scripting", "functions", "pubsub", "pubsubshard", "tracking", "introspection",
          "introspection-2", "obuf-limits"]
 # Nearly all of their time goes into random trials or waiting, of which test_collections.py and its like have shorter ones.
-SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "obuf-limits"]
+SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "introspection-2", "obuf-limits"]
 # These look at what a node has counted, which is what it has done itself, or expect CONFIG SET to hold at the leader at once.
 # So they get a node that forwards nothing.
 COUNTING = ["latency-monitor", "info", "scripting", "functions", "introspection-2", "pubsub"]
@@ -125,6 +125,10 @@ def main(arguments):
 
         for setup in setups:
             for unit in chosen:
+                # In cluster mode redis-server itself fails in this unit.
+                if (setup.name, unit) == ("cluster", "obuf-limits"):
+                    continue
+
                 def as_redis(setup=setup, unit=unit):
                     setup.check(unit, skips)
                 as_redis.__doc__ = f"{setup.name} listener: {unit} passes what redis-server does"

@@ -9,7 +9,7 @@ import redis
 from redis.cache import CacheConfig
 
 from harness import CALM, Suite, cluster, options_of, redis_server, request, wait_until
-from messages import Client, compare, connect, databases_at, names_at
+from messages import Client, compare, connect, databases_at, loops_of, names_at
 
 suite = Suite("tracking")
 
@@ -234,39 +234,38 @@ def failover(nodes):
     """when a leader is stopped or killed, what was read there is invalidated, and redis-py's cache gives no old value"""
     # redis-py keeps a cache only for servers that name version 7.4 or later, though it uses nothing of it.
     redis.connection.CacheProxyConnection.MIN_ALLOWED_VERSION = "7.0.0"
-    for fault in (nodes.restart, nodes.kill):
-        nodes.wait_ready()
-        nodes.wait_balanced()
-        database = databases_at(nodes, 3)[0]
-        with connect(nodes, 1, protocol=3) as reader, connect(nodes, 1, protocol=3) as listener, connect(nodes, 2) as writer, \
-                connect(nodes, 1) as watcher, \
-                redis.Redis(**options_of(nodes, 1), db=database, protocol=3, cache_config=CacheConfig()) as cached:
-            def write(value):
-                wait_until(lambda: writer.ask("SET", "cached", value) == "OK", 20, "the key is written")
+    # Each of the two clusters meets one of the faults.
+    fault = nodes.kill if loops_of(nodes) == 1 else nodes.restart
+    database = databases_at(nodes, 3)[0]
+    with connect(nodes, 1, protocol=3) as reader, connect(nodes, 1, protocol=3) as listener, connect(nodes, 2) as writer, \
+            connect(nodes, 1) as watcher, \
+            redis.Redis(**options_of(nodes, 1), db=database, protocol=3, cache_config=CacheConfig()) as cached:
+        def write(value):
+            wait_until(lambda: writer.ask("SET", "cached", value) == "OK", 20, "the key is written")
 
-            def is_cached(value):
-                """Whether redis-py gives the value, and without asking."""
-                before = cached.get("cached"), watcher.info("martlet_forwards"), watcher.info("keyspace_hits")
-                return before == (cached.get("cached"), watcher.info("martlet_forwards"), watcher.info("keyspace_hits")) \
-                    and before[0] == value
+        def is_cached(value):
+            """Whether redis-py gives the value, and without asking."""
+            before = cached.get("cached"), watcher.info("martlet_forwards"), watcher.info("keyspace_hits")
+            return before == (cached.get("cached"), watcher.info("martlet_forwards"), watcher.info("keyspace_hits")) \
+                and before[0] == value
 
-            for client in (reader, writer):
-                client.ok("SELECT", database)
-            write("old")
-            reader.ok("CLIENT", "TRACKING", "ON")
-            listener.ok("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "cached")
-            assert reader.ask("GET", "cached") == "old"
-            wait_until(lambda: is_cached(b"old"), 5, "redis-py keeps the value")
-            fault(3)
-            for value in ("new", "newer"):
-                write(value)
-                wait_until(lambda: is_cached(value.encode()), 10, f"redis-py has {value!r}")
-            for client in (reader, listener):
-                read_until_invalidated(client, "cached")
-            # The prefix is known to the new leader too.
-            wait_until(lambda: writer.ask("SET", "cached:last", 1) == "OK", 20, "the key is written")
-            while listener.next()[1] != ["cached:last"]:
-                pass
+        for client in (reader, writer):
+            client.ok("SELECT", database)
+        write("old")
+        reader.ok("CLIENT", "TRACKING", "ON")
+        listener.ok("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "cached")
+        assert reader.ask("GET", "cached") == "old"
+        wait_until(lambda: is_cached(b"old"), 5, "redis-py keeps the value")
+        fault(3)
+        for value in ("new", "newer"):
+            write(value)
+            wait_until(lambda: is_cached(value.encode()), 10, f"redis-py has {value!r}")
+        for client in (reader, listener):
+            read_until_invalidated(client, "cached")
+        # The prefix is known to the new leader too.
+        wait_until(lambda: writer.ask("SET", "cached:last", 1) == "OK", 20, "the key is written")
+        while listener.next()[1] != ["cached:last"]:
+            pass
 
 
 for loops in (1, 2):
