@@ -95,6 +95,14 @@ private func subscriber(
         #expect(!isRight(inTurn, subscriber([0, 2], from: 35)))
     }
 
+    @Test("a transaction that gave up waiting for the home is owed only in the end")
+    func lateReply() {
+        let messages = [message(10, 6_000, by: 1, key: "a"), message(7_000, 7_010, by: 1)]
+        #expect(isRight(messages, subscriber([1], alive: 19_000)))
+        #expect(!isRight(messages, subscriber([1], alive: 30_000)))
+        #expect(!isRight([message(10, 6_000, by: 1), messages[1]], subscriber([1])))
+    }
+
     @Test("who stays connected gets what was answered or committed")
     func completeness() {
         #expect(isRight(inTurn, subscriber([0, 1], alive: 150)))

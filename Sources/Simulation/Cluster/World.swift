@@ -97,6 +97,8 @@ final class World {
         clientStreams = Array(repeating: nil, count: clientCount)
         // The slowest packet takes sixteen times the mean.
         deliveryBound = DeliveryBound(inCalm: .milliseconds(60) + 16 * plan.weather.meanExtraDelay)
+        // A node's clock may be fast.
+        deliveryBound.patienceForHome = .milliseconds(plan.unknownMilliseconds * 95 / 100)
         var clientAddresses: [Address] = []
         for index in 0..<plan.nodeCount {
             let host = "10.0.0.\(index + 1)"
@@ -124,6 +126,7 @@ final class World {
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
             seed: random.next())
         guard plan.isAboutMessages else { return }
+        streams.leavesHoles = false
         messages = MessageWorkload(
             nodeCount: plan.nodeCount, isPlainSharded: plan.plainDatabaseZero.isSharded,
             seed: random.next())

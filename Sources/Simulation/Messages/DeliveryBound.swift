@@ -4,6 +4,8 @@ struct DeliveryBound: Sendable {
     var inCalm: UInt64
     /// Otherwise: the 2 s after which a silent node is given up, and a second for slow clocks and ticks.
     var inTrouble: UInt64 = .seconds(3)
+    /// After so long a transaction is answered though the home of its message hasn't been reached.
+    var patienceForHome: UInt64 = .seconds(5)
     /// When nothing was wrong. Leaders may have handed over.
     var calms: [ClosedRange<UInt64>] = []
     /// When nodes stood still, oldest first.

@@ -105,7 +105,7 @@ struct MessageHistory {
             if let later = run.first(where: { precedes(message, $0) }) {
                 return "\(subscriber) got \(text(later)), but not \(text(message))"
             }
-            let done = min(publication.answered, settledAt)
+            let done = min(takenBy(publication), settledAt)
             if bound.deadline(after: done, on: subscriber.node) < subscriber.aliveAt {
                 return "\(subscriber) was still connected at \(timeText(subscriber.aliveAt)), "
                     + "without \(text(message))"
@@ -114,10 +114,16 @@ struct MessageHistory {
         return nil
     }
 
+    /// When its reply showed that the home had the message, or had disconnected the subscribers.
+    private func takenBy(_ publication: Publication) -> UInt64 {
+        let isLate = publication.answered - publication.sent >= bound.patienceForHome
+        return publication.key != nil && isLate ? HistoryEntry.openEnd : publication.answered
+    }
+
     /// Whether the clients know that `first` is before `second` in the channel's order.
     private func precedes(_ first: Int, _ second: Int) -> Bool {
         let (one, other) = (publications[first], publications[second])
-        guard one.isAnswered else { return false }
+        guard takenBy(one) != HistoryEntry.openEnd else { return false }
         if one.answered < other.sent { return true }
         // The transactions of a pipeline may be on different shards, which have no common order.
         let isSideBySide = one.key != nil && other.key != nil && one.key != other.key

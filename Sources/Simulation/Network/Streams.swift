@@ -47,6 +47,8 @@ package struct Streams<Payload: Sendable>: Sendable {
         var isEnded = false
         /// Whether the end that receives this way hears nothing any more.
         var isDeaf = false
+        /// Whether what is sent from now on is lost.
+        var isBroken = false
 
         var isEmpty: Bool { taken == chunks.count }
     }
@@ -65,6 +67,10 @@ package struct Streams<Payload: Sendable>: Sendable {
     private var freeIndices: [Int32] = []
     private var nextGeneration: UInt32 = 1
     private var generator: SeededGenerator
+
+    /// Whether what is sent into an aborted stream may still arrive, behind a hole. TCP never does that; but without it most
+    /// seeds would take another course.
+    package var leavesHoles = true
 
     package init(seed: UInt64) { generator = SeededGenerator(seed: seed) }
 
@@ -120,7 +126,7 @@ package struct Streams<Payload: Sendable>: Sendable {
             now + paths.streamDelay(from: sender, to: receiver, byteCount: byteCount, now: now)
         update(id) { stream in
             Self.updateDirection(&stream, from: end) { direction in
-                guard !direction.isEnded, !direction.isDeaf else { return }
+                guard !direction.isEnded, !direction.isDeaf, !direction.isBroken else { return }
                 direction.lastDueTime = max(due, direction.lastDueTime + 1)
                 direction.chunks.append(Chunk(payload: payload, dueTime: direction.lastDueTime))
                 if !direction.isArrivalScheduled {
@@ -246,12 +252,14 @@ package struct Streams<Payload: Sendable>: Sendable {
     ) {
         guard isOpen(id) else { return }
         var random = generator.split()
+        let isBroken = !leavesHoles
         update(id) { stream in
             for end in [StreamEnd.initiator, .acceptor] {
                 Self.updateDirection(&stream, from: end) { direction in
                     let kept = random.below(direction.chunks.count - direction.taken + 1)
                     direction.chunks.removeSubrange((direction.taken + kept)...)
                     direction.isDeaf = kept == 0
+                    direction.isBroken = isBroken
                     schedule(
                         .close(id, at: end), now + random.time(in: 0...(.milliseconds(800))))
                 }
