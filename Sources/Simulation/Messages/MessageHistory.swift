@@ -125,8 +125,8 @@ struct MessageHistory {
         let (one, other) = (publications[first], publications[second])
         guard takenBy(one) != HistoryEntry.openEnd else { return false }
         if one.answered < other.sent { return true }
-        // The transactions of a pipeline may be on different shards, which have no common order.
-        let isSideBySide = one.key != nil && other.key != nil && one.key != other.key
+        // A transaction of a pipeline waits only for what was asked of its own shard before.
+        let isSideBySide = other.key != nil && one.key != other.key
         return one.connection == other.connection && first < second && !isSideBySide
     }
 
