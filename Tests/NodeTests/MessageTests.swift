@@ -126,6 +126,12 @@ import Topology
         kill(0)
         #expect(ask("GET", "k") == "$1\r\n1\r\n")
         #expect(rig.isClosed(subscriber))
+        // Once is enough.
+        let next = client(["SUBSCRIBE", "a"])
+        rig.deliversBulk = { _, _ in true }
+        rig.lead(rig.leader(of: 1) == 1 ? 2 : 1)
+        rig.advance(milliseconds: 2000)
+        #expect(!rig.isClosed(next))
     }
 
     @Test("a hand-over after a script's message disconnects nobody")

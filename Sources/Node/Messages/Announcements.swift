@@ -4,7 +4,9 @@ import Primitives
 
 /// The messages of a transaction or a script that is committed, and its reply, which waits for them.
 struct Announcement: Sendable {
-    var messages: [LoggedMessage]
+    var messages: [LoggedMessage] = []
+    /// Channels on which an earlier leader may have lost a message; see ``RecentChannels``.
+    var doubted: [(kind: TopicKind, channel: [UInt8])] = []
     /// `nil` when nobody waits for it.
     var ticket: ReplyTicket?
     var reply: [UInt8] = []
@@ -48,7 +50,7 @@ struct Announcements {
 
     mutating func add(_ announcement: Announcement) { unsent.append(announcement) }
 
-    mutating func doubt(_ channel: [UInt8], _ kind: TopicKind, of numbers: [UInt64] = []) {
+    private mutating func doubt(_ channel: [UInt8], _ kind: TopicKind, of numbers: [UInt64]) {
         let name = [kind.rawValue] + channel
         doubts[valueAt: doubts.insert(name.span, []).index] += numbers
     }
@@ -87,8 +89,11 @@ struct Announcements {
                     MessageCommands.request(
                         publishing: message.text, to: message.channel, message.kind))
             }
-            let count = announcement.messages.count
-            announcement.messages = []
+            for (kind, channel) in announcement.doubted {
+                add(kind, channel, [lastNumber], MessageCommands.request(doubting: channel, kind))
+            }
+            let count = announcement.messages.count + announcement.doubted.count
+            (announcement.messages, announcement.doubted) = ([], [])
             waiting[lastNumber] = (announcement, count, now.boot)
         }
         unsent = []

@@ -52,14 +52,23 @@ struct RecentChannels {
     /// All messages of a term are sent.
     mutating func forget(_ term: Term) { uses.removeAll { $0.value.term == term } }
 
-    /// Hands out the channels whose messages may be lost, once the leader before has had time to say that none is. Called
+    /// Hands out the channels whose messages may be lost, and their terms, once the leader before has had time to say that none is. Called
     /// while this replica leads.
-    mutating func takeDoubtful(now: Instant) -> [(kind: TopicKind, channel: [UInt8])] {
-        guard now.milliseconds(since: term.appliedAt) >= awaitedMilliseconds else { return [] }
-        defer { uses = NameTable() }
-        return uses.items.map {
-            (TopicKind(rawValue: $0.name[0]) ?? .channel, Array($0.name[9...]))
+    mutating func takeDoubtful(now: Instant) -> (
+        channels: [(kind: TopicKind, channel: [UInt8])], terms: [Term]
+    )? {
+        guard !isEmpty, now.milliseconds(since: term.appliedAt) >= awaitedMilliseconds else {
+            return nil
         }
+        defer { uses = NameTable() }
+        var terms: [Term] = []
+        for item in uses.items where !terms.contains(item.value.term) {
+            terms.append(item.value.term)
+        }
+        return (
+            uses.items.map { (TopicKind(rawValue: $0.name[0]) ?? .channel, Array($0.name[9...])) },
+            terms
+        )
     }
 
     /// Forgets what a leader has had time for; `stamp` is that of the last applied entry. Called while this replica follows.

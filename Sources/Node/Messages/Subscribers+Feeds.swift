@@ -87,17 +87,26 @@ extension Subscribers {
         let concerned = topics(of: group, services.cluster).filter {
             $0.kind != .prefix && $0.name != Tracker.channel
         }
-        disconnect(missing: concerned.flatMap(\.topic.members), using: &services)
+        let count = disconnect(missing: concerned.flatMap(\.topic.members), using: &services)
+        guard count > 0 else { return }
+        services.outbox.log(
+            .info,
+            "\(count) subscribers are disconnected: they may have missed messages of shard \(group), "
+                + "whose leader was lost or could not be heard")
     }
 
+    /// - Returns: How many clients they were.
+    @discardableResult
     private mutating func disconnect(
         missing members: [SessionIndex], using services: inout LoopServices
-    ) {
+    ) -> Int {
+        let before = services.statistics.gapDisconnections
         // The last one of a topic leaves it most cheaply.
         for index in members.reversed() where services.connections[index].takesRequests {
             services.statistics.gapDisconnections += 1
             disconnect(index, using: &services)
         }
+        return services.statistics.gapDisconnections - before
     }
 
     // MARK: What leaders tell

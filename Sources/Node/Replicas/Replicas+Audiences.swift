@@ -14,7 +14,7 @@ extension Replicas {
     ) {
         let machine = shards[shard].machine
         if let term = machine.audience.term, machine.recentChannels.hasSent {
-            add(.announces(Announcement(messages: [], lastOf: (shards[shard].group, term))))
+            add(.announces(Announcement(lastOf: (shards[shard].group, term))))
         }
         machine.audience.close(before: entry.term)
         machine.recentChannels.beginTerm(stamp: entry.stamp, now: now.boot)
@@ -131,8 +131,11 @@ extension Replicas {
                 hasLeader: services.cluster.leaders[shards[shard].group]?.leader != nil,
                 stamp: shards[shard].appliedStamp, now: now.boot)
         }
-        for (kind, channel) in machine.recentChannels.takeDoubtful(now: now.boot) {
-            add(.doubts(channel, kind))
+        guard let (channels, terms) = machine.recentChannels.takeDoubtful(now: now.boot) else {
+            return
         }
+        add(.announces(Announcement(doubted: channels)))
+        // So that no later leader doubts them again.
+        for term in terms { add(.announces(Announcement(lastOf: (shards[shard].group, term)))) }
     }
 }

@@ -317,8 +317,7 @@ enum ReplicaEvent: Sendable {
     case waited(gather: UInt64, followerCount: Int64?)
     /// A shard has not done its part, or may not have.
     case shardFailed(gather: UInt64, String, mayBeDone: Bool)
-    /// An entry that this replica has proposed has published messages.
+    /// The homes of channels, or the next leader, must learn something of the messages of entries.
     case announces(Announcement)
-    /// A message of the channel may be lost; see ``RecentChannels``.
-    case doubts([UInt8], TopicKind)
+
 }
