@@ -60,9 +60,11 @@ extension CommandExecutor {
     /// Runs a write while somebody listens to the shard's changes.
     @inline(never)
     mutating func writeHeard(
-        _ body: WriteBody, _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
+        // Not an argument: the caller would retain it for every write.
+        guard let body = table.writes[row] else { preconditionFailure("a write without a body") }
         let (wantsEvents, database) = (machine.audience.wantsEvents, context.database)
         guard wantsEvents || machine.audience.wantsKeys else {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)

@@ -137,7 +137,7 @@ struct CommandExecutor: ~Copyable {
                 in: request, row: row, of: machine, in: context.database, now: context.now)
             if let found { throw context.foundShardedStream(request[found.keyIndex]) }
             if machine.isHeard {
-                try writeHeard(body, row, request, on: machine, &context, into: &reply)
+                try writeHeard(row, request, on: machine, &context, into: &reply)
             } else {
                 try machine.write(body, request, isHeard: false, &context, &reply)
             }
