@@ -236,12 +236,12 @@ def only_who_listens(nodes):
         listening, idle = (stack.enter_context(connect(nodes, number)) for number in (2, 3))
         subscribers = [stack.enter_context(connect(nodes, 2)).subscribe(channel) for _ in range(4)]
         stack.enter_context(connect(nodes, 3)).subscribe("another").subscribe("another*", command="psubscribe")
-        before = [client.info("messages_received") for client in (listening, idle)]
+        before = [client.info("martlet_messages_received") for client in (listening, idle)]
         for number in range(50):
             assert idle.ask("PUBLISH", channel, number) == 4
             assert all(subscriber.next()[2] == str(number) for subscriber in subscribers)
-        assert listening.info("messages_received") - before[0] in range(50, 50 * loops_of(nodes) + 1, 50)
-        assert idle.info("messages_received") == before[1]
+        assert listening.info("martlet_messages_received") - before[0] in range(50, 50 * loops_of(nodes) + 1, 50)
+        assert idle.info("martlet_messages_received") == before[1]
 
 
 @suite.test

@@ -100,7 +100,7 @@ extension LoopCore {
         section.add("client_recent_max_output_buffer", report.largestOutputByteCount)
         section.add("blocked_clients", report.blockedClientCount)
         section.add("tracking_clients", report.listeners.trackedClients)
-        section.add("pubsub_clients", report.listeners.subscribers)
+        section.add("martlet_subscribers", report.listeners.subscribers)
         return section
     }
 
@@ -166,8 +166,8 @@ extension LoopCore {
         section.add("pubsub_channels", report.listeners.channels)
         section.add("pubsub_patterns", report.listeners.patterns)
         section.add("pubsubshard_channels", report.listeners.shardChannels)
-        section.add("messages_received", statistics.receivedMessages)
-        section.add("message_gap_disconnections", statistics.gapDisconnections)
+        section.add("martlet_messages_received", statistics.receivedMessages)
+        section.add("martlet_gap_disconnections", statistics.gapDisconnections)
         section.add("tracking_total_keys", report.listeners.trackedKeys)
         section.add("tracking_total_items", report.listeners.trackedReads)
         section.add("tracking_total_prefixes", report.listeners.prefixes)
