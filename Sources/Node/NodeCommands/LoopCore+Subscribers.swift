@@ -78,15 +78,22 @@ extension LoopCore {
         let index = requester.session
         let location = KeyLocation(sharded: SlotID(key: request[1]))
         let isOwn = requester.sequence == nil
+        if isOwn, services.connections[index].hasNoPendingReplies,
+            request.bytes.count <= services.settings.limits.writeByteCount,
+            let home = home(of: location.slot, now: now)
+        {
+            let reply = services.connections.beginReply(to: requester)
+            services.executor.send(command, request, on: home, into: &services.connections.writer)
+            services.endReply(reply)
+            return .executed
+        }
         // Who gets the message must find what the client has written before.
         guard
             !isOwn || services.connections[index].hasNoPendingReplies
                 || services.connections[index].publishedEnd
                     == services.connections[index].replies.next
         else { return .wait(.replies) }
-        if isOwn, command == .publish, !services.connections[index].isStandaloneClient,
-            !leadsHere(location.slot, now: now)
-        {
+        if isOwn, command == .publish, !services.connections[index].isStandaloneClient {
             // No client expects `MOVED` for it.
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
             let words = [request.copy(0), request.copy(1), request.copy(2)]
@@ -101,11 +108,13 @@ extension LoopCore {
         return disposition
     }
 
-    /// Whether a message can be sent from this loop at once.
-    private mutating func leadsHere(_ slot: SlotID, now: Moment) -> Bool {
-        guard let shard = replicas.shard(of: slot) else { return false }
+    /// The replica whose audience a message can be sent to at once: it leads on this loop, and has its lease.
+    private mutating func home(of slot: SlotID, now: Moment) -> StateMachine? {
+        guard let shard = replicas.shard(of: slot) else { return nil }
         let view = replicas.view(of: shard, now: now)
-        return view.isLeader && !view.isTransferring && now.boot < view.readableUntil
+        let isReady =
+            view.isLeader && !view.isTransferring && !view.isHalted && now.boot < view.readableUntil
+        return isReady && view.level >= ApplyLevel.messages ? replicas.shards[shard].machine : nil
     }
 
     // MARK: Subscribing
