@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import Primitives
 import RESP
 
@@ -128,15 +129,17 @@ extension Subscribers {
         var offset = 0
         while let record = FeedRecord(bytes, at: offset), feeds[group].target != nil {
             offset = record.end
-            let (name, text) = (bytes.extracting(record.name), bytes.extracting(record.text))
+
             switch record.kind {
             case .message:
                 let kind = TopicKind(rawValue: record.detail) ?? .channel
-                deliver(text, on: name, kind, event: nil, using: &services)
+                offset = deliver(record, in: bytes, kind, event: nil, using: &services)
             case .event:
                 let database = DatabaseID(rawValue: record.detail) ?? .sharded
-                deliver(text, on: name, .channel, event: (database, isOwn), using: &services)
-            default: take(record, name, of: group, now: now, using: &services)
+                offset = deliver(
+                    record, in: bytes, .channel, event: (database, isOwn), using: &services)
+            default:
+                take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
         }
     }
@@ -191,35 +194,63 @@ extension Subscribers {
     /// The database of an event's key, and whether this node leads its shard.
     private typealias EventOrigin = (database: DatabaseID, isOwn: Bool)
 
+    /// Delivers the message `first` of `records`, and perhaps some behind it.
+    ///
+    /// - Returns: Where the next record begins.
     private mutating func deliver(
-        _ text: Span<UInt8>, on channel: Span<UInt8>, _ kind: TopicKind, event: EventOrigin?,
+        _ first: FeedRecord, in records: Span<UInt8>, _ kind: TopicKind, event: EventOrigin?,
         using services: inout LoopServices
-    ) {
+    ) -> Int {
+        let channel = records.extracting(first.name)
+        let matches = patterns(matching: channel, kind, using: &services)
+        var end = first.end
         services.statistics.receivedMessages += 1
+        // Messages of one channel in a row are sent as one, unless a client may get each of them twice.
+        while matches.isEmpty, let next = FeedRecord(records, at: end),
+            next.end - first.end < runByteCount,
+            next.kind == first.kind, next.detail == first.detail,
+            records.extracting(next.name).isSame(as: channel)
+        {
+            end = next.end
+            services.statistics.receivedMessages += 1
+        }
+        let run = records.extracting(first.name.lowerBound - FeedRecord.headerByteCount..<end)
         if let place = topics[kind].index(of: channel) {
-            deliver(text, on: channel, kind, at: place, event: event, using: &services)
+            deliver(run, on: channel, kind, at: place, event: event, using: &services)
         }
-        for place in patterns(matching: channel, kind, using: &services) {
-            deliver(text, on: channel, .pattern, at: place, event: event, using: &services)
+        for place in matches {
+            deliver(run, on: channel, .pattern, at: place, event: event, using: &services)
         }
+        return end
     }
 
-    /// Sends a message to the members of a topic. It is encoded once for all.
+    /// Sends records of one channel to the members of a topic. They are encoded once for all.
     private mutating func deliver(
-        _ text: Span<UInt8>, on channel: Span<UInt8>, _ kind: TopicKind, at place: Int,
+        _ records: Span<UInt8>, on channel: Span<UInt8>, _ kind: TopicKind, at place: Int,
         event: EventOrigin?, using services: inout LoopServices
     ) {
-        var writer = ReplyWriter()
-        swap(&writer.bytes, &encoded)
+        var beginning = ReplyWriter()
+        swap(&beginning.bytes, &encodedBeginning)
         switch kind {
         case .pattern:
-            writer.raw(Self.patternHeader)
-            writer.bulk(topics[.pattern].items[place].name)
-        case .shardChannel: writer.raw(Self.shardHeader)
-        case .channel, .prefix: writer.raw(Self.header)
+            beginning.raw(Self.patternHeader)
+            beginning.bulk(topics[.pattern].items[place].name)
+        case .shardChannel: beginning.raw(Self.shardHeader)
+        case .channel, .prefix: beginning.raw(Self.header)
         }
-        writer.bulk(channel)
-        writer.bulk(text)
+        beginning.bulk(channel)
+        var header: [UInt8] = []
+        swap(&header, &beginning.bytes)
+        var writer = ReplyWriter()
+        swap(&writer.bytes, &encoded)
+        var offset = 0
+        starts.removeAll(keepingCapacity: true)
+        while let record = FeedRecord(records, at: offset) {
+            offset = record.end
+            starts.append(writer.bytes.count)
+            writer.raw(header.span)
+            writer.bulk(records.extracting(record.text))
+        }
         var bytes: [UInt8] = []
         swap(&bytes, &writer.bytes)
         var version = RESPVersion.two
@@ -232,12 +263,14 @@ extension Subscribers {
             }
             if services.connections[index].version != version {
                 version = services.connections[index].version
-                bytes[0] = UInt8(ascii: version == .two ? "*" : ">")
+                for start in starts { bytes[start] = UInt8(ascii: version == .two ? "*" : ">") }
             }
             push(bytes.span, to: index, using: &services)
         }
         bytes.removeAll(keepingCapacity: bytes.count <= 1 << 16)
         encoded = bytes
+        header.removeAll(keepingCapacity: header.count <= 1 << 16)
+        encodedBeginning = header
     }
 
     private static let header = Array("*3\r\n$7\r\nmessage\r\n".utf8)
@@ -314,5 +347,7 @@ extension PushLimits {
     }
 }
 
+/// How much of a channel's messages is sent as one.
+private let runByteCount = 16 << 10
 /// How long a feed stays that nobody needs: many clients subscribe for one message each.
 private let unusedMilliseconds = 1000

@@ -63,8 +63,10 @@ struct Subscribers: ~Copyable {
     var monitors = Monitors()
     var limits = PushLimits()
 
-    /// Memory for the message that is being delivered.
+    /// Memory for the messages that are being delivered, for what each of them begins with, and for where.
     var encoded: [UInt8] = []
+    var encodedBeginning: [UInt8] = []
+    var starts: [Int] = []
     var lastLimitCheckAt = Instant.zero
 
     /// Whether the end of a turn has something to do.
