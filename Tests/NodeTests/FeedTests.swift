@@ -64,6 +64,20 @@ import Testing
         #expect(foundCount > 1000)
     }
 
+    @Test(
+        "a follower forgets a channel once leaders have had time for it, in however many terms",
+        arguments: [(termMilliseconds: 6000, isKept: false), (3000, false), (900, true)])
+    func recentChannels(termMilliseconds: Int, isKept: Bool) {
+        var recent = RecentChannels()
+        recent.add(LoggedMessage(kind: .channel, channel: [97], text: []), term: Term(1), stamp: 0)
+        for time in stride(from: 0, to: 18_000, by: 100) {
+            let now = Instant.zero.advanced(milliseconds: time)
+            if time % termMilliseconds == 0 { recent.beginTerm(stamp: Int64(time), now: now) }
+            recent.sweep(hasLeader: true, now: now)
+        }
+        #expect(recent.isEmpty != isKept)
+    }
+
     @Test("a channel isn't compared with the patterns that begin otherwise")
     func manyPatterns() {
         var topics = Topics<Void>()

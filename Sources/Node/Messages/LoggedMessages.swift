@@ -16,7 +16,8 @@ struct RecentChannels {
     private struct Use {
         var term: Term
         var stamp: Int64
-        var appliedAt: Instant
+        /// What ``RecentChannels/ledMilliseconds`` was then.
+        var ledMilliseconds: Int
     }
 
     /// By ``TopicKind``, term and channel.
@@ -25,28 +26,28 @@ struct RecentChannels {
     private var term = (stamp: Int64(0), appliedAt: Instant.zero)
     /// Whether this replica has had to send messages in that term.
     var hasSent = false
-    /// When the shard was last seen to have no leader.
-    private var leaderlessAt = Instant.zero
+    /// For how long others have led the shard, all terms together, without the beginning of each, in which nothing is doubted.
+    private var ledMilliseconds = 0
     private var sweptAt = Instant.zero
     private var sweptCount = 0
 
     var isEmpty: Bool { uses.isEmpty }
 
-    mutating func add(_ message: LoggedMessage, term: Term, stamp: Int64, now: Instant) {
+    mutating func add(_ message: LoggedMessage, term: Term, stamp: Int64) {
         var name = [message.kind.rawValue]
         name.append(littleEndian: term.rawValue)
         name += message.channel
-        let use = Use(term: term, stamp: stamp, appliedAt: now)
+        let use = Use(term: term, stamp: stamp, ledMilliseconds: ledMilliseconds)
         uses[valueAt: uses.insert(name.span, use).index] = use
         // A long log is applied at once after a start.
         guard uses.count > 2 * sweptCount + 1000 else { return }
-        let recent = self
-        uses.removeAll { recent.isOld($0.value, stamp: stamp) }
+        let termStamp = self.term.stamp
+        uses.removeAll { stamp - max($0.value.stamp, termStamp) > Int64(keptMilliseconds) }
         sweptCount = uses.count
     }
 
     mutating func beginTerm(stamp: Int64, now: Instant) {
-        (term, leaderlessAt, hasSent) = ((stamp, now), now, false)
+        (term, hasSent) = ((stamp, now), false)
     }
 
     /// All messages of a term are sent.
@@ -71,25 +72,21 @@ struct RecentChannels {
         )
     }
 
-    /// Forgets what a leader has had time for; `stamp` is that of the last applied entry. Called while this replica follows.
-    mutating func sweep(hasLeader: Bool, stamp: Int64, now: Instant) {
-        if !hasLeader { leaderlessAt = now }
-        guard now.milliseconds(since: sweptAt) >= 1000 else { return }
+    /// Forgets what leaders have had time for. Called often while this replica follows and has channels.
+    mutating func sweep(hasLeader: Bool, now: Instant) {
+        guard now.milliseconds(since: sweptAt) >= sweepMilliseconds else { return }
         sweptAt = now
-        let recent = self
-        uses.removeAll { item in
-            let since = max(item.value.appliedAt, recent.leaderlessAt)
-            return recent.isOld(item.value, stamp: stamp)
-                || now.milliseconds(since: since) > keptMilliseconds
-        }
+        guard hasLeader,
+            now.milliseconds(since: term.appliedAt) >= awaitedMilliseconds + sweepMilliseconds
+        else { return }
+        ledMilliseconds += sweepMilliseconds
+        let oldest = ledMilliseconds - keptMilliseconds
+        uses.removeAll { $0.value.ledMilliseconds < oldest }
         sweptCount = uses.count
-    }
-
-    private func isOld(_ use: Use, stamp: Int64) -> Bool {
-        stamp - max(use.stamp, term.stamp) > Int64(keptMilliseconds)
     }
 }
 
+private let sweepMilliseconds = 500
 /// Longer than a sender waits for a channel's home.
 private let keptMilliseconds = 7000
 /// How long a new leader waits for the word of the one before.

@@ -392,7 +392,7 @@ extension Replicas {
             return true
         }
         endHeardWrite(
-            reply, for: operation?.ticket, stamp: context.now, on: shard, now: now, using: &services
+            reply, for: operation?.ticket, stamp: context.now, on: shard, using: &services
         )
         if machine.hasWaiters {
             let changed = changedKeys(

@@ -87,7 +87,7 @@ extension Replicas {
     @inline(never)
     mutating func endHeardWrite(
         _ reply: consuming OpenReply, for ticket: ReplyTicket?, stamp: Int64, on shard: ShardIndex,
-        now: Moment, using services: inout LoopServices
+        using services: inout LoopServices
     ) {
         let machine = shards[shard].machine
         machine.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
@@ -97,7 +97,7 @@ extension Replicas {
         guard ticket != nil || machine.audience.term != nil else {
             for message in announcement.messages {
                 machine.recentChannels.add(
-                    message, term: shards[shard].appliedTerm, stamp: stamp, now: now.boot)
+                    message, term: shards[shard].appliedTerm, stamp: stamp)
             }
             return services.endReply(reply)
         }
@@ -129,7 +129,7 @@ extension Replicas {
         guard shards[shard].isLeader, machine.audience.term == shards[shard].raft.term else {
             return machine.recentChannels.sweep(
                 hasLeader: services.cluster.leaders[shards[shard].group]?.leader != nil,
-                stamp: shards[shard].appliedStamp, now: now.boot)
+                now: now.boot)
         }
         guard let (channels, terms) = machine.recentChannels.takeDoubtful(now: now.boot) else {
             return
