@@ -108,15 +108,7 @@ package struct Census: Sendable {
     }
 
     private static func count(of name: [UInt8], in sums: [Count]) -> Int {
-        var (low, high) = (0, sums.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if sums[middle].name.lexicographicallyPrecedes(name) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
+        let low = sums.partitionPoint(by: { $0.name.lexicographicallyPrecedes(name) })
         return low < sums.count && sums[low].name == name ? sums[low].count : 0
     }
 }

@@ -296,15 +296,7 @@ package struct KeyEvents {
     }
 
     private func position(of name: [UInt8]) -> Int? {
-        var (low, high) = (0, keys.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if keys[middle].name.lexicographicallyPrecedes(name) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
+        let low = keys.partitionPoint(by: { $0.name.lexicographicallyPrecedes(name) })
         return low < keys.count && keys[low].name == name ? low : nil
     }
 

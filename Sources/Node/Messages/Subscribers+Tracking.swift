@@ -21,7 +21,8 @@ extension Subscribers {
         var tracker = clients[index].tracker ?? Tracker(options: options)
         let known = clients[index].tracker?.options.prefixes ?? []
         if clients[index].tracker == nil {
-            trackedKeys.clients.insert(index, at: trackedKeys.clients.position(of: index) { $0 })
+            trackedKeys.clients.insert(
+                index, at: trackedKeys.clients.partitionPoint(by: { $0 < index }))
         }
         let added = options.isBroadcast && options.prefixes.isEmpty ? [[]] : options.prefixes
         tracker.options = options
@@ -35,7 +36,7 @@ extension Subscribers {
         guard isTracked(index) else { return }
         clients[index].tracker = nil
         removeTopics(.prefix, of: index, services)
-        trackedKeys.clients.remove(at: trackedKeys.clients.position(of: index) { $0 })
+        trackedKeys.clients.remove(at: trackedKeys.clients.partitionPoint(by: { $0 < index }))
         recount(index, using: &services)
         guard trackedKeys.clients.isEmpty else { return }
         // The leaders tell of each key once more, or forget it with the feed.

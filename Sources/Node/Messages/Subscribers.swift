@@ -216,7 +216,9 @@ struct Subscribers: ~Copyable {
                 continue
             }
             guard let place = topics[change.kind].index(of: name.span) else { continue }
-            let position = topics[change.kind, valueAt: place].members.position(of: index) { $0 }
+            let position = topics[change.kind, valueAt: place].members.partitionPoint(by: {
+                $0 < index
+            })
             topics[change.kind, valueAt: place].members.insert(index, at: position)
         }
         // Not as the reply: `CLIENT REPLY OFF` doesn't hold for it.
@@ -269,7 +271,7 @@ struct Subscribers: ~Copyable {
         _ services: borrowing LoopServices
     ) {
         guard let place = topics[kind].index(of: name.span) else { return }
-        let position = topics[kind, valueAt: place].members.position(of: index) { $0 }
+        let position = topics[kind, valueAt: place].members.partitionPoint(by: { $0 < index })
         if topics[kind, valueAt: place].members.dropFirst(position).first == index {
             topics[kind, valueAt: place].members.remove(at: position)
         }
@@ -314,17 +316,5 @@ struct Subscribers: ~Copyable {
             }
         }
         return found
-    }
-}
-
-extension Array {
-    /// Where the element of a session is, or would be, in an array that is sorted by sessions.
-    func position(of session: SessionIndex, by key: (Element) -> SessionIndex) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if key(self[middle]) < session { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 }

@@ -77,8 +77,9 @@ struct TrackedKeys {
         let (place, isNew) = tables[group, default: NameTable()].insert(key, [])
         if isNew { keyCount += 1 }
         let table = tables.position(of: group).index
-        let position = tables[valueAt: table][valueAt: place].position(
-            of: reader.index, by: \.index)
+        let position = tables[valueAt: table][valueAt: place].partitionPoint(by: {
+            $0.index < reader.index
+        })
         if tables[valueAt: table][valueAt: place].dropFirst(position).first?.index == reader.index {
             tables[valueAt: table][valueAt: place][position] = reader
         } else {
