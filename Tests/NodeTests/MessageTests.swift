@@ -185,6 +185,7 @@ import Topology
             (["XADD k DELAY 100 * f v"], "xadd"),
             (["LOCK.ACQUIRE k me PX 100"], "lock.acquire expired"),
             (["INCREX k PX 100"], "incrby expire expired"), (["CACHE.FETCH k 100"], ""),
+            (["STREAM.SET k MAXLEN 3"], "stream.set"),
         ])
     func ownEvents(commands: [String], events: String) {
         set("notify-keyspace-events", to: "KA")
@@ -225,6 +226,38 @@ import Topology
         let subscribers = (0..<130).map { _ in client(["SUBSCRIBE", "b"]) }
         #expect(ask("PUBLISH", "b", String(repeating: "x", count: 8 << 20), node: 0) == ":0\r\n")
         #expect(subscribers.allSatisfy { rig.isClosed($0) && rig.take($0) == "" })
+    }
+
+    @Test("filling a cache is a `set`") func cacheFill() throws {
+        set("notify-keyspace-events", to: "K$")
+        let subscriber = client(["SUBSCRIBE", "__keyspace@0__:k"])
+        let lines = ask("CACHE.FETCH", "k", "9000").split(separator: "\r\n")
+        let token = try #require(lines.last { $0.hasPrefix(":") }).dropFirst()
+        _ = client(["CACHE.FILL", "k", String(token), "v", "PX", "9000"])
+        #expect(rig.take(subscriber) == message("__keyspace@0__:k", "set"))
+    }
+
+    @Test("a read of a sharded stream is invalidated at once") func shardedStream() {
+        let reader = rig.connect(0)
+        let replies = rig.run(
+            [
+                ["HELLO", "3"], ["CLIENT", "TRACKING", "ON"],
+                ["STREAM.SET", "s", "PARTITIONS", "2", "BY", "f"],
+            ], on: reader)
+        #expect(replies.hasSuffix("+OK\r\n+OK\r\n"))
+        #expect(rig.run([["XLEN", "s"]], on: reader).hasSuffix(":0\r\n" + invalidation(of: "s")))
+    }
+
+    @Test("without a lease a message takes an entry, and is counted all the same")
+    func withoutLease() throws {
+        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
+        rig.link()
+        let subscriber = rig.connect(2, .plain)
+        _ = rig.run([["SUBSCRIBE", "b"]], on: subscriber)
+        let before = rig.inspect(0)?.appliedIndex
+        #expect(rig.run([["PUBLISH", "b", "x"]], on: rig.connect(1, .plain)) == ":1\r\n")
+        #expect(rig.take(subscriber) == message("b", "x"))
+        #expect(rig.inspect(0)?.appliedIndex == before?.next)
     }
 
     @Test("a client that waits in BLPOP gets its invalidations")
