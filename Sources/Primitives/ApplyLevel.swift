@@ -19,6 +19,8 @@ package enum ApplyLevel {
     package static let scripts: UInt16 = 4
     /// `PUBLISH` in the log, and the feeds by which nodes hear of messages, events and changed keys.
     package static let messages: UInt16 = 5
+    /// Evictions in the log, and what replicas tell each other of memory and of the use of keys.
+    package static let eviction: UInt16 = 6
     /// The highest that this build knows.
-    package static let newest: UInt16 = 5
+    package static let newest: UInt16 = 6
 }
