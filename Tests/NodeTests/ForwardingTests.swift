@@ -106,6 +106,31 @@ import Testing
         #expect(again.map(\.isWrite) == [false])
     }
 
+    @Test("a request whose reply is lost is given up, though later ones are answered")
+    func lostReply() throws {
+        var services = ComponentRig.services()
+        var forwarding = Forwarding()
+        let client = services.connect(.plain)
+        forwarding.open(client)
+        send(Array(repeating: true, count: 6), from: client, &forwarding, &services)
+        let key = ChannelKey(connection: services.connections.id(of: client), group: group)
+        let reply = Array(":1\r\n".utf8)
+        for number in 1...5 {
+            var body = ForwardFrame.begin(loop: 0, incarnation: 0)
+            ForwardFrame.append(
+                chunk: reply.indices, of: reply.span,
+                ForwardNumber(attempt: 0, number: UInt32(number)), key, to: &body)
+            let now = ComponentRig.later(number * 1000)
+            _ = try forwarding.receiveReplies(
+                PeerFrame(type: .forwarded, body: body), now: now, using: &services)
+            forwarding.failOverdue(now: now, using: &services)
+        }
+        let output = services.takeOutput(of: client)
+        #expect(
+            output.hasPrefix("-UNCERTAIN")
+                && output.hasSuffix(String(repeating: ":1\r\n", count: 5)))
+    }
+
     // MARK: The leader's side
 
     private func receive(

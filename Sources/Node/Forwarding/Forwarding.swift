@@ -4,15 +4,6 @@ import Primitives
 import RESP
 import Topology
 
-/// Where the requests of a standalone client to a shard are done.
-enum ForwardTarget: Equatable, Sendable {
-    /// The shard's replica on this loop, while it leads this term.
-    case here(Term)
-    /// Another loop of this node.
-    case loop(Int)
-    case node(NodeID)
-}
-
 /// Forwards requests of standalone clients: they may ask any node for any key, and the node passes the
 /// request on to the leader of the key's shard. A client of the cluster listener may ask any loop of the leader's node.
 ///
@@ -227,7 +218,9 @@ struct Forwarding: ~Copyable {
             let channel = clients[session].channel(to: key.group),
             let record = record(of: session, key.group, number, services)
         else { return }
-        clients[session].channels[channel].lastReplyAt = now.boot
+        if before > 0 || after > 0 || !hasOvertaken(record, of: session, services) {
+            clients[session].channels[channel].lastReplyAt = now.boot
+        }
         if before == 0 {
             clients[session].channels[channel].partialReply = []
             if after > 0 {
@@ -255,13 +248,9 @@ struct Forwarding: ~Copyable {
         services.endReply(reply)
     }
 
-    private func client(
-        _ key: ChannelKey, _ services: borrowing LoopServices
-    ) -> SessionIndex? {
-        guard let session = services.connections.session(key.connection),
-            services.connections[session].usesForwarding
-        else { return nil }
-        return session
+    private func client(_ key: ChannelKey, _ services: borrowing LoopServices) -> SessionIndex? {
+        guard let session = services.connections.session(key.connection) else { return nil }
+        return services.connections[session].usesForwarding ? session : nil
     }
 
     /// The request that was sent as `number` and is not answered.
@@ -285,6 +274,16 @@ struct Forwarding: ~Copyable {
     ) -> Bool {
         services.connections[session].replies.isWaiting(
             clients[session].requests[record].sequence)
+    }
+
+    /// Whether an earlier request to the same shard is not answered. Its reply may be lost, whatever comes behind it.
+    private func hasOvertaken(
+        _ record: Int, of session: SessionIndex, _ services: borrowing LoopServices
+    ) -> Bool {
+        let group = clients[session].requests[record].group
+        return (clients[session].requests.indices.lowerBound..<record).contains {
+            clients[session].requests[$0].group == group && isUnanswered($0, of: session, services)
+        }
     }
 
     // MARK: Refusals

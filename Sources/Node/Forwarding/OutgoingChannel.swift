@@ -18,7 +18,7 @@ struct OutgoingChannel {
     var retryAt = Instant.zero
     /// Whether it will only refuse because the node is to ask others, of which it has told.
     var goesOnAtOnce = false
-    /// When the last reply came, or a part of one.
+    /// When the last reply came that has overtaken none, or a part of a long one.
     var lastReplyAt = Instant.zero
     /// The chunks of a reply that have come.
     var partialReply: [UInt8] = []
