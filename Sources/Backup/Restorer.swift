@@ -70,8 +70,8 @@ package final class Restorer {
         try restoreScripts(of: checked, caller, replaces: replacesKeys)
         let restorer = Restorer(
             caller, writeByteLimit: facts.writeByteLimit, without: checked.tooLarge, report: report)
-        // With it, the cluster may refuse what is restored: the backup may have been taken while memory was full.
-        let isLate = { (name: String) in name == "maxmemory" }
+        // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
+        let isLate = { (name: String) in name.hasPrefix("maxmemory") }
         var refused = try restorer.setParameters(checked.header.parameters) { !isLate($0) }
         let summary: BackupSummary
         do throws(BackupFailure) {

@@ -41,22 +41,22 @@ enum ObjectCommands {
 
     /// `OBJECT IDLETIME` and `OBJECT FREQ`. Below their level `ONCE` may keep the reply, which all replicas must agree on.
     private static func use(
-        formerError: String, _ number: @escaping @Sendable (KeyUse, Int64) -> UInt32
+        formerError: String, _ number: @escaping @Sendable (KeyUse, Int64, HalfLife) -> UInt32
     ) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in
             let place = context.inspect(request[2], in: keyspace)
             guard place.isPresent else { return reply.null() }
             guard context.level >= ApplyLevel.collections else { throw CommandError(formerError) }
-            reply.integer(Int(number(keyspace.use(at: place), context.present)))
+            reply.integer(Int(number(keyspace.use(at: place), context.present, keyspace.halfLife)))
         }
     }
 
     private static let idletime = use(formerError: "ERR idle times of keys are not tracked") {
-        $0.idleSeconds(at: $1)
+        use, time, _ in use.idleSeconds(at: time)
     }
 
     private static let freq = use(formerError: "ERR access frequencies of keys are not tracked") {
-        $0.frequency(at: $1)
+        $0.frequency(at: $1, $2)
     }
 
     // MARK: MEMORY
@@ -105,8 +105,8 @@ enum ObjectCommands {
                     since: "4.0.0", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
                     differs:
-                        "Works whatever `maxmemory-policy` is. Reads count only on the leader that has"
-                        + " answered them, until it is restarted.",
+                        "Works whatever `maxmemory-policy` is. 5 stands for one use, and 8 more for each doubling."
+                        + " Reads count on the leader that has answered them, and on the followers of a cache.",
                     body: .read(freq)),
                 .help(of: "OBJECT", since: "6.2.0", .generic),
                 Command(
@@ -115,7 +115,7 @@ enum ObjectCommands {
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
                     differs:
-                        "Reads count only on the leader that has answered them, until it is restarted.",
+                        "Reads count on the leader that has answered them, and on the followers of a cache, until a restart.",
                     body: .read(idletime)),
                 Command(
                     "OBJECT REFCOUNT key", "Answers how many keys share the value of a key: 1.",

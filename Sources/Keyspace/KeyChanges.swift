@@ -14,9 +14,10 @@ package struct KeyChanges: Sendable {
         case removal
     }
 
-    /// What has happened to a key because its time had come.
+    /// What has happened to a key without a client's asking: its time had come, or room was needed.
     package enum Due: Sendable {
         case keyEnded
+        case keyEvicted
         case fieldEnded
         /// Its last field or holder has ended.
         case nothingLeft
@@ -33,7 +34,7 @@ package struct KeyChanges: Sendable {
     package var areHeard = false
     /// Whether all keys went at once, which are not listed.
     package private(set) var haveRemovedAll = false
-    /// Why ``Keyspace/expireStep(now:limit:)`` has made its changes.
+    /// Why ``Keyspace/expireStep(now:limit:)`` or an eviction has made its changes.
     package internal(set) var dues: [(due: Due, key: [UInt8])] = []
     private var changes: [Change] = []
     private var keys: [UInt8] = []

@@ -20,7 +20,7 @@ extension Keyspace {
         let deadline = entry.deadline
         tables[source.table].remove(entry, hash: source.hash, secret: hashSecret)
         expiries.remove(entry)
-        keyCount -= 1
+        count(entry, by: -1)
         byteCount -= Self.accountedByteCount(entry)
         let renamed = entry.allocateCopy(named: key, era: era)
         if entry.isCompact {

@@ -64,6 +64,10 @@ extension Keyspace {
     }
 }
 
+extension Entry {
+    func prefetch() { unsafe martlet_prefetch_two(base) }
+}
+
 extension SlotTables {
     func prefetch(_ index: Int) { unsafe martlet_prefetch(address(of: index)) }
 }

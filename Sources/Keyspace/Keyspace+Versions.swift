@@ -14,9 +14,15 @@ extension Keyspace {
         at place: borrowing Place, after index: UInt64, through last: UInt64
     ) -> Bool {
         let entry = presentEntry(place)
-        guard !entry.hasChangedUnseen(now: place.now), last >= index,
-            last - index <= UInt64(UInt32.max)
-        else { return true }
-        return UInt64(UInt32(truncatingIfNeeded: last) &- entry.version) < last - index
+        return entry.hasChangedUnseen(now: place.now)
+            || entry.mayHaveChanged(after: index, through: last)
+    }
+}
+
+extension Entry {
+    /// What the version says to ``Keyspace/mayHaveChanged(at:after:through:)``.
+    func mayHaveChanged(after index: UInt64, through last: UInt64) -> Bool {
+        guard last >= index, last - index <= UInt64(UInt32.max) else { return true }
+        return UInt64(UInt32(truncatingIfNeeded: last) &- version) < last - index
     }
 }

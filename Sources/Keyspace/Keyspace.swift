@@ -21,6 +21,8 @@ package struct Keyspace: ~Copyable {
     package internal(set) var keyCount = 0
     /// How many of them are missing, and only there because somebody computes their value: see ``CacheMark``.
     var leaseCount = 0
+    /// How many keys are of types that are never evicted.
+    var keptCount = 0
     /// How many keys are those of partitions, which clients don't see.
     private var partitionCount = 0
     /// How many keys hold a ``StreamSharding``.
@@ -43,6 +45,8 @@ package struct Keyspace: ~Copyable {
     package var version: UInt32 = 0
     /// Keys that have come with a snapshot count as used at this time.
     package var snapshotTime: Int64 = 0
+    /// How fast the uses of keys are forgotten.
+    package var halfLife = HalfLife.standard
     /// What has changed, for whoever listens.
     package var changes = KeyChanges()
     /// Entries of another era have yet to be written by the snapshot under way. Without a snapshot all
@@ -51,6 +55,7 @@ package struct Keyspace: ~Copyable {
     var walk = SnapshotWalk()
     /// The tables that ``removeAll()`` took away while a snapshot still needed them, by slot; else empty.
     var detached: [EntryTable] = []
+    private var detachedByteCount = 0
     private var graveyard = Graveyard()
     /// Keys that may have a sorted set with stale rows (``MemberIndex``).
     var unsweptKeys: [[UInt8]] = []
@@ -73,7 +78,7 @@ package struct Keyspace: ~Copyable {
     deinit {
         var rest = graveyard
         for value in walk.values where !value.entry.isHeld { rest.bury(value.entry) }
-        rest.bury(detached)
+        rest.bury(detached, byteCount: detachedByteCount)
         rest.freeAll()
         for index in 0..<tables.count { tables[index].forEach { $0.free() } }
     }
@@ -88,13 +93,14 @@ package struct Keyspace: ~Copyable {
         dropPartlyRestored()
         let removed = tables.takeAll()
         if walk.isActive, detached.isEmpty {
-            detached = removed
+            (detached, detachedByteCount) = (removed, byteCountWithTables)
         } else {
-            graveyard.bury(removed)
+            graveyard.bury(removed, byteCount: byteCountWithTables)
         }
         expiries.removeAll()
         keyCount = 0
         leaseCount = 0
+        keptCount = 0
         partitionCount = 0
         shardedStreamCount = 0
         byteCount = 0
@@ -129,6 +135,8 @@ package struct Keyspace: ~Copyable {
     }
 
     func table(of slot: SlotID) -> Int { isWhole ? 0 : Int(slot.rawValue) }
+
+    func table(of entry: Entry) -> Int { isWhole ? 0 : Int(SlotID(key: entry.key).rawValue) }
 
     /// Removes what is at `place`; returns whether there was a key that had not expired.
     @discardableResult
@@ -196,9 +204,7 @@ package struct Keyspace: ~Copyable {
                 note(.keyEnded, dueOf: entry)
             }
             if isLast {
-                unlink(
-                    entry, table: isWhole ? 0 : Int(SlotID(key: entry.key).rawValue),
-                    hash: entry.hash(secret: hashSecret))
+                unlink(entry, table: table(of: entry), hash: entry.hash(secret: hashSecret))
             }
             expiredCount += 1
             done += 1
@@ -207,7 +213,7 @@ package struct Keyspace: ~Copyable {
         return done
     }
 
-    private mutating func note(_ due: KeyChanges.Due, dueOf entry: Entry) {
+    mutating func note(_ due: KeyChanges.Due, dueOf entry: Entry) {
         if changes.areHeard { changes.dues.append((due, [UInt8](copying: entry.key))) }
     }
 
@@ -238,7 +244,7 @@ package struct Keyspace: ~Copyable {
 
     mutating func link(_ entry: Entry, at place: inout Place) {
         note(.value, of: entry)
-        entry.use = place.now == .min ? .unknown : KeyUse(at: place.now)
+        entry.use = place.now == .min ? .unknown : KeyUse(at: place.now, halfLife)
         tables[place.table].insert(entry, hash: place.hash, secret: hashSecret)
         count(entry, by: 1)
         byteCount += Self.accountedByteCount(entry)
@@ -254,21 +260,30 @@ package struct Keyspace: ~Copyable {
         release(entry)
     }
 
-    private mutating func count(_ entry: Entry, by difference: Int) {
+    mutating func count(_ entry: Entry, by difference: Int) {
         keyCount += difference
+        if !entry.type.mayBeEvicted { keptCount += difference }
         if entry.type == .sharding { shardedStreamCount += difference }
         if PartitionKey.isOne(entry.key) { partitionCount += difference }
     }
 
     static func accountedByteCount(_ entry: Entry) -> Int {
         let own = entry.granules * 16 + 16
-        return entry.isCompact ? own : own + entry.spreadSize.byteCount
+        return entry.isCompact ? own : own + entry.spreadAccountedByteCount
     }
 
     // MARK: Freeing
 
     /// Whether ``freeSome(limit:)`` has something to do.
     package var hasGarbage: Bool { !graveyard.isEmpty || !unsweptKeys.isEmpty }
+
+    /// What was removed and still takes memory.
+    package var garbageByteCount: Int { graveyard.byteCount + detachedByteCount }
+
+    /// The same, in large values and tables.
+    package var garbageCount: Int { graveyard.count }
+
+    var byteCountWithTables: Int { byteCount + Self.tableByteCount * keyCount }
 
     /// Frees what was removed and was too much to be freed at once.
     ///
@@ -291,18 +306,19 @@ package struct Keyspace: ~Copyable {
         swap(&expiries, &other.expiries)
         hashSecret = other.hashSecret
         era = other.era
-        keyCount = other.keyCount
+        swap(&keyCount, &other.keyCount)
         leaseCount = other.leaseCount
+        keptCount = other.keptCount
         partitionCount = other.partitionCount
         shardedStreamCount = other.shardedStreamCount
-        byteCount = other.byteCount
+        swap(&byteCount, &other.byteCount)
         generation += 1
         bury(&other)
     }
 
     /// Takes everything from `other`, only to free it.
     package mutating func bury(_ other: inout Keyspace) {
-        graveyard.bury(other.tables.takeAll())
+        graveyard.bury(other.tables.takeAll(), byteCount: other.byteCountWithTables)
         other.removeAll()
     }
 
@@ -310,8 +326,8 @@ package struct Keyspace: ~Copyable {
     mutating func bury(_ entry: Entry) { graveyard.bury(entry) }
 
     mutating func buryDetached() {
-        graveyard.bury(detached)
-        detached = []
+        graveyard.bury(detached, byteCount: detachedByteCount)
+        (detached, detachedByteCount) = ([], 0)
     }
 
     /// Frees an entry that is in no table any more, or leaves it to the snapshot that is writing it.

@@ -28,6 +28,8 @@ package enum FrameType: UInt8, Sendable {
     case sizedConsensus = 7
     /// The same, for what has come by datagrams. It takes no link.
     case datagram = 8
+    /// A ``MemoryNotice``, from level 6 on.
+    case memory = 9
 }
 
 /// Which of the two links of a pair of nodes a frame takes.

@@ -10,6 +10,8 @@ package struct DatabaseID: RawRepresentable, Hashable, Comparable, Sendable {
     /// The keyspace whose keys have each their own slot.
     package static let sharded = DatabaseID(unchecked: 0)
 
+    package static let all = (0...wholeCount).map { DatabaseID(unchecked: UInt8($0)) }
+
     /// Whole database `number`, which is below ``wholeCount``.
     package static func whole(_ number: Int) -> DatabaseID {
         precondition(0..<wholeCount ~= number, "whole database \(number)")

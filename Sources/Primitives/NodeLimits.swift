@@ -4,6 +4,9 @@ package struct NodeLimits: Equatable, Sendable {
     package var clientCount = 10_000
     /// What the data of the whole node may take in memory; 0: no limit (Redis: `maxmemory`).
     package var memoryByteCount = 0
+    /// The name of an ``EvictionPolicy``, and the text of ``EvictionRules`` for single databases.
+    package var evictionPolicy = EvictionPolicy.none.rawValue
+    package var databaseRules = ""
     package var requests = RequestLimits()
     /// Unparsed bytes that a connection may hold (Redis: `client-query-buffer-limit`).
     package var queryBufferByteCount = 1 << 30

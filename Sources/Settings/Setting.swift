@@ -20,6 +20,8 @@ package struct Setting: Sendable {
         case milliseconds(Path<Int>, ClosedRange<Int>)
         case flag(Path<Bool>)
         case choice(Path<String>, [String])
+        /// See ``EvictionRules``.
+        case databaseRules(Path<String>)
         /// A numeric address to listen on, and a port.
         case listener(Path<Address>)
         /// The same, or `"off"`.
@@ -81,7 +83,8 @@ package struct Setting: Sendable {
         switch kind {
         case .byteCount: "bytes, or with kb, mb, gb (1024s)"
         case .milliseconds: "ms or s"
-        case .text, .secret, .path, .optionalPath, .integer, .flag, .choice, .listener,
+        case .text, .secret, .path, .optionalPath, .integer, .flag, .choice, .databaseRules,
+            .listener,
             .optionalListener, .optionalAddress, .optionalHost, .addresses:
             nil
         }
@@ -108,6 +111,8 @@ package struct Setting: Sendable {
             "true or false"
         case .choice(_, let choices):
             choices.map { "\"\($0)\"" }.joined(separator: " or ")
+        case .databaseRules:
+            "DATABASE:POLICY or DATABASE:POLICY:QUOTA, for each database once (\"1:noeviction 2:allkeys-lfu:1gb\")"
         case .listener:
             "a numeric address and port to listen on (\"127.0.0.1:7000\", \"[::1]:7000\")"
         case .optionalListener:
@@ -124,7 +129,7 @@ package struct Setting: Sendable {
     /// The value in `settings` as TOML writes it; `nil` when there is none.
     package func literal(in settings: NodeSettings) -> String? {
         switch kind {
-        case .text(let path, _, _), .path(let path), .choice(let path, _):
+        case .text(let path, _, _), .path(let path), .choice(let path, _), .databaseRules(let path):
             quoted(settings[keyPath: path])
         case .secret(let path, _), .optionalPath(let path), .optionalHost(let path):
             settings[keyPath: path].map(quoted)

@@ -25,6 +25,10 @@ extension Setting {
                 throw refused(found)
             }
             settings[keyPath: path] = text
+        case .databaseRules(let path):
+            let text = try text(found)
+            guard (try? EvictionRules(except: text)) != nil else { throw refused(found) }
+            settings[keyPath: path] = text
         case .secret(let path, let lengths):
             settings[keyPath: path] = try secret(found, lengths: lengths, files: files)
         case .path(let path):
@@ -79,7 +83,8 @@ extension Setting {
                     ? []
                     : text.split(separator: ",", omittingEmptySubsequences: false)
                         .map { FoundValue.text(String($0)) })
-        case .text, .secret, .path, .optionalPath, .byteCount, .milliseconds, .choice, .listener,
+        case .text, .secret, .path, .optionalPath, .byteCount, .milliseconds, .choice,
+            .databaseRules, .listener,
             .optionalListener, .optionalAddress, .optionalHost:
             .text(text)
         }

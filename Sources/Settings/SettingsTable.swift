@@ -1,3 +1,5 @@
+import Primitives
+
 extension Setting {
     private static let maximumLimit = 1 << 40
     /// Offsets in a request are 32-bit numbers.
@@ -206,6 +208,15 @@ extension Setting {
             need more are refused, by every shard that this node has a copy of. The process needs more than its \
             data: see docs/configuration.md.
             """),
+        Setting(
+            "limits.eviction-policy", .choice(\.limits.evictionPolicy, EvictionPolicy.names),
+            """
+            Which keys go when memory is short (Redis: maxmemory-policy); see docs/eviction.md. Give all nodes the \
+            same.
+            """),
+        Setting(
+            "limits.databases", .databaseRules(\.limits.databaseRules),
+            "Other policies, and quotas, for single databases. Give all nodes the same."),
         Setting(
             "limits.max-arguments", .integer(\.limits.requests.argumentCount, 16...Int(Int32.max)),
             "Arguments of one command, its name included; Redis 7.0 allows as many."),

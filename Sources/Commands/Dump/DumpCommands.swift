@@ -80,7 +80,9 @@ enum DumpCommands {
         try context.willPass(value.effort.count, of: value.effort.type)
         try context.willMake(weight(of: value, payload: request[3]))
         try value.store(as: request[1], at: &place, deadline: deadline, in: &keyspace)
-        if place.isPresent { keyspace.setUse(options.use(now: context.now), at: place) }
+        if place.isPresent {
+            keyspace.setUse(options.use(now: context.now, keyspace.halfLife), at: place)
+        }
         reply.ok()
     }
 

@@ -89,6 +89,7 @@ package struct KeyEvents {
             let event: Event =
                 switch due {
                 case .keyEnded: Event(name: "expired", eventClass: .expired, key: key)
+                case .keyEvicted: Event(name: "evicted", eventClass: .evicted, key: key)
                 case .fieldEnded: Event(name: "hexpired", eventClass: .hash, key: key)
                 case .nothingLeft: Event(name: "del", eventClass: .generic, key: key)
                 case .entryEntered: Event(name: "xadd", eventClass: .stream, key: key)

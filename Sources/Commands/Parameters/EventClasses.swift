@@ -19,6 +19,7 @@ package struct EventClasses: OptionSet, Sendable {
     static let hash = Self("h")
     static let sortedSet = Self("z")
     static let expired = Self("x")
+    static let evicted = Self("e")
     static let stream = Self("t")
     /// Here: locks, limits and the settings of streams.
     static let module = Self("d")

@@ -34,6 +34,7 @@ extension ParameterKind {
         case .saveTimes: "pairs of seconds and changes"
         case .eventClasses: "letters of `Ag$lshzxeKEtmdn`"
         case .percentiles: "numbers from 0 to 100"
+        case .databaseRules: "DATABASE:POLICY or DATABASE:POLICY:QUOTA; once or more"
         case .outputLimits: "a class of clients, two sizes and seconds; once or more"
         }
     }

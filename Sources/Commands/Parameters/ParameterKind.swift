@@ -1,3 +1,5 @@
+import Primitives
+
 /// Which values a parameter takes, and how Redis 7.0 (`config.c`) reads and shows them.
 package enum ParameterKind: Sendable {
     case yesNo
@@ -15,6 +17,8 @@ package enum ParameterKind: Sendable {
     case percentiles
     /// A class of clients and its three limits, for each class that is to be changed.
     case outputLimits
+    /// See ``EvictionRules``.
+    case databaseRules
 
     /// The value that `text` stands for, in the form in which `CONFIG GET` shows it.
     ///
@@ -38,6 +42,7 @@ package enum ParameterKind: Sendable {
         case .saveTimes: return try saveTimes(text)
         case .eventClasses: return try EventClasses.canonical(text)
         case .percentiles: return try percentiles(text, name)
+        case .databaseRules: return try databaseRules(text)
         case .outputLimits: return try outputLimits(text, present)
         }
     }
@@ -80,15 +85,18 @@ package enum ParameterKind: Sendable {
         return number
     }
 
-    /// As Redis's `memtoull`: no digits are 0, and too many the largest number.
     private func memory(_ text: String, _ refusal: String) throws(ParameterError) -> UInt64 {
-        let digits = text.prefix { "0"..."9" ~= $0 }
-        guard let unit = Self.unit(text.dropFirst(digits.count).lowercased()) else {
-            throw ParameterError(refusal)
+        guard let bytes = UInt64(memoryText: text) else { throw ParameterError(refusal) }
+        return bytes
+    }
+
+    private func databaseRules(_ text: String) throws(ParameterError) -> String {
+        do throws(EvictionRules.Failure) {
+            _ = try EvictionRules(except: text)
+        } catch {
+            throw ParameterError(error.text)
         }
-        guard !digits.isEmpty else { return 0 }
-        let (bytes, overflow) = (UInt64(digits) ?? .max).multipliedReportingOverflow(by: unit)
-        return overflow ? .max : bytes
+        return text.lowercased().split(separator: " ").joined(separator: " ")
     }
 
     private func memoryOrPercent(_ text: String) throws(ParameterError) -> String {
@@ -100,20 +108,6 @@ package enum ParameterKind: Sendable {
             throw ParameterError("percentage argument must be less or equal to 100")
         }
         return "\(percent)%"
-    }
-
-    /// Redis's units: of bytes, and of 1000s or 1024s of them.
-    private static func unit(_ word: String) -> UInt64? {
-        switch word {
-        case "", "b": 1
-        case "k": 1000
-        case "kb": 1024
-        case "m": 1_000_000
-        case "mb": 1 << 20
-        case "g": 1_000_000_000
-        case "gb": 1 << 30
-        default: nil
-        }
     }
 
     private func saveTimes(_ text: String) throws(ParameterError) -> String {

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 
 /// The parameters of Redis 7.0.15 that Martlet has, by name. Those of Redis's own process (TLS, syslog,
 /// supervision, threads) are left out: they are unknown here.
@@ -130,13 +131,16 @@ package enum ParameterTable {
             "maxmemory", .memory(0...UInt64.max), "0", .works,
             note:
                 "Memory that the data of each node may take, instead of `limits.max-memory`; 0: no limit. "
-                + "Beyond it, writes that may need more are refused."),
+                + "At the limit keys are evicted, or writes that may need more are refused."),
         Parameter(
             "maxmemory-policy",
-            .choice([
-                "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru",
-                "allkeys-lfu", "allkeys-random", "noeviction",
-            ]), "noeviction", .settled, note: "No key is removed to make room."),
+            .choice(EvictionPolicy.names), "noeviction", .works,
+            note: "Which keys go when memory is short, instead of `limits.eviction-policy`."),
+        Parameter(
+            "maxmemory-databases", .databaseRules, "", .works,
+            note:
+                "Martlet's own: other policies and quotas for single databases, instead of `limits.databases`."
+        ),
         Parameter("maxmemory-samples", .integer(1...Int64(Int32.max)), "5"),
         Parameter("maxmemory-eviction-tenacity", .integer(0...100), "10"),
         Parameter("maxmemory-clients", .memoryOrPercent, "0"),

@@ -144,6 +144,11 @@ struct EntryTable {
         }
     }
 
+    /// An entry that meets a condition, among those whose hashes have about the high bits of `hash`, and its low 16.
+    func first(near hash: UInt64, where matches: (Entry) -> Bool) -> Entry? {
+        block?.first(near: hash, where: matches) ?? block?.older?.first(near: hash, where: matches)
+    }
+
     /// Buckets of the block and of the older one.
     var bucketCount: Int { block.map { $0.capacity + ($0.older?.capacity ?? 0) } ?? 0 }
 

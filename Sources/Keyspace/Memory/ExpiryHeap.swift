@@ -94,13 +94,19 @@ struct ExpiryHeap {
         endlessCount = 0
     }
 
-    /// The entry that is due first, if that is at most `now`.
-    mutating func firstExpired(now: Int64) -> Entry? {
-        while let deadline = earliestDeadline, deadline <= now {
-            let item = items[0]
-            guard let entry = Entry(word: item.word) else {
-                preconditionFailure("an item without an entry")
-            }
+    /// The entry at a place of the heap.
+    subscript(index: Int) -> Entry {
+        guard let entry = Entry(word: items[index].word) else {
+            preconditionFailure("an item without an entry")
+        }
+        return entry
+    }
+
+    /// The entry that is due first, if that is at most `time`, and if it is found before `budget` is used up: each item costs 1.
+    mutating func first(dueBy time: Int64, budget: inout Int) -> Entry? {
+        while budget > 0, let deadline = earliestDeadline, deadline <= time {
+            budget -= 1
+            let (item, entry) = (items[0], self[0])
             let due = entry.due
             if due == item.deadline { return entry }
             if due == Entry.noDeadline, !entry.isListed {

@@ -1,12 +1,22 @@
 /// Removed values and tables whose memory is still to be freed, a part at a time: to free a hash of a
 /// million fields at once would make all other requests wait.
 struct Graveyard {
-    private var values: [Entry] = []
+    /// Each with what it counts for.
+    private var values: [(entry: Entry, byteCount: Int)] = []
     private var tables: [EntryTable] = []
     /// Buckets of the last of ``tables`` whose entries are gone.
     private var bucket = 0
 
+    private var valuesByteCount = 0
+    private var tablesByteCount = 0
+
     init() {}
+
+    /// Values and tables.
+    var count: Int { values.count + tables.count }
+
+    /// What is still to be freed; a value counts until all of it is.
+    var byteCount: Int { valuesByteCount + tablesByteCount }
 
     var isEmpty: Bool { values.isEmpty && tables.isEmpty }
 
@@ -21,13 +31,17 @@ struct Graveyard {
 
     /// Not inlined, so that what frees a compact value, as most are, stays short.
     @inline(never) private mutating func bury(large entry: Entry) {
-        guard !entry.isCompact else { return values.append(entry) }
-        let limit = SnapshotRecord.smallElementCount
-        if entry.freeElements(limit: limit) == limit { values.append(entry) }
+        let (limit, byteCount) = (
+            SnapshotRecord.smallElementCount, Keyspace.accountedByteCount(entry)
+        )
+        guard entry.isCompact || entry.freeElements(limit: limit) == limit else { return }
+        values.append((entry, byteCount))
+        valuesByteCount += byteCount
     }
 
-    /// Takes tables with all their entries.
-    mutating func bury(_ dead: [EntryTable]) {
+    /// Takes tables with all their entries, which take `byteCount` bytes.
+    mutating func bury(_ dead: [EntryTable], byteCount: Int) {
+        if dead.contains(where: { !$0.isEmpty }) { tablesByteCount += byteCount }
         // The last one may be half gone.
         tables.insert(contentsOf: dead.filter { !$0.isEmpty }, at: 0)
     }
@@ -36,25 +50,30 @@ struct Graveyard {
     mutating func free(limit: Int) {
         var rest = limit
         while rest > 0 {
-            if let value = values.last, value.isCompact {
+            if let value = values.last?.entry, value.isCompact {
                 if value.releaseEnd() {
                     rest -= LargeBlocks.elementsForPart
                 } else {
                     value.deallocate(hasLinks: false)
-                    values.removeLast()
+                    valuesByteCount -= values.removeLast().byteCount
                 }
-            } else if let value = values.last {
+            } else if let value = values.last?.entry {
                 let freed = value.freeElements(limit: rest)
-                if freed < rest { values.removeLast() }
+                if freed < rest { valuesByteCount -= values.removeLast().byteCount }
                 rest -= freed + 1
             } else if var table = tables.last {
                 let end = min(bucket + rest, table.bucketCount)
-                table.forEach(ofBuckets: bucket..<end) { bury($0) }
+                table.forEach(ofBuckets: bucket..<end) { entry in
+                    let byteCount = Keyspace.accountedByteCount(entry) + Keyspace.tableByteCount
+                    tablesByteCount = max(0, tablesByteCount - byteCount)
+                    bury(entry)
+                }
                 rest -= end - bucket
                 bucket = end
                 if bucket == table.bucketCount {
                     table.deallocate()
                     tables.removeLast()
+                    if tables.isEmpty { tablesByteCount = 0 }
                     bucket = 0
                 }
             } else {

@@ -1,63 +1,78 @@
 /// The keys of a keyspace that have a deadline, the earliest first.
 ///
-/// Those of types that may be listed (``Entry/isListed``) have a heap of their own, so that they can be gone through
-/// without all others.
+/// Those of types that may be listed (``Entry/isListed``) have a heap of their own, and so have those that may be evicted: each
+/// can be gone through without all others.
 struct KeyDeadlines {
-    private var plain = ExpiryHeap()
+    var evictable = ExpiryHeap()
     private var listed = ExpiryHeap()
+    private var others = ExpiryHeap()
 
-    var count: Int { plain.count + listed.count }
-    var postponedCount: Int { plain.postponedCount + listed.postponedCount }
+    var count: Int { evictable.count + listed.count + others.count }
+    var postponedCount: Int {
+        evictable.postponedCount + listed.postponedCount + others.postponedCount
+    }
 
     /// See ``ExpiryHeap/earliestDeadline``.
     var earliestDeadline: Int64? {
-        guard let one = plain.earliestDeadline, let other = listed.earliestDeadline else {
-            return plain.earliestDeadline ?? listed.earliestDeadline
-        }
-        return min(one, other)
+        guard count > 0 else { return nil }
+        return min(
+            evictable.earliestDeadline ?? .max, listed.earliestDeadline ?? .max,
+            others.earliestDeadline ?? .max)
     }
 
     /// About the mean of all deadlines; `nil` where there are none.
     var meanDeadline: Double? {
-        let (one, other) = (plain.sampleDeadlines(limit: 100), listed.sampleDeadlines(limit: 100))
-        let count = one.count + other.count
-        return count > 0 ? (one.sum + other.sum) / count : nil
+        let samples = [evictable, listed, others].map { $0.sampleDeadlines(limit: 100) }
+        let count = samples.reduce(0) { $0 + $1.count }
+        return count > 0 ? samples.reduce(0) { $0 + $1.sum } / count : nil
+    }
+
+    private subscript(type: ValueType) -> ExpiryHeap {
+        get { type.mayBeEvicted ? evictable : type.mayBeListed ? listed : others }
+        _modify {
+            if type.mayBeEvicted {
+                yield &evictable
+            } else if type.mayBeListed {
+                yield &listed
+            } else {
+                yield &others
+            }
+        }
     }
 
     /// Takes note of a deadline of `entry`, or of one of its elements, that has just been set, and of whether it is listed.
     mutating func update(_ entry: Entry, hash: @autoclosure () -> UInt64) {
-        if entry.type.mayBeListed {
-            listed.update(entry, hash: hash())
-        } else {
-            plain.update(entry, hash: hash())
-        }
+        self[entry.type].update(entry, hash: hash())
     }
 
     /// `replacement` stands for `entry` from now on. One of another type must be told to ``update(_:hash:)`` besides.
     mutating func replace(_ entry: Entry, with replacement: Entry, hash: UInt64) {
-        if entry.type.mayBeListed != replacement.type.mayBeListed {
+        let (old, new) = (entry.type, replacement.type)
+        if old.mayBeListed != new.mayBeListed || old.mayBeEvicted != new.mayBeEvicted {
             remove(entry)
-        } else if entry.type.mayBeListed {
-            listed.replace(entry, with: replacement, hash: hash)
         } else {
-            plain.replace(entry, with: replacement, hash: hash)
+            self[old].replace(entry, with: replacement, hash: hash)
         }
     }
 
-    mutating func remove(_ entry: Entry) {
-        if entry.type.mayBeListed { listed.remove(entry) } else { plain.remove(entry) }
-    }
+    mutating func remove(_ entry: Entry) { self[entry.type].remove(entry) }
 
     mutating func removeAll() {
-        plain.removeAll()
+        evictable.removeAll()
         listed.removeAll()
+        others.removeAll()
     }
 
     /// The entry that is due first, if that is at most `now`.
     mutating func firstExpired(now: Int64) -> Entry? {
-        guard let one = plain.firstExpired(now: now) else { return listed.firstExpired(now: now) }
-        guard let other = listed.firstExpired(now: now) else { return one }
-        return ExpiryHeap.precedes(one, other) ? one : other
+        func earlier(_ one: Entry?, _ other: Entry?) -> Entry? {
+            guard let one, let other else { return one ?? other }
+            return ExpiryHeap.precedes(one, other) ? one : other
+        }
+        var budget = Int.max
+        let first = earlier(
+            evictable.first(dueBy: now, budget: &budget), listed.first(dueBy: now, budget: &budget))
+        return earlier(first, others.first(dueBy: now, budget: &budget))
     }
 
     /// See ``ExpiryHeap/forEach(from:budget:_:)``. Of the entries that may be listed, some aren't.

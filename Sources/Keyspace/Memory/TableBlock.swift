@@ -106,13 +106,19 @@ import Glibc
     func home(_ hash: UInt64) -> Int { Int(truncatingIfNeeded: hash &>> shift) }
 
     func find(_ key: Span<UInt8>, hash: UInt64) -> Entry? {
+        first(near: hash) { $0.hasKey(key) }
+    }
+
+    /// The first entry from the home of `hash` on that has its low bits and meets a condition.
+    @inline(__always)
+    func first(near hash: UInt64, where matches: (Entry) -> Bool) -> Entry? {
         let mask = capacity - 1
         var index = home(hash)
         while true {
             let word = self[index]
             if word == 0 { return nil }
             if word >> 48 == hash & 0xFFFF, word != Self.tombstone,
-                let entry = Entry(word: word), entry.hasKey(key)
+                let entry = Entry(word: word), matches(entry)
             {
                 return entry
             }

@@ -237,3 +237,8 @@ extension SnapshotDecoder {
         }
     }
 }
+
+extension FieldMap {
+    /// About how much memory it takes, by its counts alone: each field has a header, links, a block of its own and a bucket.
+    var accountedByteCount: Int { byteCount + 66 * count }
+}

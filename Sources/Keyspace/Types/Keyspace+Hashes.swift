@@ -100,10 +100,10 @@ extension Keyspace {
             entry = spread(entry, at: place)
         }
         willChange(entry)
-        let before = entry.fields.byteCount
+        let before = entry.fields.accountedByteCount
         let isNew = entry.fields.set(
             name, to: value, deadline: deadline, now: place.now, secret: hashSecret, era: era)
-        byteCount += entry.fields.byteCount - before
+        byteCount += entry.fields.accountedByteCount - before
         didChangeFields(of: entry, at: &place)
         return isNew
     }
@@ -119,9 +119,9 @@ extension Keyspace {
         if entry.isCompactHash { return removeCompactField(name, of: entry, at: &place) }
         guard let field = find(name, of: entry, now: place.now) else { return false }
         willChange(entry)
-        let before = entry.fields.byteCount
+        let before = entry.fields.accountedByteCount
         entry.fields.remove(field, secret: hashSecret, era: era)
-        byteCount += entry.fields.byteCount - before
+        byteCount += entry.fields.accountedByteCount - before
         if entry.fields.count == 0 {
             generation += 1
             place.generation = generation
@@ -180,9 +180,9 @@ extension Keyspace {
     /// - Returns: Whether that was the last one; the hash is then still in its table.
     mutating func removeEarliestField(of entry: Entry) -> Bool {
         willChange(entry)
-        let before = entry.fields.byteCount
+        let before = entry.fields.accountedByteCount
         entry.fields.removeEarliest(secret: hashSecret, era: era)
-        byteCount += entry.fields.byteCount - before
+        byteCount += entry.fields.accountedByteCount - before
         return entry.fields.count == 0
     }
 

@@ -20,7 +20,10 @@ struct SpreadCollection: ~Copyable {
         var sum = elements.totals
         if !index.isEmpty { sum += index.value.rows.totals }
         let slotByteCount = type == .list ? 2 : 9
-        return MemoryLayout<Self>.size + (sum.payloadByteCount + sum.count * slotByteCount) * 9 / 8
+        // Blocks that are split in the middle stay less full than those of a list.
+        let percent = type == .list ? 112 : type == .set ? 133 : 143
+        return MemoryLayout<Self>.size + (sum.payloadByteCount + sum.count * slotByteCount)
+            * percent / 100
     }
 
     /// The same, by a look at its blocks.

@@ -67,6 +67,14 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
         }
     }
 
+    /// Whether a key may go to make room. What a tool has promised, and what waits in a stream, stays.
+    var mayBeEvicted: Bool {
+        switch self {
+        case .string, .hash, .list, .set, .sortedSet: true
+        case .stream, .lock, .rate, .once, .sharding: false
+        }
+    }
+
     /// See ``Entry/isListed``.
     var mayBeListed: Bool {
         switch self {
@@ -144,6 +152,11 @@ extension Entry {
             ValueSize(
                 elementCount: collection.elements.count, byteCount: collection.byteCount(as: type))
         }
+    }
+
+    /// What a value that is not compact counts for in ``Keyspace/byteCount``.
+    var spreadAccountedByteCount: Int {
+        type == .hash ? fields.accountedByteCount : spreadSize.byteCount
     }
 
     /// How many bytes must be copied to give the value to another key, whatever form it has here: those

@@ -314,7 +314,7 @@ struct Connections: ~Copyable {
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
                 && sessions[index].replies.readyByteCount <= settings.limits.outputPauseByteCount
                     / 2
-        case .backlog, .longRequest, .longReply, .leader, .pause, .turn: true
+        case .backlog, .longRequest, .memory, .longReply, .leader, .pause, .turn: true
         }
     }
 
@@ -335,7 +335,7 @@ struct Connections: ~Copyable {
             case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
                 .round(let awaited):
                 awaited == group
-            case .longReply, .replies, .output, .pendingReplies, .pause, .turn, nil: false
+            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, nil: false
             }
         }
     }

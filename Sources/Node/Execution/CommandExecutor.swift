@@ -92,6 +92,7 @@ struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
         context.level = machine.level
+        machine.readCount &+= 1
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
             if let body = table.reads[row] {
@@ -224,6 +225,7 @@ struct CommandExecutor: ~Copyable {
             isFinal = true
         }
         workInTurn += context.report.work
+        if isFinal { machine.readCount &+= 1 }
         if isFinal, machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         return isFinal && !context.report.sawUncertainDeadline
     }

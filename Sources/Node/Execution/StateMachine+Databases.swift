@@ -12,8 +12,31 @@ extension StateMachine {
         numberedDatabases.reduce(keyspace.byteCount) { $0 + $1.keyspace.byteCount }
     }
 
-    /// What the data takes in memory: keys, values, about 17 bytes for each key in the tables of keys, and scripts.
-    var memoryByteCount: Int { keyspaceByteCount + 17 * keyCount + scripts.byteCount }
+    /// What the data takes in memory: keys, values, their tables and deadlines, and scripts.
+    var memoryByteCount: Int {
+        numberedDatabases.reduce(keyspace.memoryByteCount + scripts.byteCount) {
+            $0 + $1.keyspace.memoryByteCount
+        }
+    }
+
+    /// What was removed and still takes memory.
+    var garbageByteCount: Int {
+        numberedDatabases.reduce(keyspace.garbageByteCount) { $0 + $1.keyspace.garbageByteCount }
+    }
+
+    var garbageCount: Int {
+        numberedDatabases.reduce(keyspace.garbageCount) { $0 + $1.keyspace.garbageCount }
+    }
+
+    func keyCount(of database: DatabaseID) -> Int {
+        guard let number = database.number else { return keyspace.keyCount }
+        return numberedDatabases[number].keyspace.keyCount
+    }
+
+    func memoryByteCount(of database: DatabaseID) -> Int {
+        guard let number = database.number else { return keyspace.memoryByteCount }
+        return numberedDatabases[number].keyspace.memoryByteCount
+    }
 
     /// No key's deadline is earlier; `nil` when no key has one.
     var earliestDeadlineBound: Int64? {
@@ -54,19 +77,27 @@ extension StateMachine {
             step.postponedCount += keyspace.postponedCount - postponedCount
             step.removedCount += keyspace.expiredCount - expiredCount
             guard keyspace.changes.areHeard else { return }
-            if audience.wantsEvents {
-                audience.tell(
-                    KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &step.work)
-            }
-            audience.note(keyspace.changes, in: database)
-            audience.tellChangedKeys(by: nil)
-            step.changed.append(takeChanges(of: &keyspace, in: database))
+            step.changed.append(tellOwnChanges(of: &keyspace, in: database, work: &step.work))
         }
         run(&keyspace, .sharded)
         for (number, database) in numberedDatabases.enumerated() {
             run(&database.keyspace, .whole(number))
         }
         return step
+    }
+
+    /// Tells who listens of changes that no client has asked for.
+    ///
+    /// - Returns: Those that requests may wait for.
+    func tellOwnChanges(
+        of keyspace: inout Keyspace, in database: DatabaseID, work: inout Int
+    ) -> ChangedKeys {
+        if audience.wantsEvents {
+            audience.tell(KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &work)
+        }
+        audience.note(keyspace.changes, in: database)
+        audience.tellChangedKeys(by: nil)
+        return takeChanges(of: &keyspace, in: database)
     }
 
     /// See ``Keyspace/forEachListed(from:budget:now:_:)``.

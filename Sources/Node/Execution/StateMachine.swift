@@ -64,6 +64,11 @@ final class StateMachine {
     /// one was begun.
     var changeCount = 0
     var changeCountAtSnapshot = 0
+    /// What this replica has served since it was started, and what it keeps in order to make room; no part of the state.
+    var readCount = 0
+    var writeCount = 0
+    var writtenByteCount = 0
+    var memory = ShardMemory()
     /// Up to which size hashes are kept in one block, in every database.
     var compactLimits = CompactLimits() {
         didSet {
@@ -162,6 +167,7 @@ final class StateMachine {
         level = ApplyLevel.first
         requestInParts = RequestInParts()
         scripts = ScriptStore()
+        memory = ShardMemory()
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }

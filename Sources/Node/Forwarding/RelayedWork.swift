@@ -16,8 +16,8 @@ package enum RelayedWork: Sendable {
     case answer(UInt64, QueryResult, failure: String?, mayBeDone: Bool)
     /// A walk over keys that has come to a shard of the other loop.
     case scan(ScanWalk)
-    /// How many bytes of the node's memory the sending loop uses; only while there is a limit.
-    case memoryUsed(Int)
+    /// What the sending loop has of the node's memory; only while there is a limit.
+    case memory(LoopMemory)
     /// Keys that a tracked client of the sending loop must drop, for the client that gets its invalidations; `nil`: all.
     case invalidation([[UInt8]]?, to: ConnectionID, of: ConnectionID)
     /// The client is gone that got the invalidations of this one.

@@ -23,7 +23,7 @@ extension LoopCore {
         guard replicas.journal.isOpen, !replicas.isJournalEnded else { return }
         do throws(DecodingFailure) {
             switch frame.type {
-            case .consensus, .sizedConsensus, .datagram, .snapshotChunk, .stateReport:
+            case .consensus, .sizedConsensus, .datagram, .snapshotChunk, .stateReport, .memory:
                 if frame.type != .datagram { services.outbox.datagrams.heard(node, now: now.boot) }
                 try replicas.receive(frame, from: node, now: now, using: &services)
                 if replicas.hasEvents { takeReplicaEvents(now: now) }
@@ -215,7 +215,7 @@ extension LoopCore {
         let formerZero = services.cluster.plainDatabaseZero
         guard services.cluster.follow(state) else { return }
         moveClients(from: formerZero, to: services.cluster.plainDatabaseZero)
-        adoptParameters()
+        adoptParameters(now: now)
         if state.isFormed { replicas.follow(state, now: now, using: &services) }
     }
 
@@ -271,9 +271,9 @@ extension LoopCore {
         case .redirectBroken(let tracked): subscribers.breakRedirect(of: tracked, using: &services)
         case .monitorLine(let line): subscribers.show(line, isRelayed: true, using: &services)
         case .lastMonitorGone: subscribers.note(monitors: false, of: loop, using: &services)
-        case .memoryUsed(let byteCount):
-            replicas.memory.usedByOtherLoops[loop] = byteCount
-            replicas.watchMemory(using: &services)
+        case .memory(let memory):
+            replicas.memory.ofOtherLoops[loop] = memory
+            replicas.watchMemory(now: now, using: &services)
         }
     }
 }

@@ -399,6 +399,7 @@ extension LoopCore {
             } ?? true
         case .longRequest(let group):
             replicas.shardIndexes[group].map { replicas.shards[$0].longRequest == nil } ?? true
+        case .memory: replicas.memory.isJustCounted
         case .longReply: !isSendingReply(to: index)
         case .turn: !services.isTurnSpent
         case .leader, .round, .replies, .output, .pendingReplies, .pause:

@@ -315,7 +315,7 @@ extension LoopCore {
         }
         // A leader elsewhere may not have heard yet that this node's memory is full. Only the leader knows whether a
         // transaction with `ONCE` was done before.
-        if request.bytes.count >= replicas.memory.left, isWrite, requester.sequence == nil,
+        if request.bytes.count >= replicas.memory.obtainable, isWrite, requester.sequence == nil,
             services.cluster.isReplicatedHere(group),
             !services.executor.beginsWithOnce(row, request),
             let error = services.executor.memoryError(row, request)
@@ -450,10 +450,12 @@ extension LoopCore {
         }
         return services.refuse(
             requester,
-            CommandError(
-                "ERR level \(level) is needed for '\(command.fullName)', and the cluster has "
-                    + "level \(services.cluster.directory.level): it rises once every server runs this release "
-                    + "and hold-level is off (see martlet cluster status)"))
+            CommandError("ERR " + levelText(level, for: "'\(command.fullName)'")))
+    }
+
+    func levelText(_ level: UInt16, for what: String) -> String {
+        "level \(level) is needed for \(what), and the cluster has level \(services.cluster.directory.level): "
+            + "it rises once every server runs this release and hold-level is off (see martlet cluster status)"
     }
 
     /// Refuses a request that came over a channel: its client's node sends it again.

@@ -36,6 +36,11 @@ package struct LoopStatistics: Equatable, Sendable {
     package var keyspaceMisses = 0
     /// Keys that expired in shards that this node led at that time.
     package var expiredKeys = 0
+    /// The same for keys that were evicted, and what they took.
+    package var evictedKeys = 0
+    package var evictedByteCount = 0
+    /// How often a connection had to wait for memory.
+    package var memoryWaits = 0
     /// How often a request that had to wait was tried again, and how often a `WAIT` was checked.
     package var resumptions = 0
     package var waitChecks = 0
@@ -94,6 +99,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.receivedMessages -= baseline.receivedMessages
         rest.gapDisconnections -= baseline.gapDisconnections
         rest.expiredKeys -= baseline.expiredKeys
+        rest.evictedKeys -= baseline.evictedKeys
         return rest
     }
 }

@@ -391,7 +391,8 @@ extension LoopCore {
         case .replies:
             services.connections[index].waitNumber != nil
                 || services.connections[index].waitsToBeServed
-        case .leader, .backlog, .longRequest, .longReply, .round, .output, .pendingReplies, .turn,
+        case .leader, .backlog, .memory, .longRequest, .longReply, .round, .output, .pendingReplies,
+            .turn,
             nil:
             false
         }

@@ -59,6 +59,8 @@ extension LoopCore {
         case "proto-max-bulk-len": return "\(services.settings.limits.requests.bulkByteCount)"
         case "client-query-buffer-limit": return "\(services.settings.limits.queryBufferByteCount)"
         case "maxmemory": return "\(services.settings.limits.memoryByteCount)"
+        case "maxmemory-policy": return services.settings.limits.evictionPolicy
+        case "maxmemory-databases": return services.settings.limits.databaseRules
         case "appendfsync": return services.settings.durability == .sync ? "always" : "everysec"
         case "io-threads": return "\(services.settings.loopCount)"
         case "enable-debug-command": return services.settings.allowsDebug ? "yes" : "no"
@@ -141,19 +143,41 @@ extension LoopCore {
                             + "try with \(possible)")
                 }
             }
+            try checkEviction(parameter, value)
             if parameter.effect == .settled {
                 guard value == present else {
-                    throw failure(
-                        name,
-                        parameter.name == "maxmemory-policy"
-                            ? "\(value) isn't supported: no key is removed to make room, so only noeviction is possible"
-                            : "it can't be changed while the node runs")
+                    throw failure(name, "it can't be changed while the node runs")
                 }
             } else {
                 values[parameter.name] = value
             }
         }
         return values.map { ParameterValue($0.0, $0.1) }
+    }
+
+    /// Refuses rules for eviction that this cluster can't follow.
+    private func checkEviction(_ parameter: Parameter, _ value: String) throws(CommandError) {
+        guard ["maxmemory-policy", "maxmemory-databases"].contains(parameter.name),
+            value != parameter.standard
+        else { return }
+        let directory = services.cluster.directory
+        if directory.isFormed, directory.level < ApplyLevel.eviction {
+            throw failure(parameter.name, levelText(ApplyLevel.eviction, for: "eviction"))
+        }
+        guard case .databaseRules = parameter.kind else { return }
+        do throws(EvictionRules.Failure) {
+            _ = try EvictionRules(except: value, zero: services.cluster.plainDatabaseZero)
+        } catch {
+            throw failure(parameter.name, error.text)
+        }
+    }
+
+    private var evictionRules: EvictionRules {
+        let policy = EvictionPolicy(rawValue: value(ofParameter: "maxmemory-policy")) ?? .none
+        let text = value(ofParameter: "maxmemory-databases")
+        // The text was checked. Only where database 0 is the sharded keyspace may a setting name that twice.
+        return (try? EvictionRules(policy, except: text, zero: services.cluster.plainDatabaseZero))
+            ?? (try? EvictionRules(policy, except: text)) ?? EvictionRules()
     }
 
     private func failure(_ name: String, _ text: String) -> CommandError {
@@ -187,7 +211,7 @@ extension LoopCore {
     // MARK: Effects
 
     /// Takes over the directory's parameters.
-    mutating func adoptParameters() {
+    mutating func adoptParameters(now: Moment) {
         adoptNodeNumber()
         func number(_ name: String) -> Int {
             UInt64(value(ofParameter: name)).map { Int(clamping: $0) }
@@ -219,8 +243,8 @@ extension LoopCore {
         let keyLimit = number("tracking-table-max-keys")
         subscribers.trackedKeys.keyLimit =
             keyLimit == 0 ? .max : max(1, keyLimit / services.settings.loopCount)
-        replicas.memory.limit = number("maxmemory")
-        replicas.watchMemory(using: &services)
+        replicas.adopt(memoryLimit: number("maxmemory"), evictionRules)
+        replicas.watchMemory(now: now, using: &services)
         services.executor.adopt(administration.parameters)
         noteClientLimit()
         answerChanges()

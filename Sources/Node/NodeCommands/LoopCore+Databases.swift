@@ -28,7 +28,7 @@ extension LoopCore {
                 let wish = InfoWish(
                     request,
                     isStandaloneClient: services.connections[index].isStandaloneClient,
-                    now: now)
+                    database: services.connections[index].database, now: now)
                 return run(.report(wish), for: index, now: now)
             case .scan:
                 let scan = try ScanRequest(parsing: request)

@@ -14,8 +14,12 @@ package struct InfoWish: Sendable {
     var askedAt: Moment
     /// Whether the client came in on the plain listener.
     var isStandaloneClient: Bool
+    /// The one that the client has selected.
+    var database: DatabaseID
 
-    init(_ request: borrowing Request, isStandaloneClient: Bool, now: Moment) {
+    init(_ request: borrowing Request, isStandaloneClient: Bool, database: DatabaseID, now: Moment)
+    {
+        self.database = database
         self.isStandaloneClient = isStandaloneClient
         var sections: [String] = []
         askedAt = now
@@ -57,7 +61,7 @@ private struct InfoSection {
 extension LoopCore {
     func info(_ wish: InfoWish, _ report: LoopReport) -> String {
         let sections = [
-            serverSection(wish), clientsSection(report), memorySection(report),
+            serverSection(wish), clientsSection(report), memorySection(report, wish),
             persistenceSection(report), statsSection(report), replicationSection(report),
             processorSection(), InfoSection(name: "Modules"), commandSection(report),
             errorSection(report), latencySection(report), clusterSection(wish),
@@ -104,7 +108,7 @@ extension LoopCore {
         return section
     }
 
-    private func memorySection(_ report: LoopReport) -> InfoSection {
+    private func memorySection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
         var section = InfoSection(name: "Memory")
         section.add("used_memory", report.memoryByteCount)
         section.add("used_memory_human", Self.human(report.memoryByteCount))
@@ -122,8 +126,11 @@ extension LoopCore {
         section.add("number_of_libraries", report.libraryCount)
         section.add("maxmemory", report.memoryLimit)
         section.add("maxmemory_human", Self.human(report.memoryLimit))
-        section.add("maxmemory_policy", value(ofParameter: "maxmemory-policy"))
+        section.add("maxmemory_policy", replicas.memory.rules[wish.database].policy.rawValue)
+        section.add("martlet_database_quota", replicas.memory.rules[wish.database].quota)
+        section.add("mem_not_counted_for_evict", report.garbageByteCount)
         section.add("mem_clients_normal", report.clientByteCount)
+        section.add("lazyfree_pending_objects", report.garbageCount)
         return section
     }
 
@@ -160,7 +167,7 @@ extension LoopCore {
         section.add("instantaneous_output_kbps", Self.kilobytes(report.outputBytesPerSecond))
         section.add("rejected_connections", statistics.refusedConnections)
         section.add("expired_keys", statistics.expiredKeys)
-        section.add("evicted_keys", 0)
+        section.add("evicted_keys", statistics.evictedKeys)
         section.add("keyspace_hits", statistics.keyspaceHits)
         section.add("keyspace_misses", statistics.keyspaceMisses)
         section.add("pubsub_channels", report.listeners.channels)

@@ -33,6 +33,9 @@ package struct LoopReport: Sendable {
     var memoryByteCount = 0
     /// Of the whole node, see ``MemoryWatch/limit``; every loop reports the same.
     var memoryLimit = 0
+    /// What of ``memoryByteCount`` was removed and is still to be freed, and how many values and tables that is.
+    var garbageByteCount = 0
+    var garbageCount = 0
     /// Of the replica that has most.
     var (scriptCount, functionCount, libraryCount) = (0, 0, 0)
     var segmentCount = 0
@@ -107,6 +110,8 @@ package struct LoopReport: Sendable {
         keyspaceByteCount += other.keyspaceByteCount
         memoryByteCount += other.memoryByteCount
         memoryLimit = max(memoryLimit, other.memoryLimit)
+        garbageByteCount += other.garbageByteCount
+        garbageCount += other.garbageCount
         noteScripts(other.scriptCount, other.functionCount, other.libraryCount)
         segmentCount += other.segmentCount
         if other.hindrance.rawValue > hindrance.rawValue { hindrance = other.hindrance }
@@ -129,6 +134,9 @@ package struct LoopReport: Sendable {
         statistics.gapDisconnections += other.statistics.gapDisconnections
         listeners.add(other.listeners)
         statistics.expiredKeys += other.statistics.expiredKeys
+        statistics.evictedKeys += other.statistics.evictedKeys
+        statistics.evictedByteCount += other.statistics.evictedByteCount
+        statistics.memoryWaits += other.statistics.memoryWaits
         statistics.leadershipsLost += other.statistics.leadershipsLost
         statistics.proposalsLost += other.statistics.proposalsLost
         statistics.refusals += other.statistics.refusals

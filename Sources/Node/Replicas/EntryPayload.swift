@@ -1,7 +1,7 @@
 import Primitives
 import RESP
 
-/// The kind of a command in an entry. Written to the log: each has a bit of its own, as the first release reads them.
+/// The kind of a command in an entry. Written to the log: each has a bit that tells the first release what to do with it.
 enum EntryCommandKind: UInt8, Sendable {
     /// A client's request.
     case request = 0
@@ -22,6 +22,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case joined = 64
     /// The entry's scripts behind it go by the ``ScriptTerms`` that take the place of the request.
     case scriptTerms = 128
+    /// Remove keys of the database to make room; an ``Eviction`` takes the place of the request.
+    case evict = 130
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

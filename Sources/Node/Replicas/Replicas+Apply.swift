@@ -130,6 +130,9 @@ extension Replicas {
             dropWaiters(of: index, now: now, using: &services)
             beginTerm(of: entry, on: index, now: now, using: &services)
             shards[index].machine.requestInParts = RequestInParts()
+            shards[index].machine.memory.beginTerm(
+                stamp: entry.stamp,
+                isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)
         case .configuration:
             var reader = ByteReader(entry.payload)
             if let configuration = try? Configuration(reading: &reader) {
@@ -254,6 +257,16 @@ extension Replicas {
                 if command.kind != .request { services.executor.calls.pause() }
                 switch command.kind {
                 case .expire: expireStep(in: &applying, now: now, using: &services)
+                case .evict:
+                    guard
+                        applyEviction(
+                            bytes.extracting(command.request), in: &applying, now: now,
+                            using: &services)
+                    else {
+                        applying.number -= 1
+                        applying.unknown = "its command \(applying.number) can't be read"
+                        break commands
+                    }
                 case .checkState:
                     beginStateCheck(of: applying.shard, at: applying.entry.index, now: now)
                 case .part: machine.takePart(bytes.extracting(command.request))
@@ -315,6 +328,8 @@ extension Replicas {
         }
         services.executor.calls.pause()
         machine.changeCount += writeCount
+        machine.writeCount += writeCount
+        machine.writtenByteCount += applying.offset - firstOffset
         machine.mayHaveGarbage = true
         return cost
     }

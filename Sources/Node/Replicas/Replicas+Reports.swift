@@ -90,6 +90,11 @@ extension Replicas {
                 shards[shard].proposedByteCount + shards[shard].open.byteCount
             if shards[shard].isLeader { addLed(shard, to: &report) }
         }
+        for shard in shards.indices {
+            report.garbageCount += shards[shard].machine.garbageCount
+            report.garbageByteCount += shards[shard].machine.garbageByteCount
+            report.memoryByteCount += shards[shard].machine.garbageByteCount
+        }
         report.memoryLimit = memory.limit
         report.queues.diskRequestCount = requestsUnderWay.count
         report.commitLatency = commitLatency

@@ -18,6 +18,7 @@ extension Replicas {
                 isLeader: standing.isLeader, term: standing.term,
                 isTransferring: standing.isTransferring, isHalted: shards[shard].isHalted,
                 lacksRoom: standing.lacksRoom, memoryLeft: standing.memoryLeft,
+                certainRoom: min(standing.memoryLeft, shards[shard].machine.memory.quotaLeft),
                 hasLongRequest: shards[shard].longRequest != nil,
                 level: shards[shard].machine.level,
                 readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
@@ -97,12 +98,26 @@ extension Replicas {
             services.statistics.dryRuns += 1
             return .executed
         }
-        let isMemoryFull = request.bytes.count + growth >= view.memoryLeft - memory.awaitedGrowth
-        if isMemoryFull, let error = services.executor.memoryError(row, request) {
-            // It may be done already. Then its replies are kept, and can be looked up soon.
-            if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
-            services.statistics.memoryRefusals += 1
-            return services.refuse(requester, error)
+        let byteCount = request.bytes.count + growth
+        var isMemoryFull = false
+        if byteCount >= view.certainRoom - memory.awaitedGrowth {
+            let error = services.executor.memoryError(row, request)
+            let room =
+                error == nil && !services.executor.table.rows[row].mayRunScript
+                ? Room.there
+                : room(
+                    for: byteCount, growth: growth, in: location.database, of: shard, now: now,
+                    using: services)
+            if room == .coming, !view.lacksRoom {
+                return waitForMemory(requester, now: now, using: &services)
+            }
+            isMemoryFull = room != .there
+            if room == .lacking, let error {
+                // It may be done already. Then its replies are kept, and can be looked up soon.
+                if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
+                services.statistics.memoryRefusals += 1
+                return services.refuse(requester, error)
+            }
         }
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }
         if !services.executor.table.isTransaction(row) {
@@ -124,7 +139,7 @@ extension Replicas {
         }
         append(request.bytes, at: location, to: shard, operation, using: &services)
         shards[shard].open.growth += growth
-        memory.awaitedGrowth += growth
+        memory.awaitedGrowth += byteCount
         return .accepted
     }
 

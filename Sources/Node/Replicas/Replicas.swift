@@ -141,7 +141,8 @@ struct Replicas: ~Copyable {
             handleRaftEffects(of: index, now: now, using: &services)
         }
         trimCache(using: &services)
-        watchMemory(using: &services)
+        makeRoom(now: now, using: &services)
+        sendUses(now: now, using: &services)
         continueTransfers(now: now, using: &services)
         continueMoves(now: now, using: &services)
         failOverdue(now: now, using: &services)
@@ -198,6 +199,7 @@ struct Replicas: ~Copyable {
     }
 
     mutating func endTurn(using services: inout LoopServices) {
+        memory.isJustCounted = false
         emitDiskRequests(using: &services)
         postBackgroundTurn(using: &services)
     }
@@ -220,6 +222,10 @@ struct Replicas: ~Copyable {
             guard report.from.node == node else { return services.statistics.badFrames += 1 }
             if handOn(frame, from: node, ifElsewhere: report.group, using: &services) { return }
             receive(report, now: now, using: &services)
+        case .memory:
+            let notice = try MemoryNotice(decoding: frame.body)
+            if handOn(frame, from: node, ifElsewhere: notice.group, using: &services) { return }
+            try receive(notice, from: node, now: now)
         case .forward, .forwarded, .home: preconditionFailure("\(frame.type) is for no replica")
         }
     }

@@ -40,6 +40,8 @@ struct Batch: Sendable {
     var lastOperation: UInt64 = 0
     /// Whether one of the commands removes expired keys.
     var isExpiring = false
+    /// Whether one of them evicts keys.
+    var isEvicting = false
     /// Whether one of the commands is a part of a long request, or has it run.
     var hasPart = false
     /// What a script goes by that is added now.
@@ -105,6 +107,8 @@ struct RaftView: Sendable {
     var lacksRoom = false
     /// Bytes that the fullest node with a replica may still keep in memory.
     var memoryLeft = Int.max
+    /// The same, or less if the quota of a database has less.
+    var certainRoom = Int.max
     /// Whether ``Shard/longRequest`` is there.
     var hasLongRequest = false
     /// The shard's apply level.
@@ -188,6 +192,11 @@ struct Shard {
     /// Whether an entry that removes expired keys is on its way.
     var isExpiring: Bool {
         open.isExpiring || proposed[firstProposed...].contains { $0.batch.isExpiring }
+    }
+
+    /// Whether an entry that evicts keys is on its way.
+    var isEvicting: Bool {
+        open.isEvicting || proposed[firstProposed...].contains { $0.batch.isEvicting }
     }
 
     /// The oldest batch whose fate is open.

@@ -1,0 +1,66 @@
+package import Primitives
+
+/// Which keys an eviction may remove. It is in the log, so all replicas remove the same.
+package struct EvictionScope: Equatable, Sendable {
+    /// Whether only keys with a deadline may go.
+    package var needsDeadline: Bool
+    /// Keys stay that an entry of the log behind this one has changed.
+    package var unchangedSince: UInt64
+
+    package init(needsDeadline: Bool, unchangedSince: UInt64) {
+        self.needsDeadline = needsDeadline
+        self.unchangedSince = unchangedSince
+    }
+
+    /// Whether a key may go at `now`, when no entry behind `last` has changed anything yet. What has ended goes as an expired key.
+    func includes(_ entry: Entry, now: Int64, last: UInt64) -> Bool {
+        entry.type.mayBeEvicted && entry.end > now
+            && (!needsDeadline || entry.deadline != Entry.noDeadline)
+            && (entry.mark?.leaseEnd ?? .min) <= now
+            && !entry.mayHaveChanged(after: unchangedSince, through: last)
+    }
+}
+
+/// Removing keys to make room (docs/decisions/0049).
+extension Keyspace {
+    /// What a key takes in its table, on average.
+    static let tableByteCount = 17
+
+    /// What the keys and their values take in memory, with their tables and deadlines.
+    package var memoryByteCount: Int {
+        byteCountWithTables + ExpiryHeap.itemByteCount * expiries.count
+    }
+
+    /// What one key has of ``memoryByteCount``.
+    static func memoryByteCount(of entry: Entry) -> Int {
+        accountedByteCount(entry) + tableByteCount
+            + (entry.expiryIndex == Entry.notInHeap ? 0 : ExpiryHeap.itemByteCount)
+    }
+
+    /// No more keys may go by a policy.
+    package func evictableCount(by policy: EvictionPolicy) -> Int {
+        guard policy != .none else { return 0 }
+        return (policy.needsDeadline ? expiries.evictable.count : keyCount - keptCount) - leaseCount
+    }
+
+    /// Removes the keys with a print that are in the scope.
+    ///
+    /// - Parameters:
+    ///   - print: Of a key that the leader has chosen.
+    ///   - scope: What it has gone by.
+    ///   - now: The stamp of the present entry of the log.
+    ///   - index: That entry's.
+    /// - Returns: How many there were.
+    package mutating func evict(
+        _ print: KeyPrint, within scope: EvictionScope, now: Int64, index: UInt64
+    ) -> Int {
+        var count = 0
+        while let entry = find(print, where: { scope.includes($0, now: now, last: index) }) {
+            note(.keyEvicted, dueOf: entry)
+            unlink(entry, table: print.table, hash: entry.hash(secret: hashSecret))
+            generation += 1
+            count += 1
+        }
+        return count
+    }
+}

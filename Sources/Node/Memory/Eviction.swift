@@ -1,0 +1,65 @@
+import Commands
+import Keyspace
+import Primitives
+
+/// A command of an entry that removes keys to make room (``EntryCommandKind/evict``).
+///
+/// Layout: `UInt8` 1 if the keys must have a deadline · `UInt64` index since which they must be unchanged · a ``KeyPrint`` for each.
+struct Eviction: Equatable, Sendable {
+    var scope: EvictionScope
+    var prints: [KeyPrint]
+
+    init(_ prints: [KeyPrint], within scope: EvictionScope) {
+        self.scope = scope
+        self.prints = prints
+    }
+
+    func encode() -> [UInt8] {
+        var bytes: [UInt8] = [scope.needsDeadline ? 1 : 0]
+        bytes.append(littleEndian: scope.unchangedSince)
+        for print in prints { bytes.append(littleEndian: print.rawValue) }
+        return bytes
+    }
+
+    init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        let flags = try reader.read(UInt8.self, "scope")
+        guard flags <= 1 else { throw DecodingFailure(what: "scope", offset: 0) }
+        scope = EvictionScope(
+            needsDeadline: flags == 1, unchangedSince: try reader.read(UInt64.self, "index"))
+        prints = []
+        while !reader.isAtEnd {
+            prints.append(KeyPrint(rawValue: try reader.read(UInt64.self, "print of a key")))
+        }
+    }
+}
+
+extension StateMachine {
+    /// What ``evict(_:in:now:index:)`` has done.
+    struct EvictionStep {
+        var keyCount = 0
+        var byteCount = 0
+        var changed = ChangedKeys()
+        /// What it took to tell of it, in bytes worked on.
+        var work = 0
+    }
+
+    /// Does an eviction of the entry `index`, whose stamp is `now`.
+    func evict(
+        _ eviction: Eviction, in database: DatabaseID, now: Int64, index: LogIndex
+    ) -> EvictionStep {
+        var step = EvictionStep()
+        withKeyspace(of: database) { keyspace in
+            keyspace.version = UInt32(truncatingIfNeeded: index.rawValue)
+            keyspace.changes.areHeard = isHeard
+            let before = keyspace.memoryByteCount
+            for print in eviction.prints {
+                step.keyCount += keyspace.evict(
+                    print, within: eviction.scope, now: now, index: index.rawValue)
+            }
+            step.byteCount = before - keyspace.memoryByteCount
+            step.changed = tellOwnChanges(of: &keyspace, in: database, work: &step.work)
+        }
+        return step
+    }
+}

@@ -1,0 +1,76 @@
+import Primitives
+
+/// What the replicas of a shard tell each other of memory: the body of a ``FrameType/memory`` frame. Any may be lost.
+struct MemoryNotice: Equatable, Sendable {
+    enum Content: Equatable, Sendable {
+        /// To the leader: after the entry `index`, the sender's node needs so many bytes of a database.
+        case ask(DatabaseID, byteCount: Int, index: LogIndex)
+        /// To the leader: the sender's node can have no more free bytes than these, whatever is evicted.
+        case obtainable(Int)
+        /// From the leader: a write of so many bytes waits for room.
+        case want(Int)
+        /// From the leader: the ``RequestPace``, and the uses of some keys (``Keyspace/writeUses(from:keyCount:during:into:)``).
+        case uses(DatabaseID, turnaround: Int, endsRound: Bool, records: [UInt8])
+    }
+
+    var group: GroupID
+    var content: Content
+
+    init(_ content: Content, of group: GroupID) {
+        self.group = group
+        self.content = content
+    }
+
+    func encode() -> [UInt8] {
+        var bytes: [UInt8] = []
+        func begin(kind: UInt8, _ number: Int) {
+            bytes.append(littleEndian: group.rawValue)
+            bytes.append(kind)
+            bytes.append(littleEndian: UInt64(number))
+        }
+        switch content {
+        case .ask(let database, let byteCount, let index):
+            begin(kind: 1, byteCount)
+            bytes.append(database.rawValue)
+            bytes.append(littleEndian: index.rawValue)
+        case .obtainable(let byteCount): begin(kind: 2, byteCount)
+        case .want(let byteCount): begin(kind: 3, byteCount)
+        case .uses(let database, let turnaround, let endsRound, let records):
+            begin(kind: 4, turnaround)
+            bytes += [database.rawValue, endsRound ? 1 : 0]
+            bytes.append(sized: records)
+        }
+        return bytes
+    }
+
+    init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        group = GroupID(try reader.read(UInt32.self, "group"))
+        let kind = try reader.read(UInt8.self, "kind of notice")
+        // So that sums of them can't overflow.
+        let number = Int(min(try reader.read(UInt64.self, "number of a notice"), 1 << 48))
+        switch kind {
+        case 1:
+            content = .ask(
+                try Self.database(&reader), byteCount: number,
+                index: LogIndex(try reader.read(UInt64.self, "index")))
+        case 2: content = .obtainable(number)
+        case 3: content = .want(number)
+        case 4:
+            content = .uses(
+                try Self.database(&reader), turnaround: number,
+                endsRound: try reader.read(UInt8.self, "end of a round") != 0,
+                records: try reader.readSized("uses"))
+        default: throw DecodingFailure(what: "kind of notice", offset: 4)
+        }
+        try reader.expectEnd("end of a notice")
+    }
+
+    private static func database(_ reader: inout ByteReader) throws(DecodingFailure) -> DatabaseID {
+        let offset = reader.offset
+        guard let database = DatabaseID(rawValue: try reader.read(UInt8.self, "database")) else {
+            throw DecodingFailure(what: "database", offset: offset)
+        }
+        return database
+    }
+}

@@ -1,0 +1,142 @@
+import Keyspace
+import Primitives
+
+/// What a loop has of its node's memory, in bytes, as it tells the other loops.
+package struct LoopMemory: Equatable, Sendable {
+    /// By the data of all replicas, what is on its way to become some, and what is still to be freed.
+    var used = 0
+    /// Of that: what was removed, and is still to be freed.
+    var garbage = 0
+    /// At most so much of the rest can be evicted.
+    var evictable = 0
+    /// See ``WriteBursts``.
+    var burst = 0
+    /// What the largest write needs that waits for room.
+    var wanted = 0
+    /// The keys that may go; measured only while some have to.
+    var spread: [KeyWorth] = []
+
+    mutating func add(_ other: Self) {
+        used += other.used
+        garbage += other.garbage
+        evictable += other.evictable
+        burst += other.burst
+        wanted = max(wanted, other.wanted)
+    }
+
+    /// Whether the other loops have to learn that it is no longer as `told`.
+    func differs(from told: Self, byMoreThan byteCount: Int) -> Bool {
+        abs(used - told.used) > byteCount || abs(evictable - told.evictable) > byteCount
+            || abs(burst - told.burst) > byteCount || (garbage == 0) != (told.garbage == 0)
+            || (evictable == 0) != (told.evictable == 0) || wanted != told.wanted
+            || spread != told.spread
+    }
+}
+
+/// What a loop knows of its node's memory, in bytes.
+struct MemoryWatch: Sendable {
+    /// What the data of the whole node may take.
+    var allowance = Allowance()
+    var rules = EvictionRules()
+    /// What is left for writes; `Int.max` without a limit.
+    var left = Int.max
+    /// What would be left if all went that may go.
+    var obtainable = Int.max
+    /// How much has to be evicted on the whole node.
+    var shortage = 0
+    /// This loop's part, and that of all loops together.
+    var own = LoopMemory()
+    var node = LoopMemory()
+    /// Those of the other loops, by their numbers.
+    var ofOtherLoops = SortedMap<Int, LoopMemory>()
+    /// What this loop has last told them.
+    var told = LoopMemory()
+    /// About how much the writes will take that came since memory was last counted.
+    var awaitedGrowth = 0
+    var bursts = WriteBursts()
+    /// Whether memory was counted in this turn: then writes that wait for room are tried again.
+    var isJustCounted = false
+    /// Whether an eviction was applied or asked for since it was counted.
+    var hasNews = false
+    /// When leaders were last told what is wanted and what is obtainable.
+    var noticedAt = Instant.zero
+    var generator = SeededGenerator(seed: 0)
+    /// Whether the log says that it is nearly full.
+    var isScarce = false
+    /// How many writes were refused by the last report, and when the last one was first reported.
+    var refusalCount = 0
+    var refusedAt: Instant?
+
+    /// 0: no limit.
+    var limit: Int { allowance.limit }
+}
+
+/// How much memory a node or a database may take.
+struct Allowance: Sendable {
+    /// 0: no limit.
+    private(set) var limit = 0
+    /// Writes go by this. It is above a limit that was lowered, and follows the evictions down: so writes go on meanwhile.
+    private var ceiling = Int.max
+
+    init(limit: Int = 0) { self.limit = limit }
+
+    /// How far ahead of the limit keys go, so that a burst of writes needn't wait.
+    func margin(forBurst byteCount: Int) -> Int {
+        min(max(byteCount + byteCount / 2, limit / 256), limit / 16)
+    }
+
+    /// What is left for writes. `canBeMet`: whether evictions can bring what is used below the limit.
+    mutating func left(used: Int, margin: Int, canBeMet: Bool) -> Int {
+        ceiling = canBeMet ? max(limit, min(ceiling, used + margin)) : limit
+        return left(used: used)
+    }
+
+    /// The same between two counts.
+    func left(used: Int) -> Int { max(0, ceiling - used) }
+}
+
+/// By how much the data has grown in the busiest 100 ms of the last minute or two, with what was evicted meanwhile.
+struct WriteBursts: Sendable {
+    /// All that was ever evicted here.
+    var evictedByteCount = 0
+    private var window = (start: Instant.zero, total: 0)
+    private var minute = (start: Instant.zero, largest: 0, largestBefore: 0)
+
+    mutating func largest(used: Int, now: Instant) -> Int {
+        let total = used + evictedByteCount
+        minute.largest = max(minute.largest, total - window.total)
+        if now.milliseconds(since: window.start) >= 100 { window = (now, total) }
+        if now.milliseconds(since: minute.start) >= 60_000 { minute = (now, 0, minute.largest) }
+        return max(minute.largest, minute.largestBefore)
+    }
+}
+
+/// Writes that wait for room.
+struct WantedRoom: Sendable {
+    private var largest = (byteCount: 0, at: Instant.zero)
+    /// Since when there has been none.
+    private(set) var since: Instant?
+
+    mutating func note(_ byteCount: Int, now: Instant) {
+        let present = self.byteCount(now: now)
+        if present == 0 || since == nil { since = now }
+        if byteCount >= present || now.milliseconds(since: largest.at) > Self.lapseMilliseconds / 2
+        {
+            largest = (byteCount, now)
+        }
+    }
+
+    /// What the largest of them needs; 0 when none waits.
+    func byteCount(now: Instant) -> Int {
+        now.milliseconds(since: largest.at) < Self.lapseMilliseconds ? largest.byteCount : 0
+    }
+
+    /// Forgets them if they fit into what is `left`, or have not asked again.
+    mutating func end(ifLeft left: Int, now: Instant) {
+        if byteCount(now: now) < max(left, 1) { self = WantedRoom() }
+    }
+
+    func waitedMilliseconds(now: Instant) -> Int { since.map { now.milliseconds(since: $0) } ?? 0 }
+
+    private static let lapseMilliseconds = 300
+}

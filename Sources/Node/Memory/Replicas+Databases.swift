@@ -1,0 +1,119 @@
+import Consensus
+import Keyspace
+import Primitives
+
+/// The memory of single databases: what they can give up, and what their quotas leave.
+extension Replicas {
+    /// Brings ``ShardMemory/databases`` up to date.
+    mutating func watchDatabases(of index: ShardIndex, now: Moment) {
+        let machine = shards[index].machine
+        var (quotaLeft, keyCount) = (Int.max, 0)
+        for database in DatabaseID.all {
+            let (rule, count) = (memory.rules[database], machine.keyCount(of: database))
+            let quota = machine.part(ofQuota: rule.quota, of: database)
+            guard quota > 0 || rule.policy != .none && count > 0 else {
+                machine.memory.databases[database] = nil
+                continue
+            }
+            if machine.memory.databases.index(of: database) == nil {
+                machine.memory.databases[database] = DatabaseMemory(quota: quota)
+            }
+            let position = machine.memory.databases.position(of: database).index
+            watch(database, at: position, of: index, now: now.boot)
+            quotaLeft = min(quotaLeft, machine.memory.databases[valueAt: position].left)
+            if rule.policy != .none { keyCount += count }
+        }
+        machine.memory.pace.measure(
+            requestCount: machine.readCount + machine.writeCount, keyCount: keyCount, now: now.boot)
+        if machine.memory.quotaLeft != quotaLeft {
+            machine.memory.quotaLeft = quotaLeft
+            shards[index].viewTurn = 0
+        }
+    }
+
+    private func watch(_ database: DatabaseID, at position: Int, of index: ShardIndex, now: Instant)
+    {
+        let machine = shards[index].machine
+        let mayEvict = machine.level >= ApplyLevel.eviction && !shards[index].isHalted
+        let policy = mayEvict ? memory.rules[database].policy : .none
+        let halfLife =
+            isCache(database, of: index) ? machine.memory.pace.halfLife(of: policy) : .standard
+        var (used, evictableCount) = (0, 0)
+        machine.withKeyspace(of: database) { keyspace in
+            keyspace.halfLife = halfLife
+            (used, evictableCount) = (keyspace.memoryByteCount, keyspace.evictableCount(by: policy))
+        }
+        let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
+        machine.memory.databases[valueAt: position].age(
+            writtenByteCount: written, of: used, index: applied)
+        machine.memory.databases[valueAt: position].count(
+            used: used, coming: comingByteCount(of: index), evictableCount: evictableCount,
+            by: policy, burst: memory.own.burst, now: now)
+    }
+
+    /// Whether a database loses keys, or soon will. Only then the heat of its keys is looked after.
+    func isCache(_ database: DatabaseID, of index: ShardIndex) -> Bool {
+        let rule = memory.rules[database]
+        return rule.policy != .none
+            && (rule.quota > 0 || memory.left < memory.limit / 2
+                || shards[index].machine.memory.hasEvicted)
+    }
+}
+
+extension DatabaseMemory {
+    fileprivate init(quota: Int) {
+        self.init()
+        allowance = Allowance(limit: quota)
+    }
+
+    fileprivate mutating func count(
+        used: Int, coming: Int, evictableCount: Int, by policy: EvictionPolicy, burst: Int,
+        now: Instant
+    ) {
+        self.policy = policy
+        if let exhausted,
+            exhausted.evictableCount != evictableCount
+                || now.milliseconds(since: exhausted.at) > 1000
+        {
+            self.exhausted = nil
+        }
+        evictableByteCount = evictableCount > 0 && exhausted == nil ? used : 0
+        guard allowance.limit > 0 else { return }
+        let margin = allowance.margin(forBurst: burst)
+        let free = allowance.left(used: used, margin: margin, canBeMet: evictableByteCount > 0)
+        left = max(0, free - coming)
+        wanted.end(ifLeft: left, now: now)
+        shortage = max(0, used + margin + wanted.byteCount(now: now) - allowance.limit)
+    }
+
+    /// Whether the quota has room for a write.
+    ///
+    /// - Parameters:
+    ///   - byteCount: What the write will take.
+    ///   - used: What the database takes.
+    ///   - coming: What is on its way into the shard, for whichever database.
+    ///   - patience: For how many milliseconds writes may wait.
+    ///   - now: The time.
+    /// - Returns: The answer.
+    mutating func room(for byteCount: Int, used: Int, coming: Int, patience: Int, now: Instant)
+        -> Room
+    {
+        guard allowance.limit > 0 else { return .there }
+        let free = allowance.left(used: used)
+        if byteCount < free - coming { return .there }
+        let mayEvict = evictableByteCount > 0 || policy != .none && exhausted == nil && coming > 0
+        guard byteCount < (mayEvict ? allowance.limit : free) else { return .lacking }
+        wanted.note(byteCount, now: now)
+        return wanted.waitedMilliseconds(now: now) < patience ? .coming : .lacking
+    }
+}
+
+extension StateMachine {
+    /// How much of a database's quota this shard has: of the sharded keyspace, as much as it has of the slots.
+    fileprivate func part(ofQuota quota: Int, of database: DatabaseID) -> Int {
+        guard quota > 0 else { return 0 }
+        if let slot = database.slot { return slots.serves(slot) ? quota : 0 }
+        let count = slots.ranges.reduce(0) { $0 + Int($1.last.rawValue - $1.first.rawValue) + 1 }
+        return count > 0 ? max(1, quota * count / SlotID.count) : 0
+    }
+}

@@ -1,0 +1,154 @@
+import Consensus
+import Keyspace
+import Primitives
+
+/// How often a ``MemoryNotice`` is sent again while it holds.
+let noticeMilliseconds = 50
+
+/// The ``MemoryNotice``s between the replicas of a shard.
+extension Replicas {
+    // MARK: Sending
+
+    /// Tells followers of writes that wait for room, and leaders when this node can't make much.
+    mutating func sendNotices(now: Moment, using services: inout LoopServices) {
+        guard now.boot.milliseconds(since: memory.noticedAt) >= noticeMilliseconds else { return }
+        memory.noticedAt = now.boot
+        let isScarce = memory.obtainable <= max(memory.node.wanted, memory.limit / 16)
+        for index in shards.indices where shards[index].machine.kind == .shard {
+            let wanted = shards[index].machine.memory.wanted.byteCount(now: now.boot)
+            if !shards[index].isLeader {
+                if isScarce {
+                    tellLeader(of: index, .obtainable(memory.obtainable), using: &services)
+                }
+            } else if wanted > 0 {
+                tellFollowers(
+                    of: index, .want(wanted), over: .consensus, now: now, using: &services)
+            }
+        }
+    }
+
+    /// Tells followers which keys were read, so that the next leader evicts the right ones. A walk passes all keys twice in a half-life.
+    mutating func sendUses(now: Moment, using services: inout LoopServices) {
+        guard memory.rules.evicts else { return }
+        for index in shards.indices {
+            let machine = shards[index].machine
+            let readCount = machine.readCount - machine.memory.pace.creditedReadCount
+            machine.memory.pace.creditedReadCount = machine.readCount
+            guard readCount > 0, shards[index].isLeader,
+                shards[index].raft.configuration.members.count > 1
+            else { continue }
+            let databases = machine.memory.databases.keys.filter { isCache($0, of: index) }
+            let keyCount = databases.reduce(1) { $0 + machine.keyCount(of: $1) }
+            for database in databases {
+                let share = Double(machine.keyCount(of: database)) / Double(keyCount)
+                sendUses(
+                    of: database, in: index, readCount: Double(readCount) * share, now: now,
+                    using: &services)
+            }
+        }
+    }
+
+    private mutating func sendUses(
+        of database: DatabaseID, in index: ShardIndex, readCount: Double, now: Moment,
+        using services: inout LoopServices
+    ) {
+        let machine = shards[index].machine
+        guard var state = machine.memory.databases[database],
+            let turnaround = machine.memory.pace.turnaroundMilliseconds
+        else { return }
+        defer { machine.memory.databases[database] = state }
+        state.usesCredit += 2 * readCount / Double(RequestPace.turnaroundCount(of: state.policy))
+        let keyCount = min(Int(state.usesCredit), usesAtOnce.upperBound)
+        guard keyCount >= min(usesAtOnce.lowerBound, machine.keyCount(of: database)) else { return }
+        state.usesCredit = 0
+        let present = max(shards[index].raft.stamp(now: now), state.usesRounds.last)
+        var (records, endsRound) = ([UInt8](), false)
+        machine.withKeyspace(of: database) { keyspace in
+            endsRound = keyspace.writeUses(
+                from: &state.usesHand, keyCount: keyCount, during: state.usesRounds.last...present,
+                into: &records)
+        }
+        if endsRound { state.usesRounds = (present, state.usesRounds.present) }
+        tellFollowers(
+            of: index,
+            .uses(database, turnaround: turnaround, endsRound: endsRound, records: records),
+            over: .bulk, now: now, using: &services)
+    }
+
+    func tellLeader(
+        of index: ShardIndex, _ content: MemoryNotice.Content, using services: inout LoopServices
+    ) {
+        guard let leader = otherLeader(of: shards[index].group, by: services.cluster) else {
+            return
+        }
+        send(content, of: index, to: leader, over: .consensus, using: &services)
+    }
+
+    private func tellFollowers(
+        of index: ShardIndex, _ content: MemoryNotice.Content, over link: LinkKind, now: Moment,
+        using services: inout LoopServices
+    ) {
+        // Nothing may pile up in the link to a node that has stopped.
+        for follower in shards[index].raft.progress
+        where now.boot.milliseconds(since: follower.lastHeard)
+            < services.settings.raft.electionMilliseconds
+        {
+            send(content, of: index, to: follower.member.node, over: link, using: &services)
+        }
+    }
+
+    private func send(
+        _ content: MemoryNotice.Content, of index: ShardIndex, to node: NodeID, over link: LinkKind,
+        using services: inout LoopServices
+    ) {
+        guard shards[index].machine.level >= ApplyLevel.eviction else { return }
+        let body = MemoryNotice(content, of: shards[index].group).encode()
+        services.outbox.send(PeerFrame(type: .memory, body: body), to: node, over: link)
+    }
+
+    // MARK: Receiving
+
+    mutating func receive(
+        _ notice: MemoryNotice, from node: NodeID, now: Moment
+    ) throws(DecodingFailure) {
+        guard let index = shardIndexes[notice.group], shards[index].machine.kind == .shard,
+            shards[index].raft.configuration.members.contains(where: { $0.node == node })
+        else { return }
+        let machine = shards[index].machine
+        switch notice.content {
+        case .ask(let database, let byteCount, let applied):
+            // Before that, this replica may not have seen all evictions.
+            guard shards[index].isLeader, applied >= shards[index].raft.readFloor else { return }
+            machine.memory.add(
+                ShardMemory.Ask(database: database, byteCount: byteCount, index: applied))
+            memory.hasNews = true
+        case .obtainable(let byteCount):
+            if let told = machine.memory.obtainable, told.byteCount < byteCount,
+                now.boot.milliseconds(since: told.at) < 2 * noticeMilliseconds
+            {
+                return
+            }
+            machine.memory.obtainable = (byteCount, now.boot)
+        case .want(let byteCount):
+            if !shards[index].isLeader { machine.memory.wanted.note(byteCount, now: now.boot) }
+        case .uses(let database, let turnaround, let endsRound, let records):
+            guard !shards[index].isLeader else { return }
+            machine.memory.pace.adopt(turnaroundMilliseconds: turnaround)
+            try machine.readUses(records, of: database, now: shards[index].raft.stamp(now: now))
+            if endsRound { machine.memory.toldRoundCount += 1 }
+        }
+    }
+}
+
+extension StateMachine {
+    fileprivate func readUses(
+        _ records: [UInt8], of database: DatabaseID, now: Int64
+    ) throws(DecodingFailure) {
+        var reader = ByteReader(records)
+        guard let number = database.number else { return try keyspace.readUses(&reader, now: now) }
+        try numberedDatabases[number].keyspace.readUses(&reader, now: now)
+    }
+}
+
+/// How many keys the walk for the followers looks at for one notice.
+private let usesAtOnce = 256...8192

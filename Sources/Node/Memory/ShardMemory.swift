@@ -1,0 +1,176 @@
+import Keyspace
+import Primitives
+
+/// What a replica keeps in order to make room. No part of the state.
+struct ShardMemory {
+    /// A node's wish that a database gives up some bytes, as it was after an entry.
+    struct Ask {
+        var database: DatabaseID
+        var byteCount: Int
+        var index: LogIndex
+    }
+
+    /// The databases that have keys and a policy that evicts, or a quota.
+    var databases = SortedMap<DatabaseID, DatabaseMemory>()
+    var pace = RequestPace()
+    /// Writes that wait for room on a node: here, or on the leader.
+    var wanted = WantedRoom()
+    /// The least that the node of a follower has lately said it can free.
+    var obtainable: (byteCount: Int, at: Instant)?
+    /// Those that the leader has yet to act on.
+    var asks: [Ask] = []
+    /// What the last evictions have freed, the oldest first.
+    private var freed: [Ask] = []
+    /// The least that a quota has left; `Int.max` without one.
+    var quotaLeft = Int.max
+    /// How often leaders have told this replica the uses of a database's keys to the end.
+    var toldRoundCount = 0
+    /// See ``EvictionView/blindUntil``; `nil` until the replica has led.
+    private var ledSince: Int64?
+
+    /// See ``EvictionView/blindUntil``.
+    func blindUntil(now: Int64) -> Int64 {
+        // The first round that ends may have begun before this replica listened.
+        toldRoundCount > 1 ? 0 : ledSince ?? now
+    }
+
+    /// The first entry of a term is applied.
+    mutating func beginTerm(stamp: Int64, isLeader: Bool) {
+        (asks, wanted, obtainable) = ([], WantedRoom(), nil)
+        if isLeader, ledSince == nil { ledSince = stamp }
+    }
+
+    var hasEvicted: Bool { !freed.isEmpty }
+
+    mutating func noteFreed(_ byteCount: Int, of database: DatabaseID, at index: LogIndex) {
+        if freed.count == Self.freedCount { freed.removeFirst() }
+        freed.append(Ask(database: database, byteCount: byteCount, index: index))
+    }
+
+    mutating func add(_ ask: Ask) {
+        if asks.count == Self.freedCount { asks.removeFirst() }
+        asks.append(ask)
+    }
+
+    /// The most that a node still needs of a database. What was evicted after it asked counts: so it can ask again and again, and
+    /// all nodes can ask for the same.
+    func askedByteCount(of database: DatabaseID) -> Int {
+        let known = freed.count < Self.freedCount ? LogIndex.zero : freed[0].index
+        return asks.reduce(0) { most, ask in
+            guard ask.database == database, ask.index >= known else { return most }
+            let since = freed.filter { $0.database == database && $0.index > ask.index }
+            return max(most, since.reduce(ask.byteCount) { $0 - $1.byteCount })
+        }
+    }
+
+    private static let freedCount = 64
+}
+
+/// The same for one database of the shard.
+struct DatabaseMemory {
+    var policy = EvictionPolicy.none
+    /// The shard's part of the quota.
+    var allowance = Allowance()
+    /// What that leaves for writes, and how much has to be evicted for it.
+    var left = Int.max
+    var shortage = 0
+    var wanted = WantedRoom()
+    /// At most so much can be evicted.
+    var evictableByteCount = 0
+
+    /// Keys that were written after the first of these entries are young, and stay: they have had no time to be read.
+    private var youth = (since: LogIndex.zero, next: LogIndex.zero, writtenByteCount: 0)
+    var hand = KeyHand()
+    /// How far the hand has gone since it last found a key that may go.
+    var fruitless = (lookCount: 0, roundCount: 0)
+    /// When it has last been round without finding any, and how many it took for candidates then.
+    var exhausted: (at: Instant, evictableCount: Int)?
+    var spread = KeySpread()
+
+    /// The walk that tells the followers of reads: where it is, and when this round and the last one began.
+    var usesHand = KeyHand()
+    var usesRounds: (present: Int64, last: Int64) = (0, 0)
+    /// How many keys it may look at.
+    var usesCredit = 0.0
+
+    var youngSince: LogIndex { youth.since }
+
+    /// Lets keys grow old as others are written: the young ones take 2.5 to 5 % of the database.
+    mutating func age(writtenByteCount: Int, of byteCount: Int, index: LogIndex) {
+        guard writtenByteCount - youth.writtenByteCount > byteCount / 40 else { return }
+        youth = (youth.next, index, writtenByteCount)
+    }
+
+    /// Nothing else may go.
+    mutating func endYouth(at index: LogIndex) { (youth.since, youth.next) = (index, index) }
+}
+
+/// How the worth of the keys is spread that a database may lose.
+struct KeySpread {
+    static let sampleCount = 128
+
+    /// The lowest first; the higher ones in groups.
+    private(set) var points: [KeyWorth] = []
+    private(set) var measuredAt: Instant?
+    /// How many keys have gone since.
+    var evictedCount = 0
+
+    init() {}
+
+    init(_ samples: [KeyWorth], now: Instant) {
+        measuredAt = now
+        for (rank, sample) in samples.sorted(by: { $0.worth < $1.worth }).enumerated() {
+            guard rank > 16, rank % 8 != 0 else {
+                points.append(sample)
+                continue
+            }
+            points[points.count - 1].keyCount += sample.keyCount
+            points[points.count - 1].byteCount += sample.byteCount
+        }
+    }
+
+    /// The worth that a tenth of the keys don't exceed; `points` are sorted.
+    static func level(of points: [KeyWorth]) -> Int {
+        var rest = points.reduce(0) { $0 + $1.keyCount } / 10
+        return points.first {
+            rest -= $0.keyCount
+            return rest <= 0
+        }?.worth ?? .max
+    }
+}
+
+/// How long a shard takes to get as many requests as it has keys. Half-lives are multiples of that, so that they fit small and
+/// large caches, busy and quiet ones.
+struct RequestPace {
+    private(set) var turnaroundMilliseconds: Int?
+    private var period: (start: Instant, requestCount: Int, length: Int)?
+    /// The reads that the walk for the followers has had its credit for.
+    var creditedReadCount = 0
+
+    mutating func measure(requestCount: Int, keyCount: Int, now: Instant) {
+        if let period {
+            let count = requestCount - period.requestCount
+            guard count >= period.length else { return }
+            let time = max(1, now.milliseconds(since: period.start) * keyCount / count)
+            // A pause must not have keys stay hot for long after it.
+            let former = turnaroundMilliseconds ?? time
+            turnaroundMilliseconds = min((former + time) / 2, 2 * time, 8 * former)
+        }
+        period = (now, requestCount, max(keyCount, 1000))
+    }
+
+    /// Takes over the leader's, which sees the reads too.
+    mutating func adopt(turnaroundMilliseconds time: Int) {
+        (turnaroundMilliseconds, period) = (max(1, time), nil)
+    }
+
+    /// How many turnarounds the half-life of a policy is.
+    static func turnaroundCount(of policy: EvictionPolicy) -> Int {
+        policy == .allKeysLFU || policy == .volatileLFU ? 10 : 4
+    }
+
+    func halfLife(of policy: EvictionPolicy) -> HalfLife {
+        turnaroundMilliseconds.map { HalfLife(milliseconds: $0 * Self.turnaroundCount(of: policy)) }
+            ?? .standard
+    }
+}
