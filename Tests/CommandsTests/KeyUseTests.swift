@@ -31,7 +31,7 @@ import Testing
             _ = runner.run("APPEND k more")
         }
         let often = try #require(read())
-        #expect(12...28 ~= often)
+        #expect(78...92 ~= often)
         runner.now += 180_000
         #expect(read() == often - 3)
     }

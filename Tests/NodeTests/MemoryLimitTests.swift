@@ -159,17 +159,6 @@ import Topology
         #expect((20...25).contains(count))
     }
 
-    @Test("policies that remove keys are refused by name") func policy() throws {
-        let rig = try LoopRig()
-        rig.found()
-        let client = rig.connect()
-        let reply = rig.run([["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"]], on: client)
-        #expect(reply.hasPrefix("-ERR CONFIG SET failed"))
-        #expect(reply.contains("allkeys-lru isn't supported"))
-        #expect(
-            rig.run([["CONFIG", "SET", "maxmemory-policy", "noeviction"]], on: client) == "+OK\r\n")
-    }
-
     @Test("a follower's full memory stops the leader's writes, while it is there") func follower()
         throws
     {

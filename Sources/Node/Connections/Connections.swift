@@ -328,6 +328,8 @@ struct Connections: ~Copyable {
         sessions[index].lastWaitReason == reason ? sessions[index].waitsSince : now.boot
     }
 
+    var isMemoryAwaited: Bool { suspended.contains { sessions[$0].waitReason == .memory } }
+
     /// Whether a client's next request waits for the group.
     func isAwaited(_ group: GroupID) -> Bool {
         suspended.contains { index in

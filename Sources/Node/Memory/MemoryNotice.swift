@@ -7,7 +7,7 @@ struct MemoryNotice: Equatable, Sendable {
         case ask(DatabaseID, byteCount: Int, index: LogIndex)
         /// To the leader: the sender's node can have no more free bytes than these, whatever is evicted.
         case obtainable(Int)
-        /// From the leader: a write of so many bytes waits for room.
+        /// From the leader: a write of so many bytes waits for room; 0: none does any more.
         case want(Int)
         /// From the leader: the ``RequestPace``, and the uses of some keys (``Keyspace/writeUses(from:keyCount:during:into:)``).
         case uses(DatabaseID, turnaround: Int, endsRound: Bool, records: [UInt8])

@@ -13,6 +13,8 @@ package struct LoopMemory: Equatable, Sendable {
     var burst = 0
     /// What the largest write needs that waits for room.
     var wanted = 0
+    /// Whether a replica is on its way to the present. Nothing is evicted for what it holds until then.
+    var isCatchingUp = false
     /// The keys that may go; measured only while some have to.
     var spread: [KeyWorth] = []
 
@@ -22,6 +24,7 @@ package struct LoopMemory: Equatable, Sendable {
         evictable += other.evictable
         burst += other.burst
         wanted = max(wanted, other.wanted)
+        if other.isCatchingUp { isCatchingUp = true }
     }
 
     /// Whether the other loops have to learn that it is no longer as `told`.
@@ -29,7 +32,7 @@ package struct LoopMemory: Equatable, Sendable {
         abs(used - told.used) > byteCount || abs(evictable - told.evictable) > byteCount
             || abs(burst - told.burst) > byteCount || (garbage == 0) != (told.garbage == 0)
             || (evictable == 0) != (told.evictable == 0) || wanted != told.wanted
-            || spread != told.spread
+            || isCatchingUp != told.isCatchingUp || spread != told.spread
     }
 }
 
@@ -42,8 +45,7 @@ struct MemoryWatch: Sendable {
     var left = Int.max
     /// What would be left if all went that may go.
     var obtainable = Int.max
-    /// How much has to be evicted on the whole node.
-    var shortage = 0
+
     /// This loop's part, and that of all loops together.
     var own = LoopMemory()
     var node = LoopMemory()
@@ -56,8 +58,9 @@ struct MemoryWatch: Sendable {
     var bursts = WriteBursts()
     /// Whether memory was counted in this turn: then writes that wait for room are tried again.
     var isJustCounted = false
-    /// Whether an eviction was applied or asked for since it was counted.
+    /// Whether an eviction was applied or asked for in this turn, and whether one was applied.
     var hasNews = false
+    var hasFreed = false
     /// When leaders were last told what is wanted and what is obtainable.
     var noticedAt = Instant.zero
     var generator = SeededGenerator(seed: 0)
@@ -69,6 +72,30 @@ struct MemoryWatch: Sendable {
 
     /// 0: no limit.
     var limit: Int { allowance.limit }
+
+    private var margin: Int { allowance.margin(forBurst: node.burst) }
+
+    /// How much has to be evicted on the whole node.
+    var shortage: Int {
+        guard limit > 0, node.evictable > 0, !node.isCatchingUp else { return 0 }
+        // Nothing is evicted for a write that will be refused in any case.
+        let wanted = node.wanted < obtainable ? node.wanted : 0
+        return allowance.shortage(needed: node.used - node.garbage + wanted, margin: margin)
+    }
+
+    /// Works out what is left, after ``own`` was counted.
+    mutating func compareWithLimit() {
+        node = own
+        for other in ofOtherLoops.values { node.add(other) }
+        (left, obtainable, awaitedGrowth, isJustCounted) = (.max, .max, 0, true)
+        guard limit > 0 else { return }
+        obtainable = max(0, limit - max(0, node.used - node.garbage - node.evictable))
+        left = allowance.left(
+            used: node.used, margin: margin, canBeMet: node.evictable > 0 && obtainable > 0)
+    }
+
+    /// Whether evictions must not wait for the next tick.
+    var isPressing: Bool { shortage > left }
 }
 
 /// How much memory a node or a database may take.
@@ -83,6 +110,11 @@ struct Allowance: Sendable {
     /// How far ahead of the limit keys go, so that a burst of writes needn't wait.
     func margin(forBurst byteCount: Int) -> Int {
         min(max(byteCount + byteCount / 2, limit / 256), limit / 16)
+    }
+
+    /// How much has to go, so that the margin is free beside what is `needed`. Then some more does, so that keys go in batches.
+    func shortage(needed: Int, margin: Int) -> Int {
+        needed + margin > limit ? needed + margin - limit + margin / 8 : 0
     }
 
     /// What is left for writes. `canBeMet`: whether evictions can bring what is used below the limit.
@@ -102,8 +134,10 @@ struct WriteBursts: Sendable {
     private var window = (start: Instant.zero, total: 0)
     private var minute = (start: Instant.zero, largest: 0, largestBefore: 0)
 
-    mutating func largest(used: Int, now: Instant) -> Int {
+    /// `counts`: whether the growth since the last call comes from what clients write now.
+    mutating func largest(used: Int, counts: Bool, now: Instant) -> Int {
         let total = used + evictedByteCount
+        if !counts { window = (now, total) }
         minute.largest = max(minute.largest, total - window.total)
         if now.milliseconds(since: window.start) >= 100 { window = (now, total) }
         if now.milliseconds(since: minute.start) >= 60_000 { minute = (now, 0, minute.largest) }
@@ -132,8 +166,13 @@ struct WantedRoom: Sendable {
     }
 
     /// Forgets them if they fit into what is `left`, or have not asked again.
-    mutating func end(ifLeft left: Int, now: Instant) {
-        if byteCount(now: now) < max(left, 1) { self = WantedRoom() }
+    ///
+    /// - Returns: Whether there were any, and it did.
+    @discardableResult
+    mutating func end(ifLeft left: Int, now: Instant) -> Bool {
+        guard since != nil, byteCount(now: now) < max(left, 1) else { return false }
+        self = WantedRoom()
+        return true
     }
 
     func waitedMilliseconds(now: Instant) -> Int { since.map { now.milliseconds(since: $0) } ?? 0 }

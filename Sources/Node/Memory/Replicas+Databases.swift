@@ -5,9 +5,9 @@ import Primitives
 /// The memory of single databases: what they can give up, and what their quotas leave.
 extension Replicas {
     /// Brings ``ShardMemory/databases`` up to date.
-    mutating func watchDatabases(of index: ShardIndex, now: Moment) {
+    mutating func watchDatabases(of index: ShardIndex, isCatchingUp: Bool, now: Moment) {
         let machine = shards[index].machine
-        var (quotaLeft, keyCount) = (Int.max, 0)
+        var (hasQuota, keyCount) = (false, 0)
         for database in DatabaseID.all {
             let (rule, count) = (memory.rules[database], machine.keyCount(of: database))
             let quota = machine.part(ofQuota: rule.quota, of: database)
@@ -20,13 +20,14 @@ extension Replicas {
             }
             let position = machine.memory.databases.position(of: database).index
             watch(database, at: position, of: index, now: now.boot)
-            quotaLeft = min(quotaLeft, machine.memory.databases[valueAt: position].left)
+            if isCatchingUp { machine.memory.databases[valueAt: position].shortage = 0 }
+            if quota > 0 { hasQuota = true }
             if rule.policy != .none { keyCount += count }
         }
         machine.memory.pace.measure(
             requestCount: machine.readCount + machine.writeCount, keyCount: keyCount, now: now.boot)
-        if machine.memory.quotaLeft != quotaLeft {
-            machine.memory.quotaLeft = quotaLeft
+        if machine.memory.hasQuota != hasQuota {
+            machine.memory.hasQuota = hasQuota
             shards[index].viewTurn = 0
         }
     }
@@ -46,8 +47,10 @@ extension Replicas {
         let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
         machine.memory.databases[valueAt: position].age(
             writtenByteCount: written, of: used, index: applied)
+        machine.memory.databases[valueAt: position].coming.forget(
+            through: shards[index].resolvedOperation, last: shards[index].lastOperation)
         machine.memory.databases[valueAt: position].count(
-            used: used, coming: comingByteCount(of: index), evictableCount: evictableCount,
+            used: used, evictableCount: evictableCount,
             by: policy, burst: memory.own.burst, now: now)
     }
 
@@ -67,7 +70,7 @@ extension DatabaseMemory {
     }
 
     fileprivate mutating func count(
-        used: Int, coming: Int, evictableCount: Int, by policy: EvictionPolicy, burst: Int,
+        used: Int, evictableCount: Int, by policy: EvictionPolicy, burst: Int,
         now: Instant
     ) {
         self.policy = policy
@@ -81,9 +84,9 @@ extension DatabaseMemory {
         guard allowance.limit > 0 else { return }
         let margin = allowance.margin(forBurst: burst)
         let free = allowance.left(used: used, margin: margin, canBeMet: evictableByteCount > 0)
-        left = max(0, free - coming)
-        wanted.end(ifLeft: left, now: now)
-        shortage = max(0, used + margin + wanted.byteCount(now: now) - allowance.limit)
+        wanted.end(ifLeft: free - coming.total, now: now)
+        shortage = allowance.shortage(
+            needed: used + coming.total + wanted.byteCount(now: now), margin: margin)
     }
 
     /// Whether the quota has room for a write.
@@ -91,15 +94,11 @@ extension DatabaseMemory {
     /// - Parameters:
     ///   - byteCount: What the write will take.
     ///   - used: What the database takes.
-    ///   - coming: What is on its way into the shard, for whichever database.
     ///   - patience: For how many milliseconds writes may wait.
     ///   - now: The time.
     /// - Returns: The answer.
-    mutating func room(for byteCount: Int, used: Int, coming: Int, patience: Int, now: Instant)
-        -> Room
-    {
-        guard allowance.limit > 0 else { return .there }
-        let free = allowance.left(used: used)
+    mutating func room(for byteCount: Int, used: Int, patience: Int, now: Instant) -> Room {
+        let (free, coming) = (allowance.left(used: used), coming.total)
         if byteCount < free - coming { return .there }
         let mayEvict = evictableByteCount > 0 || policy != .none && exhausted == nil && coming > 0
         guard byteCount < (mayEvict ? allowance.limit : free) else { return .lacking }

@@ -6,14 +6,31 @@ import Primitives
 /// Making room (docs/decisions/0049). A node that is short of memory divides what it needs among the databases of its replicas, by
 /// where the keys are that are least worth keeping, and asks their leaders. A leader chooses keys, and removes them by an entry.
 extension Replicas {
-    /// Counts memory, and does what it takes to have some left. Called with each tick, and as soon as an eviction is applied or
-    /// asked for.
+    /// Counts memory, and does what it takes to have some left. Called with each tick.
     mutating func makeRoom(now: Moment, using services: inout LoopServices) {
         watchMemory(now: now, using: &services)
-        memory.hasNews = false
-        guard memory.rules.evicts, !isStopping else { return }
-        if memory.shortage > 0 { askForRoom(now: now, using: &services) }
+        guard memory.rules.evicts else { return }
+        if memory.shortage > 0 { askForRoom(ofOtherNodes: true, now: now, using: &services) }
         sendNotices(now: now, using: &services)
+        proposeEvictions(now: now, using: &services)
+        // What can't be done now is asked for again, if it is still needed.
+        for index in shards.indices where !shards[index].isEvicting {
+            shards[index].machine.memory.asks.removeAll(keepingCapacity: true)
+        }
+    }
+
+    /// Goes on between two ticks, after an eviction was applied or asked for.
+    mutating func continueMakingRoom(now: Moment, using services: inout LoopServices) {
+        if memory.hasFreed, memory.isPressing || services.connections.isMemoryAwaited {
+            watchMemory(now: now, using: &services)
+            if memory.shortage > 0 { askForRoom(ofOtherNodes: false, now: now, using: &services) }
+        }
+        proposeEvictions(now: now, using: &services)
+    }
+
+    private mutating func proposeEvictions(now: Moment, using services: inout LoopServices) {
+        (memory.hasNews, memory.hasFreed) = (false, false)
+        guard !isStopping else { return }
         let led = shards.indices.filter { mayEvict(in: $0, now: now) }
         for index in led {
             proposeEvictions(
@@ -23,7 +40,9 @@ extension Replicas {
 
     // MARK: The node that is short
 
-    private mutating func askForRoom(now: Moment, using services: inout LoopServices) {
+    private mutating func askForRoom(
+        ofOtherNodes: Bool, now: Moment, using services: inout LoopServices
+    ) {
         var sources: [Source] = []
         var measureCount = 0
         for index in shards.indices {
@@ -55,7 +74,7 @@ extension Replicas {
                 shards[source.shard].machine.memory.add(
                     ShardMemory.Ask(database: source.database, byteCount: byteCount, index: applied)
                 )
-            } else {
+            } else if ofOtherNodes {
                 tellLeader(
                     of: source.shard, .ask(source.database, byteCount: byteCount, index: applied),
                     using: &services)
@@ -150,7 +169,7 @@ extension Replicas {
             unchangedSince: state.policy == .volatileTTL
                 ? applied.rawValue : max(oldest, min(state.youngSince, applied).rawValue),
             now: present, lastIndex: applied.rawValue + 1,
-            blindUntil: machine.memory.blindUntil(now: present))
+            blindUntil: machine.memory.blindUntil)
     }
 
     // MARK: The leader
@@ -214,8 +233,9 @@ extension Replicas {
         services.executor.workInTurn += eviction.prints.count * workOfEviction + step.work
         machine.memory.noteFreed(step.byteCount, of: database, at: applying.entry.index)
         machine.memory.databases[database]?.spread.evictedCount += step.keyCount
+        machine.memory.databases[database]?.shortage -= step.byteCount
         memory.bursts.evictedByteCount += step.byteCount
-        memory.hasNews = true
+        (memory.hasNews, memory.hasFreed) = (true, true)
         if applying.batch != nil {
             services.statistics.evictedKeys += step.keyCount
             services.statistics.evictedByteCount += step.byteCount

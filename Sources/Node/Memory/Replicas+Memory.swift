@@ -25,75 +25,82 @@ extension Replicas {
                 machine.withKeyspace(of: database) { $0.halfLife = .standard }
             }
             machine.memory.databases.removeAll()
-            machine.memory.quotaLeft = .max
+            machine.memory.hasQuota = false
             shards[index].viewTurn = 0
         }
     }
 
     /// Counts what this loop uses, tells the other loops, and has the Raft groups tell their leaders what is left.
     mutating func watchMemory(now: Moment, using services: inout LoopServices) {
-        var own = LoopMemory(spread: memory.own.spread)
-        for index in shards.indices { count(index, into: &own, now: now) }
-        services.executor.dataByteCount = own.used
+        memory.own = LoopMemory(spread: memory.own.spread)
+        for index in shards.indices where shards[index].machine.kind == .shard {
+            count(index, now: now)
+        }
+        services.executor.dataByteCount = memory.own.used
         if memory.rules.evicts {
-            own.burst = memory.bursts.largest(used: own.used - own.garbage, now: now.boot)
+            memory.own.burst = memory.bursts.largest(
+                used: memory.own.used - memory.own.garbage, counts: !memory.own.isCatchingUp,
+                now: now.boot)
         }
-        (memory.own, memory.node) = (own, own)
-        for other in memory.ofOtherLoops.values { memory.node.add(other) }
-        (memory.left, memory.obtainable, memory.shortage) = (.max, .max, 0)
-        (memory.awaitedGrowth, memory.isJustCounted) = (0, true)
-        if memory.limit > 0 {
-            if own.differs(from: memory.told, byMoreThan: memory.limit / 1024) {
-                memory.told = own
-                services.outbox.postToOtherLoops(.memory(own))
+        memory.compareWithLimit()
+        for index in shards.indices {
+            if shards[index].raft.memoryLeft != memory.left {
+                shards[index].raft.memoryLeft = memory.left
+                // Routing has to ask again.
+                shards[index].viewTurn = 0
             }
-            compareWithLimit()
+            if shards[index].machine.memory.wanted.since != nil {
+                countWanted(of: index, now: now, using: &services)
+            }
         }
-        for index in shards.indices where shards[index].raft.memoryLeft != memory.left {
-            shards[index].raft.memoryLeft = memory.left
-            // Routing has to ask again.
-            shards[index].viewTurn = 0
+        if memory.limit > 0, memory.own.differs(from: memory.told, byMoreThan: memory.limit / 1024)
+        {
+            memory.told = memory.own
+            services.outbox.postToOtherLoops(.memory(memory.own))
         }
         noteScarceMemory(using: &services)
     }
 
-    private mutating func count(_ index: ShardIndex, into own: inout LoopMemory, now: Moment) {
+    private mutating func count(_ index: ShardIndex, now: Moment) {
         let machine = shards[index].machine
-        let (garbage, coming) = (machine.garbageByteCount, comingByteCount(of: index))
-        own.used += machine.memoryByteCount + garbage + coming
-        own.garbage += garbage
-        if machine.memory.wanted.since != nil {
-            let left = shards[index].isLeader ? view(of: index, now: now).memoryLeft : 0
-            machine.memory.wanted.end(ifLeft: left, now: now.boot)
-            own.wanted = max(own.wanted, machine.memory.wanted.byteCount(now: now.boot))
-        }
-        guard memory.rules.evicts || memory.rules.hasQuota, machine.kind == .shard else { return }
-        // What comes with a snapshot may be more than the limit.
-        if machine.isLoading { memory.allowance = Allowance(limit: memory.limit) }
-        watchDatabases(of: index, now: now)
+        let garbage = machine.garbageByteCount
+        // On its way to become data.
+        let coming =
+            shards[index].proposedByteCount + shards[index].open.byteCount
+            + machine.requestInParts.byteCount
+        memory.own.used += machine.memoryByteCount + garbage + coming
+        memory.own.garbage += garbage
+        guard memory.rules.evicts || memory.rules.hasQuota, !shards[index].isRetired else { return }
+        let applied = shards[index].appliedIndex
+        let isStarting =
+            machine.isLoading
+            || applied < shards[index].recoveredIndex
+                && now.boot.milliseconds(since: startedAt) < startMilliseconds
+        // What the folder holds may be more than the limit.
+        if isStarting { memory.allowance = Allowance(limit: memory.limit) }
+        let age = shards[index].raft.stamp(now: now) - shards[index].appliedStamp
+        let isBehind = machine.memory.isBehind(
+            applied: applied, ageMilliseconds: age, now: now.boot)
+        if isStarting || isBehind { memory.own.isCatchingUp = true }
+        watchDatabases(of: index, isCatchingUp: isStarting || isBehind, now: now)
         for database in machine.memory.databases.values {
-            own.evictable += database.evictableByteCount
+            memory.own.evictable += database.evictableByteCount
         }
-        if memory.rules.evicts { own.evictable += coming }
+        if memory.rules.evicts { memory.own.evictable += coming }
     }
 
-    /// What is on its way to become data of a shard.
-    func comingByteCount(of index: ShardIndex) -> Int {
-        shards[index].proposedByteCount + shards[index].open.byteCount
-            + shards[index].machine.requestInParts.byteCount
-    }
-
-    private mutating func compareWithLimit() {
-        let node = memory.node
-        let live = node.used - node.garbage
-        let margin = memory.allowance.margin(forBurst: node.burst)
-        memory.obtainable = max(0, memory.limit - max(0, live - node.evictable))
-        memory.left = memory.allowance.left(
-            used: node.used, margin: margin, canBeMet: node.evictable > 0 && memory.obtainable > 0)
-        guard node.evictable > 0 else { return }
-        // Nothing is evicted for a write that will be refused in any case.
-        let wanted = node.wanted < memory.obtainable ? node.wanted : 0
-        memory.shortage = max(0, live + margin + wanted - memory.limit)
+    /// Writes that have room now must not count beside what they are about to bring, here or on a follower.
+    private mutating func countWanted(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let machine = shards[index].machine
+        let left = shards[index].isLeader ? view(of: index, now: now).memoryLeft : 0
+        if machine.memory.wanted.end(ifLeft: left, now: now.boot) {
+            tellFollowers(of: index, .want(0), over: .consensus, now: now, using: &services)
+        }
+        let wanted = machine.memory.wanted.byteCount(now: now.boot)
+        memory.own.wanted = max(memory.own.wanted, wanted)
+        memory.node.wanted = max(memory.node.wanted, wanted)
     }
 
     // MARK: Writes
@@ -116,13 +123,27 @@ extension Replicas {
         // A node that has forwarded the write must get its answer before it gives up.
         let patience = services.settings.unknownMilliseconds * 4 / 5
         let machine = shards[index].machine
-        if let position = machine.memory.databases.index(of: database) {
-            let room = machine.memory.databases[valueAt: position].room(
-                for: byteCount, used: machine.memoryByteCount(of: database),
-                coming: comingByteCount(of: index), patience: patience, now: now.boot)
-            guard room == .there else { return room }
+        guard machine.memory.hasQuota, let position = machine.memory.databases.index(of: database),
+            machine.memory.databases[valueAt: position].allowance.limit > 0
+        else {
+            return roomOnNodes(
+                for: byteCount, growth: growth, of: index, patience: patience, now: now)
         }
-        let left = shards[index].view.memoryLeft
+        var room = machine.memory.databases[valueAt: position].room(
+            for: byteCount, used: machine.memoryByteCount(of: database), patience: patience,
+            now: now.boot)
+        if room == .there {
+            room = roomOnNodes(
+                for: byteCount, growth: growth, of: index, patience: patience, now: now)
+        }
+        if room == .there { machine.memory.databases[valueAt: position].coming.add(byteCount) }
+        return room
+    }
+
+    private func roomOnNodes(
+        for byteCount: Int, growth: Int, of index: ShardIndex, patience: Int, now: Moment
+    ) -> Room {
+        let (machine, left) = (shards[index].machine, shards[index].view.memoryLeft)
         if byteCount < left - memory.awaitedGrowth { return .there }
         // The writes since the last count may have replaced as much as they have brought.
         if byteCount < left, growth == 0 || memory.rules.evicts { return .coming }
@@ -201,3 +222,5 @@ extension Replicas {
 
 /// How long after a refusal the cluster counts as one that refuses writes: a client may try again every few seconds.
 private let refusalMilliseconds = 10_000
+/// For how long after a start evictions wait for shards that have no leader yet.
+private let startMilliseconds = 10_000

@@ -84,7 +84,7 @@ extension Replicas {
         send(content, of: index, to: leader, over: .consensus, using: &services)
     }
 
-    private func tellFollowers(
+    func tellFollowers(
         of index: ShardIndex, _ content: MemoryNotice.Content, over link: LinkKind, now: Moment,
         using services: inout LoopServices
     ) {
@@ -130,7 +130,11 @@ extension Replicas {
             }
             machine.memory.obtainable = (byteCount, now.boot)
         case .want(let byteCount):
-            if !shards[index].isLeader { machine.memory.wanted.note(byteCount, now: now.boot) }
+            guard !shards[index].isLeader else { return }
+            guard byteCount == 0 else {
+                return machine.memory.wanted.note(byteCount, now: now.boot)
+            }
+            machine.memory.wanted = WantedRoom()
         case .uses(let database, let turnaround, let endsRound, let records):
             guard !shards[index].isLeader else { return }
             machine.memory.pace.adopt(turnaroundMilliseconds: turnaround)

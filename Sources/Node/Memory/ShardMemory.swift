@@ -21,23 +21,33 @@ struct ShardMemory {
     var asks: [Ask] = []
     /// What the last evictions have freed, the oldest first.
     private var freed: [Ask] = []
-    /// The least that a quota has left; `Int.max` without one.
-    var quotaLeft = Int.max
+    /// Whether one of the databases has a quota.
+    var hasQuota = false
     /// How often leaders have told this replica the uses of a database's keys to the end.
     var toldRoundCount = 0
-    /// See ``EvictionView/blindUntil``; `nil` until the replica has led.
+    /// When the replica first began to lead.
     private var ledSince: Int64?
 
     /// See ``EvictionView/blindUntil``.
-    func blindUntil(now: Int64) -> Int64 {
+    var blindUntil: Int64 {
         // The first round that ends may have begun before this replica listened.
-        toldRoundCount > 1 ? 0 : ledSince ?? now
+        toldRoundCount > 1 ? 0 : ledSince ?? 0
     }
 
     /// The first entry of a term is applied.
     mutating func beginTerm(stamp: Int64, isLeader: Bool) {
         (asks, wanted, obtainable) = ([], WantedRoom(), nil)
         if isLeader, ledSince == nil { ledSince = stamp }
+    }
+
+    /// What was applied when memory was last counted, and when that was last found to be long past.
+    private var counted: (index: LogIndex, behindAt: Instant?) = (.zero, nil)
+
+    /// Whether the replica has just applied entries of a while ago: what it holds then says nothing of the present.
+    mutating func isBehind(applied: LogIndex, ageMilliseconds: Int64, now: Instant) -> Bool {
+        if applied != counted.index, ageMilliseconds > 1000 { counted.behindAt = now }
+        counted.index = applied
+        return counted.behindAt.map { now.milliseconds(since: $0) < 200 } ?? false
     }
 
     var hasEvicted: Bool { !freed.isEmpty }
@@ -71,9 +81,10 @@ struct DatabaseMemory {
     var policy = EvictionPolicy.none
     /// The shard's part of the quota.
     var allowance = Allowance()
-    /// What that leaves for writes, and how much has to be evicted for it.
-    var left = Int.max
+    /// How much has to be evicted for it.
     var shortage = 0
+    /// What the writes will take that were let in under the quota and are not applied yet, by the numbers of their operations.
+    var coming = ComingBytes()
     var wanted = WantedRoom()
     /// At most so much can be evicted.
     var evictableByteCount = 0
@@ -103,6 +114,27 @@ struct DatabaseMemory {
 
     /// Nothing else may go.
     mutating func endYouth(at index: LogIndex) { (youth.since, youth.next) = (index, index) }
+}
+
+/// What writes will take that are on their way into the log.
+struct ComingBytes {
+    private(set) var total = 0
+    /// Up to an operation of the shard, the oldest first; and behind the last of these.
+    private var parts: [(operation: UInt64, byteCount: Int)] = []
+    private var latest = 0
+
+    mutating func add(_ byteCount: Int) {
+        total += byteCount
+        latest += byteCount
+    }
+
+    /// Forgets the writes up to the operation `resolved`; `last` is the shard's last one.
+    mutating func forget(through resolved: UInt64, last: UInt64) {
+        if latest > 0 { parts.append((last, latest)) }
+        latest = 0
+        parts.removeAll { $0.operation <= resolved }
+        total = parts.reduce(0) { $0 + $1.byteCount }
+    }
 }
 
 /// How the worth of the keys is spread that a database may lose.
@@ -143,30 +175,33 @@ struct KeySpread {
 /// large caches, busy and quiet ones.
 struct RequestPace {
     private(set) var turnaroundMilliseconds: Int?
+    /// By the periods that are over.
+    private var measured: Int?
     private var period: (start: Instant, requestCount: Int, length: Int)?
     /// The reads that the walk for the followers has had its credit for.
     var creditedReadCount = 0
 
     mutating func measure(requestCount: Int, keyCount: Int, now: Instant) {
-        if let period {
-            let count = requestCount - period.requestCount
-            guard count >= period.length else { return }
-            let time = max(1, now.milliseconds(since: period.start) * keyCount / count)
-            // A pause must not have keys stay hot for long after it.
-            let former = turnaroundMilliseconds ?? time
-            turnaroundMilliseconds = min((former + time) / 2, 2 * time, 8 * former)
+        if let period, keyCount > 0 {
+            let count = max(requestCount - period.requestCount, period.length)
+            let time = now.milliseconds(since: period.start) * keyCount / count
+            let isOver = requestCount - period.requestCount >= period.length
+            if isOver { measured = ((measured ?? time) + time) / 2 }
+            // While requests pause, keys must not cool as if they went on.
+            turnaroundMilliseconds = measured.map { max($0, time, 100) }
+            guard isOver else { return }
         }
         period = (now, requestCount, max(keyCount, 1000))
     }
 
     /// Takes over the leader's, which sees the reads too.
     mutating func adopt(turnaroundMilliseconds time: Int) {
-        (turnaroundMilliseconds, period) = (max(1, time), nil)
+        (turnaroundMilliseconds, measured, period) = (time, time, nil)
     }
 
     /// How many turnarounds the half-life of a policy is.
     static func turnaroundCount(of policy: EvictionPolicy) -> Int {
-        policy == .allKeysLFU || policy == .volatileLFU ? 10 : 4
+        policy == .allKeysLFU || policy == .volatileLFU ? 10 : 3
     }
 
     func halfLife(of policy: EvictionPolicy) -> HalfLife {

@@ -18,7 +18,7 @@ extension Replicas {
                 isLeader: standing.isLeader, term: standing.term,
                 isTransferring: standing.isTransferring, isHalted: shards[shard].isHalted,
                 lacksRoom: standing.lacksRoom, memoryLeft: standing.memoryLeft,
-                certainRoom: min(standing.memoryLeft, shards[shard].machine.memory.quotaLeft),
+                certainRoom: shards[shard].machine.memory.hasQuota ? 0 : standing.memoryLeft,
                 hasLongRequest: shards[shard].longRequest != nil,
                 level: shards[shard].machine.level,
                 readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)

@@ -1,0 +1,299 @@
+import Keyspace
+import Primitives
+import Testing
+import Topology
+
+@testable import Node
+
+/// Three nodes whose memory is full, and a client of the first, which leads.
+private final class Cache {
+    static let value = String(repeating: "v", count: 400)
+    static let refusal = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
+    static let limit = 200_000
+
+    let rig: ClusterRig
+    var client: ClusterRig.Client
+
+    init(
+        _ policy: EvictionPolicy, databases: String = "", loops: Int = 1,
+        level: UInt16 = ApplyLevel.newest, limit: @escaping (Int) -> Int = { _ in Cache.limit }
+    ) throws {
+        rig = try ClusterRig(loops: loops) { node, settings in
+            settings.limits.memoryByteCount = limit(node)
+            settings.limits.evictionPolicy = policy.rawValue
+            settings.limits.databaseRules = databases
+            settings.unknownMilliseconds = 5000
+        }
+        rig.link(applyLevel: level)
+        client = rig.connect(0)
+    }
+
+    /// Runs commands, and lets time pass until they have replies that end in so many lines.
+    func run(_ commands: [[String]], lineCount: Int = 1) -> String {
+        var reply = rig.run(commands, on: client)
+        for _ in 0..<600 {
+            rig.advance(milliseconds: 10)
+            reply += rig.take(client)
+            if reply.utf8.count(where: { $0 == 10 }) >= lineCount { break }
+        }
+        return reply
+    }
+
+    func run(_ words: String...) -> String { run([words]) }
+
+    /// Writes keys, five in 10 ms.
+    ///
+    /// - Returns: How many were refused.
+    @discardableResult
+    func write(_ prefix: String, _ numbers: Range<Int>, _ options: (Int) -> [String] = { _ in [] })
+        -> Int
+    {
+        stride(from: numbers.lowerBound, to: numbers.upperBound, by: 5).reduce(0) { sum, first in
+            let commands = (first..<first + 5).map {
+                ["SET", "\(prefix)\($0)", Self.value] + options($0)
+            }
+            let replies = run(commands, lineCount: 5).split(separator: "\r\n")
+            #expect(
+                replies.count == 5 && replies.allSatisfy { $0 == "+OK" || $0.hasPrefix("-OOM") })
+            return sum + replies.count { $0 != "+OK" }
+        }
+    }
+
+    func read(_ prefix: String, _ numbers: Range<Int>) {
+        _ = run(numbers.map { ["STRLEN", "\(prefix)\($0)"] }, lineCount: numbers.count)
+    }
+
+    /// How many of the keys are there; that is no use of them.
+    func count(_ prefix: String, _ numbers: Range<Int>) -> Int {
+        run(numbers.map { ["EXISTS", "\(prefix)\($0)"] }, lineCount: numbers.count)
+            .split(separator: "\r\n").count { $0 == ":1" }
+    }
+
+    func used(on node: Int) -> Int {
+        let info = rig.run([["INFO", "memory"]], on: rig.connect(node))
+        let line = info.split(separator: "\r\n").first { $0.hasPrefix("used_memory:") }
+        return line.flatMap { Int($0.dropFirst("used_memory:".count)) } ?? -1
+    }
+
+    func expectEqualStates() {
+        rig.advance(milliseconds: 200)
+        for group: UInt32 in [1, 2] {
+            let hashes = (0..<3).map { rig.stateHash($0, group: group) }
+            #expect(hashes.allSatisfy { $0 != nil && $0 == hashes[0] })
+        }
+    }
+}
+
+@Suite("Eviction") struct EvictionTests {
+    @Test(
+        "each policy takes all writes, stays near the limit, and keeps what tools have promised",
+        arguments: EvictionPolicy.allCases.filter { $0 != .none })
+    func policies(policy: EvictionPolicy) throws {
+        let cache = try Cache(policy)
+        let promises = [
+            ["LOCK.ACQUIRE", "{b}lock", "me", "PX", "900000"],
+            ["XADD", "{b}stream", "*", "f", "v"],
+            ["EXPIRE", "{b}stream", "9000"], ["CACHE.FETCH", "{b}lease", "60000"],
+            ["RATE.LIMIT", "{b}rate", "1", "9000000"], ["MULTI"],
+            ["ONCE", "{b}once", "PX", "9000000"],
+            ["PING"], ["EXEC"],
+        ]
+        let replies = cache.run(promises)
+        #expect(!replies.contains("-ERR"), "\(replies)")
+        let before = cache.rig.inspect(0)?.keyCount
+        #expect(before == 5)
+        #expect(cache.write("k", 0..<1200) { _ in ["EX", "90000"] } == 0)
+        #expect((Cache.limit * 8 / 10...Cache.limit).contains(cache.used(on: 1)))
+        #expect(cache.rig.counters(0).evictedKeys == 1200 - cache.count("k", 0..<1200))
+        cache.expectEqualStates()
+
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue("maxmemory", "1")])
+        cache.rig.propose(.setParameters(change))
+        cache.rig.advance(milliseconds: 2000)
+        #expect(cache.count("k", 0..<1200) == 0)
+        #expect(cache.rig.inspect(0)?.keyCount == before)
+        #expect(cache.run("SET", "k", "v") == Cache.refusal)
+        cache.expectEqualStates()
+    }
+
+    @Test("keys without a deadline stay under a volatile policy, and then writes are refused")
+    func volatile() throws {
+        let cache = try Cache(.volatileLRU)
+        cache.write("timed", 0..<100) { _ in ["EX", "9000"] }
+        #expect(cache.run("PERSIST", "timed0") == ":1\r\n")
+        let refused = cache.write("k", 0..<500)
+        #expect((50...150).contains(refused))
+        #expect(cache.count("k", 0..<500) == 500 - refused)
+        #expect(cache.count("timed", 0..<100) == 1)
+    }
+
+    @Test("volatile-ttl takes the earliest deadlines, also where they have moved") func ttl() throws
+    {
+        let cache = try Cache(.volatileTTL)
+        cache.write("{b}", 0..<300) { ["EX", "\(9000 + $0)"] }
+        #expect(cache.run("EXPIRE", "{b}0", "99999") == ":1\r\n")
+        cache.write("{b}forever", 0..<200)
+        let left = cache.count("{b}", 1..<300)
+        #expect((100...250).contains(left))
+        #expect(cache.count("{b}", 300 - left..<300) == left)
+        #expect(cache.count("{b}", 0..<1) == 1)
+    }
+
+    @Test(
+        "keys that are read outlast a scan, also under the next leader", arguments: [false, true])
+    func heat(failsOver: Bool) throws {
+        let cache = try Cache(.allKeysLFU)
+        cache.write("{b}hot", 0..<100)
+        cache.write("{b}cold", 0..<250)
+        for _ in 0..<100 { cache.read("{b}hot", 0..<100) }
+        if failsOver {
+            cache.rig.crash(0)
+            cache.rig.advance(milliseconds: 3000)
+            for group: UInt32 in [1, 2] { cache.rig.lead(1, group: group) }
+            cache.client = cache.rig.connect(1)
+        }
+        #expect(cache.write("{b}scan", 0..<400) == 0)
+        #expect(cache.count("{b}hot", 0..<100) >= 97)
+    }
+
+    @Test("a cold shard gives way to a hot one", arguments: [1, 2]) func shards(loops: Int) throws {
+        let cache = try Cache(.allKeysLRU, loops: loops)
+        cache.write("{a}", 0..<350)
+        for first in stride(from: 0, to: 300, by: 10) {
+            #expect(cache.write("{b}", first..<first + 10) == 0)
+            cache.read("{b}", 0..<first + 10)
+        }
+        #expect(cache.count("{b}", 0..<300) >= 290)
+        #expect(cache.count("{a}", 0..<350) < 120)
+    }
+
+    @Test("the leader evicts for a follower with less memory") func follower() throws {
+        let cache = try Cache(.allKeysLRU) { $0 == 2 ? Cache.limit : 0 }
+        for first in stride(from: 0, to: 1000, by: 50) {
+            #expect(cache.write("k", first..<first + 50) == 0)
+            #expect(cache.used(on: 2) <= Cache.limit)
+        }
+        let large = String(repeating: "v", count: Cache.limit / 2)
+        #expect(cache.run("SET", "large", large) == "+OK\r\n")
+        cache.expectEqualStates()
+    }
+
+    @Test("a large write waits for room; one that can never fit costs no key") func large() throws {
+        let cache = try Cache(.allKeysLRU)
+        cache.write("k", 0..<500)
+        cache.rig.advance(milliseconds: 200)
+        let count = cache.count("k", 0..<500)
+        #expect(cache.run("SETRANGE", "large", "\(Cache.limit)", "x") == Cache.refusal)
+        #expect(cache.count("k", 0..<500) == count)
+        #expect(cache.run("SETRANGE", "large", "99999", "x") == ":100000\r\n")
+        #expect(cache.rig.counters(0).memoryWaits > 0)
+        cache.rig.advance(milliseconds: 500)
+        #expect(cache.count("k", 0..<500) > count * 4 / 10)
+        #expect(cache.used(on: 0) <= Cache.limit)
+    }
+
+    @Test("nothing is evicted for what a log held earlier") func replay() throws {
+        var limit = 0
+        let cache = try Cache(.allKeysLRU) { _ in limit }
+        cache.write("{b}", 0..<300)
+        cache.write("{a}", 0..<600)
+        #expect(cache.run([["DEL"] + (0..<600).map { "{a}\($0)" }]) == ":600\r\n")
+        limit = Cache.limit
+        cache.rig.crash(2)
+        try cache.rig.start(2)
+        cache.rig.advance(milliseconds: 3000)
+        #expect(cache.count("{b}", 0..<300) == 300)
+    }
+
+    @Test("a database has its own policy and quota") func databases() throws {
+        let cache = try Cache(.none, databases: "1:allkeys-lru:50000 2:noeviction:20000")
+        cache.client = cache.rig.connect(1, .plain)
+        cache.write("job", 0..<100)
+        #expect(cache.run("SELECT", "1") == "+OK\r\n")
+        #expect(cache.run("INFO", "memory").contains("maxmemory_policy:allkeys-lru\r\n"))
+        #expect(cache.write("k", 0..<500) == 0)
+        #expect((85...105).contains(cache.count("k", 0..<500)))
+        #expect(cache.run("SELECT", "2") == "+OK\r\n")
+        #expect((55...65).contains(cache.write("k", 0..<100)))
+        #expect(cache.run("SELECT", "0") == "+OK\r\n")
+        #expect(cache.run("INFO", "memory").contains("maxmemory_policy:noeviction\r\n"))
+        #expect(cache.count("job", 0..<100) == 100)
+    }
+
+    @Test("WATCH notices an eviction") func watch() throws {
+        let cache = try Cache(.allKeysLRU)
+        cache.write("{b}", 0..<5)
+        let watcher = cache.rig.connect(0)
+        #expect(cache.rig.run([["WATCH", "{b}0"]], on: watcher) == "+OK\r\n")
+        cache.write("{b}", 5..<1500)
+        #expect(
+            cache.rig.run([["MULTI"], ["DEL", "{b}1"], ["EXEC"]], on: watcher)
+                == "+OK\r\n+QUEUED\r\n*-1\r\n")
+    }
+
+    @Test("nothing is evicted before all nodes know how") func level() throws {
+        let cache = try Cache(.allKeysLRU, level: ApplyLevel.messages)
+        let refused = cache.write("k", 0..<500)
+        #expect(refused > 0 && cache.count("k", 0..<500) == 500 - refused)
+        #expect(
+            cache.run("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu").contains(
+                "level 6 is needed"))
+    }
+
+    @Test("what several nodes ask for, and what they ask again, is evicted once") func asks() {
+        var memory = ShardMemory()
+        memory.noteFreed(700, of: .sharded, at: LogIndex(12))
+        memory.noteFreed(900, of: .whole(1), at: LogIndex(13))
+        for (byteCount, index) in [(1000, 10), (800, 11), (200, 12)] as [(Int, UInt64)] {
+            memory.add(
+                ShardMemory.Ask(database: .sharded, byteCount: byteCount, index: LogIndex(index)))
+        }
+        #expect(memory.askedByteCount(of: .sharded) == 300)
+    }
+
+    @Test("less than one large key is asked of one shard, not of each") func largeKeys() {
+        let spread = [KeyWorth(worth: 0, keyCount: 10, byteCount: 1e9)]
+        for seed in 0..<20 as Range<UInt64> {
+            let parts = Replicas.divide(
+                1600, among: Array(repeating: spread, count: 16), beside: [], isByWorth: true,
+                seed: seed)
+            #expect(parts.filter { $0 > 0 } == [1600])
+        }
+    }
+
+    @Test("notices and evictions are read as written, and damaged ones crash nothing") func coding()
+        throws
+    {
+        let contents: [MemoryNotice.Content] = [
+            .ask(.whole(3), byteCount: 77, index: LogIndex(9)), .obtainable(5), .want(1 << 30),
+            .uses(.sharded, turnaround: 800, endsRound: true, records: Array(1...24)),
+        ]
+        let eviction = Eviction(
+            [KeyPrint(rawValue: 0x0102)],
+            within: EvictionScope(needsDeadline: true, unchangedSince: 7))
+        #expect(eviction.encode() == [1, 7, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0])
+        #expect(try Eviction(decoding: eviction.encode()) == eviction)
+        var generator = SeededGenerator(seed: 1)
+        let machine = StateMachine(kind: .shard)
+        for notice in contents.map({ MemoryNotice($0, of: GroupID(2)) }) {
+            let bytes = notice.encode()
+            #expect(try MemoryNotice(decoding: bytes) == notice)
+            for count in bytes.indices {
+                #expect((try? MemoryNotice(decoding: Array(bytes[..<count]))) == nil)
+            }
+            for _ in 0..<500 {
+                var damaged = bytes
+                damaged[generator.below(bytes.count)] = UInt8(generator.below(256))
+                #expect(
+                    (try? MemoryNotice(decoding: damaged)).map { $0.encode().count == bytes.count }
+                        ?? true)
+                let random = Eviction(
+                    [KeyPrint(rawValue: generator.next())], within: eviction.scope)
+                #expect(
+                    machine.evict(random, in: .whole(0), now: 0, index: LogIndex(9)).keyCount == 0)
+            }
+        }
+    }
+}
