@@ -47,6 +47,8 @@ package enum Simulation {
         world.marks.jointCommits = world.majorities.jointCommitCount
         var report = SeedReport(seed: seed, plan: plan.description)
         report.counts = world.messages?.counts ?? world.workload.counts
+        report.counts += world.cache?.counts ?? OperationCounts()
+        report.evictionMarks = world.cache?.marks
         report.messageMarks = world.messages?.marks
         report.marks = world.marks
         report.digest = world.trace.digest
@@ -66,15 +68,20 @@ package enum Simulation {
         found(world)
         guard let formedAt = world.formedAt, world.violations.isEmpty else { return }
         if let messages = world.messages { return world.live(with: messages) }
+        var begun = formedAt
+        if let cache = world.cache, let memory = world.plan.memory {
+            world.fill(cache, memory)
+            begun = world.now
+        }
         world.beginWork()
-        var end = formedAt + SimulationPlan.duration
+        var end = begun + SimulationPlan.duration
         while true {
             world.run(until: end)
             guard world.violations.isEmpty else { return }
             let isLost = world.plan.lossOfMajority != nil
             if isLost || world.workload.counts.total >= SimulationPlan.operationCount { break }
             end += .seconds(2)
-            if end > formedAt + 4 * SimulationPlan.duration {
+            if end > begun + 4 * SimulationPlan.duration {
                 return world.violate(
                     "only \(world.workload.counts.total) operations came to an end")
             }
@@ -94,6 +101,9 @@ package enum Simulation {
                         + world.movesText)
             }
             world.run(until: world.now + .milliseconds(100))
+        }
+        if let cache = world.cache, let memory = world.plan.memory {
+            world.lowerLimit(of: cache, memory)
         }
         finish(world)
     }
@@ -190,7 +200,7 @@ extension World {
             schedule(.fault(number), after: fault.time)
         }
         scheduleUpgrades()
-        if !plan.isAboutMessages { changeScriptWorkLimit() }
+        if family == nil { changeScriptWorkLimit() }
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)
         }

@@ -4,6 +4,8 @@ package struct SimulationBatch: Sendable {
     package static let representativeCount = 200
     /// The same for the seeds that are about messages, and their paths.
     package static let representativeMessageCount = 40
+    /// The same for those about eviction.
+    package static let representativeEvictionCount = 20
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
@@ -12,6 +14,9 @@ package struct SimulationBatch: Sendable {
     /// How many of the seeds were about messages.
     package private(set) var messageSeedCount = 0
     package private(set) var messageMarks = MessageMarks()
+    /// The same for eviction.
+    package private(set) var evictionSeedCount = 0
+    package private(set) var evictionMarks = EvictionMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -38,6 +43,10 @@ package struct SimulationBatch: Sendable {
             messageSeedCount += 1
             messageMarks += reached
         }
+        if let reached = report.evictionMarks {
+            evictionSeedCount += 1
+            evictionMarks += reached
+        }
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -59,6 +68,8 @@ package struct SimulationBatch: Sendable {
         marks += other.marks
         messageSeedCount += other.messageSeedCount
         messageMarks += other.messageMarks
+        evictionSeedCount += other.evictionSeedCount
+        evictionMarks += other.evictionMarks
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -69,8 +80,8 @@ package struct SimulationBatch: Sendable {
     /// A summary of the batch, for people.
     package var lines: [String] {
         let share = counts.total == 0 ? 0 : counts.done * 100 / counts.total
-        let paths = MessageMarks.Path.allCases.map { "\($0.rawValue) \(messageMarks[$0])" }
-        let ofMessages = messageSeedCount == 0 ? [] : ["judged: " + paths.joined(separator: ", ")]
+        let ofMessages = messageSeedCount == 0 ? [] : ["judged: " + messageMarks.summary]
+        let ofEviction = evictionSeedCount == 0 ? [] : ["judged: " + evictionMarks.summary]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
@@ -78,7 +89,7 @@ package struct SimulationBatch: Sendable {
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ] + ofMessages
+        ] + ofMessages + ofEviction
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -94,7 +105,11 @@ package struct SimulationBatch: Sendable {
         if messageSeedCount >= Self.representativeMessageCount {
             faults += messageMarks.missing.map { "no seed reached: \($0)" }
         }
-        guard seedCount - messageSeedCount >= Self.representativeCount else { return faults }
+        if evictionSeedCount >= Self.representativeEvictionCount {
+            faults += evictionMarks.missing.map { "no seed reached: \($0)" }
+        }
+        let ordinaryCount = seedCount - messageSeedCount - evictionSeedCount
+        guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
         if counts.unknown == 0 { faults.append("no operation had an unknown outcome") }
@@ -127,6 +142,8 @@ package struct SeedReport: Equatable, Sendable {
     package var marks = Marks()
     /// Only of a seed that is about messages.
     package var messageMarks: MessageMarks?
+    /// Only of a seed that is about eviction.
+    package var evictionMarks: EvictionMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
     package var eventCount = 0

@@ -15,7 +15,8 @@ struct SimulateCommand: ParsableCommand {
             first seed and each tenth one after it run twice, and both runs must be equal. The exit \
             status is 0 when nothing was violated; with --bug it is 0 when the planted bug was found, \
             by a seed that is clean without it, and the batch ends there. Seeds from \
-            \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking.
+            \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking, those \
+            from \(SimulationPlan.firstEvictionSeed) on about eviction.
             """)
 
     @Option(

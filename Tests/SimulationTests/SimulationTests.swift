@@ -97,7 +97,7 @@ import Testing
     @Test("a batch about messages must have reached their marks, and no others")
     func messageMarks() {
         var marks = MessageMarks()
-        for path in MessageMarks.Path.allCases where path != .expiry { marks[path] = 1 }
+        for path in MessagePath.allCases where path != .expiry { marks[path] = 1 }
         var batch = SimulationBatch()
         for seed in 0..<SimulationBatch.representativeCount {
             var next = report(UInt64(seed))

@@ -6,6 +6,8 @@ package struct EvictionScope: Equatable, Sendable {
     package var needsDeadline: Bool
     /// Keys stay that an entry of the log behind this one has changed.
     package var unchangedSince: UInt64
+    /// A bug that the simulator plants: keys of all types go, and leases.
+    package var includesProtectedKeys = false
 
     package init(needsDeadline: Bool, unchangedSince: UInt64) {
         self.needsDeadline = needsDeadline
@@ -14,9 +16,9 @@ package struct EvictionScope: Equatable, Sendable {
 
     /// Whether a key may go at `now`, when no entry behind `last` has changed anything yet. What has ended goes as an expired key.
     func includes(_ entry: Entry, now: Int64, last: UInt64) -> Bool {
-        entry.type.mayBeEvicted && entry.end > now
+        (entry.type.mayBeEvicted || includesProtectedKeys) && entry.end > now
             && (!needsDeadline || entry.deadline != Entry.noDeadline)
-            && (entry.mark?.leaseEnd ?? .min) <= now
+            && ((entry.mark?.leaseEnd ?? .min) <= now || includesProtectedKeys)
             && !entry.mayHaveChanged(after: unchangedSince, through: last)
     }
 }
@@ -42,6 +44,9 @@ extension Keyspace {
         guard policy != .none else { return 0 }
         return (policy.needsDeadline ? expiries.evictable.count : keyCount - keptCount) - leaseCount
     }
+
+    /// The version of a key with the print; `nil` if there is none.
+    package func version(of print: KeyPrint) -> UInt32? { find(print) { _ in true }?.version }
 
     /// Removes the keys with a print that are in the scope.
     ///

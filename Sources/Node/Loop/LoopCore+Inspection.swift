@@ -83,6 +83,24 @@ extension LoopCore {
         replicas.takeApplied()
     }
 
+    /// The same for the keys that evictions have named.
+    package mutating func takeEvictions() -> [AppliedEviction] {
+        defer { replicas.memory.appliedEvictions = [] }
+        return replicas.memory.appliedEvictions
+    }
+
+    /// What the applied data of this loop's replicas takes in memory.
+    package var dataByteCount: Int {
+        replicas.shards.indices.reduce(0) { $0 + replicas.shards[$1].machine.memoryByteCount }
+    }
+
+    /// The same for the keys of one database.
+    package func dataByteCount(in database: DatabaseID) -> Int {
+        replicas.shards.indices.reduce(0) {
+            $0 + replicas.shards[$1].machine.memoryByteCount(of: database)
+        }
+    }
+
     /// The hash of a group's state; walks all of it. `nil` between two commands of an entry, too.
     package func stateHash(of group: GroupID) -> UInt64? {
         guard let index = replicas.shardIndexes[group], !replicas.isPartlyApplied(index) else {
@@ -160,4 +178,13 @@ package struct AppliedEntry: Equatable, Sendable {
         ]
         hash = words.reduce(0) { SplitMix64.mix($0 ^ $1) }
     }
+}
+
+/// A key that an eviction has named, as the simulator's checkers see it.
+package struct AppliedEviction: Equatable, Sendable {
+    /// The index since which the leader wants it to be unchanged.
+    package var chosenAt: UInt64
+    /// The low bits of the index of its last write.
+    package var changedAt: UInt32
+    package var isRemoved: Bool
 }

@@ -152,4 +152,12 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case trackedKeysSurviveLeader
     /// The keyspace event `del` is not told.
     case eventLeftOut
+    /// Locks, rate limits, leases and streams are evicted like other keys.
+    case protectedKeyEvicted
+    /// A key is evicted though it was written after it was chosen.
+    case rewrittenKeyEvicted
+    /// Leaders go by the memory of their own nodes alone.
+    case followerMemoryIgnored
+    /// Followers keep the keys that their leader evicts.
+    case evictedByLeaderAlone
 }

@@ -44,6 +44,15 @@ extension StateMachine {
         var work = 0
     }
 
+    /// The versions of the keys that an eviction names; `nil` for those that are not there.
+    func versions(of eviction: Eviction, in database: DatabaseID) -> [UInt32?] {
+        var versions: [UInt32?] = []
+        withKeyspace(of: database) { keyspace in
+            for print in eviction.prints { versions.append(keyspace.version(of: print)) }
+        }
+        return versions
+    }
+
     /// Does an eviction of the entry `index`, whose stamp is `now`.
     func evict(
         _ eviction: Eviction, in database: DatabaseID, now: Int64, index: LogIndex

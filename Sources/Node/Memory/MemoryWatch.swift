@@ -69,6 +69,8 @@ struct MemoryWatch: Sendable {
     /// How many writes were refused by the last report, and when the last one was first reported.
     var refusalCount = 0
     var refusedAt: Instant?
+    /// Only while ``LoopSettings/tracksHistory`` is set.
+    var appliedEvictions: [AppliedEviction] = []
 
     /// 0: no limit.
     var limit: Int { allowance.limit }

@@ -74,7 +74,7 @@ extension Replicas {
                 shards[source.shard].machine.memory.add(
                     ShardMemory.Ask(database: source.database, byteCount: byteCount, index: applied)
                 )
-            } else if ofOtherNodes {
+            } else if ofOtherNodes, services.settings.fault != .followerMemoryIgnored {
                 tellLeader(
                     of: source.shard, .ask(source.database, byteCount: byteCount, index: applied),
                     using: &services)
@@ -194,7 +194,8 @@ extension Replicas {
             guard byteCount > 0, state.evictableByteCount > 0 else { continue }
             measure(database, of: index, now: now)
             state = machine.memory.databases[valueAt: position]
-            let view = evictionView(of: state, in: index, now: now)
+            var view = evictionView(of: state, in: index, now: now)
+            view.scope.includesProtectedKeys = services.settings.fault == .protectedKeyEvicted
             var prints: [KeyPrint] = []
             machine.withKeyspace(of: database) { keyspace in
                 let victims = keyspace.chooseVictims(
@@ -226,10 +227,27 @@ extension Replicas {
         _ bytes: Span<UInt8>, in applying: inout PartlyAppliedEntry, now: Moment,
         using services: inout LoopServices
     ) -> Bool {
-        guard let eviction = try? Eviction(decoding: [UInt8](copying: bytes)) else { return false }
+        guard var eviction = try? Eviction(decoding: [UInt8](copying: bytes)) else { return false }
         let (machine, database) = (shards[applying.shard].machine, applying.context.database)
+        let (chosenAt, fault) = (eviction.scope.unchangedSince, services.settings.fault)
+        eviction.scope.includesProtectedKeys = fault == .protectedKeyEvicted
+        if fault == .rewrittenKeyEvicted {
+            eviction.scope.unchangedSince = applying.entry.index.rawValue
+        }
+        if fault == .evictedByLeaderAlone, applying.batch == nil { eviction.prints = [] }
+        let before =
+            services.settings.tracksHistory ? machine.versions(of: eviction, in: database) : []
         let step = machine.evict(
             eviction, in: database, now: applying.entry.stamp, index: applying.entry.index)
+        if !before.isEmpty {
+            for case (let version?, let after) in zip(
+                before, machine.versions(of: eviction, in: database))
+            {
+                memory.appliedEvictions.append(
+                    AppliedEviction(chosenAt: chosenAt, changedAt: version, isRemoved: after == nil)
+                )
+            }
+        }
         services.executor.workInTurn += eviction.prints.count * workOfEviction + step.work
         machine.memory.noteFreed(step.byteCount, of: database, at: applying.entry.index)
         machine.memory.databases[database]?.spread.evictedCount += step.keyCount

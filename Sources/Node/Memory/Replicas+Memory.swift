@@ -45,7 +45,9 @@ extension Replicas {
         memory.compareWithLimit()
         for index in shards.indices {
             if shards[index].raft.memoryLeft != memory.left {
-                shards[index].raft.memoryLeft = memory.left
+                let isIgnored =
+                    services.settings.fault == .followerMemoryIgnored && !shards[index].isLeader
+                shards[index].raft.memoryLeft = isIgnored ? .max : memory.left
                 // Routing has to ask again.
                 shards[index].viewTurn = 0
             }

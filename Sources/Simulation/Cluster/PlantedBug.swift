@@ -56,12 +56,21 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case messagesReplayedTwice = "messages-replayed-twice"
     case trackedKeysSurviveLeader = "tracked-keys-survive-leader"
     case eventLeftOut = "event-left-out"
+    case protectedKeyEvicted = "protected-key-evicted"
+    case rewrittenKeyEvicted = "rewritten-key-evicted"
+    case followerMemoryIgnored = "follower-memory-ignored"
+    case evictedByLeaderAlone = "evicted-by-leader-alone"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
         let ofMessages: [Self] = [
             .silentGap, .messagesReplayedTwice, .trackedKeysSurviveLeader, .eventLeftOut,
         ]
+        let ofEviction: [Self] = [
+            .protectedKeyEvicted, .rewrittenKeyEvicted, .followerMemoryIgnored,
+            .evictedByLeaderAlone,
+        ]
+        if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
     }
 
@@ -128,6 +137,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .messagesReplayedTwice: "after a hand-over the new home repeats its first messages"
         case .trackedKeysSurviveLeader: "tracked keys are not invalidated when their leader changes"
         case .eventLeftOut: "the keyspace event del is not told"
+        case .protectedKeyEvicted:
+            "locks, rate limits, leases and streams are evicted like other keys"
+        case .rewrittenKeyEvicted: "a key is evicted though it was written after it was chosen"
+        case .followerMemoryIgnored: "leaders go by the memory of their own nodes alone"
+        case .evictedByLeaderAlone: "followers keep the keys that their leader evicts"
         }
     }
 
@@ -194,6 +208,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .messagesReplayedTwice: .node(.messagesReplayedTwice)
         case .trackedKeysSurviveLeader: .node(.trackedKeysSurviveLeader)
         case .eventLeftOut: .node(.eventLeftOut)
+        case .protectedKeyEvicted: .node(.protectedKeyEvicted)
+        case .rewrittenKeyEvicted: .node(.rewrittenKeyEvicted)
+        case .followerMemoryIgnored: .node(.followerMemoryIgnored)
+        case .evictedByLeaderAlone: .node(.evictedByLeaderAlone)
         }
     }
 

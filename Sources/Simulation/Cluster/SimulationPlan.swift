@@ -73,6 +73,8 @@ package struct SimulationPlan: Sendable {
     /// When a majority of the nodes loses its disks for good, counted from when the cluster is
     /// formed: then only what is answered is judged.
     package var lossOfMajority: UInt64?
+    /// Only in runs that are about eviction.
+    package var memory: MemoryPlan?
 
     package static let faultCount = 10
     package static let kindCount = 3
@@ -84,8 +86,12 @@ package struct SimulationPlan: Sendable {
     package static let firstMessageSeed: UInt64 = 1_000_001
     /// How long the faults go on in those.
     static let messageTroubleDuration: UInt64 = .seconds(14)
+    /// From this seed on, runs are about eviction.
+    package static let firstEvictionSeed: UInt64 = 2_000_001
 
-    package var isAboutMessages: Bool { seed >= Self.firstMessageSeed }
+    package var isAboutMessages: Bool {
+        (Self.firstMessageSeed..<Self.firstEvictionSeed).contains(seed)
+    }
 
     /// Draws the plan of `seed`.
     ///
@@ -164,6 +170,22 @@ package struct SimulationPlan: Sendable {
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
         if isAboutMessages { adaptToMessages(&generator) }
+        if seed >= Self.firstEvictionSeed { adaptToEviction(&generator) }
+    }
+
+    /// A run with little memory and a calm beginning. It has far more data than the others, which goes in larger pieces.
+    private mutating func adaptToEviction(_ generator: inout SeededGenerator) {
+        memory = MemoryPlan(nodeCount: nodeCount, &generator)
+        troublesFounding = false
+        lossOfMajority = nil
+        upgrades = []
+        partitionKinds = PartitionKind.allCases
+        diskSpeed.stallPercent = 0
+        segmentByteCount *= 4
+        snapshotLogByteCount *= 4
+        snapshotChunkByteCount = 16 << 10
+        snapshotSliceByteCount = max(snapshotSliceByteCount, 4 << 10)
+        partByteCount = max(partByteCount, 500)
     }
 
     /// A shorter run, with a calm beginning, and with more of the faults that cut a node off from a channel's home.
@@ -232,6 +254,7 @@ extension SimulationPlan: CustomStringConvertible {
             + (partitionKinds.contains(.stream) ? ", streams" : "")
             + (partitionKinds == PartitionKind.collections ? ", collections" : "")
             + (isAboutMessages ? ", messages" : "")
+            + (memory.map { ", \($0)" } ?? "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")
             + (upgrades.isEmpty ? "" : ", \(upgrades.count) upgrades")
             + (machineStops.isEmpty ? "" : ", machines are paused")

@@ -34,6 +34,7 @@ extension World {
             if entry.index.rawValue % 16 == 0 { touched.append(entry.group) }
         }
         for group in touched { compareState(of: group, host, life.node) }
+        checkMemory(of: process, host, on: life.node)
     }
 
     /// Whether a replica may keep entries that all voters have lost in a power cut, until its next leader tells it. Its state
@@ -269,6 +270,7 @@ extension World {
     /// - Returns: How many partitions' searches were given up.
     func checkHistories() -> Int {
         for fault in workload.faults { violate(fault) }
+        for fault in cache?.judge(allowedLosses: allowedLosses) ?? [] { violate(fault) }
         var bound = plan.expiryBound
         bound.unboundAfter = clockLosses
         let judge = HistoryJudge(bound: bound, settledAt: settledAt)

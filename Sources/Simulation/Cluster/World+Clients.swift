@@ -30,8 +30,8 @@ extension World: WorkloadHost {
     }
 
     func wake(_ client: Int, _ token: UInt64) {
-        if let messages = messages(of: client) {
-            return tell(messages) { $0.wake(client, token: token) }
+        if let family = family(of: client) {
+            return tell(family) { family.wake(client, token: token) }
         }
         withWorkload { workload, now, effects in
             workload.wake(client: client, token: token, now: now, into: &effects)
@@ -80,7 +80,7 @@ extension World: WorkloadHost {
     func clientConnected(_ client: Int, _ id: StreamID) {
         guard clientStreams[client] == id, streams.isOpen(id) else { return }
         trace.record(.connection, at: now, host: host(of: client))
-        if let messages = messages(of: client) { return tell(messages) { $0.connected(client) } }
+        if let family = family(of: client) { return tell(family) { family.connected(client) } }
         withWorkload { workload, now, effects in
             workload.connected(client: client, now: now, into: &effects)
         }
@@ -108,8 +108,8 @@ extension World: WorkloadHost {
         trace.record(
             .clientBytes, at: now, host: host(of: client), UInt64(bytes.count),
             UInt64(crc32c(bytes.span)), detail: readable(bytes))
-        if let messages = messages(of: client) {
-            return tell(messages) { $0.received(client, bytes) }
+        if let family = family(of: client) {
+            return tell(family) { family.received(client, bytes) }
         }
         withWorkload { workload, now, effects in
             workload.received(client: client, bytes, now: now, into: &effects)
@@ -119,9 +119,9 @@ extension World: WorkloadHost {
     func clientClosed(_ client: Int, _ id: StreamID) {
         guard clientStreams[client] == id else { return }
         clientStreams[client] = nil
-        if let messages = messages(of: client) {
+        if let family = family(of: client) {
             trace.record(.connection, at: now, host: host(of: client), text: "closed")
-            return tell(messages) { $0.closed(client) }
+            return tell(family) { family.closed(client) }
         }
         withWorkload { workload, now, effects in
             workload.closed(client: client, now: now, into: &effects)

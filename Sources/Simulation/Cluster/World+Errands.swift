@@ -14,8 +14,8 @@ extension World {
         case 5: quarantineSomeReplicas()
         case 6: replaceSomeNode()
         case 7: spoilSomeReplica()
-        // The scripts that publish must run to their end.
-        case 8 where !plan.isAboutMessages: changeScriptWorkLimit()
+        // The scripts of a family's clients must run to their end.
+        case 8 where family == nil: changeScriptWorkLimit()
         default: writeToDirectory()
         }
     }

@@ -144,7 +144,7 @@ extension World {
     func beginBurst(for time: UInt64) {
         if now >= readingUntil { workload.pace = .steady(meanPause: .milliseconds(50)) }
         burstUntil = max(burstUntil, now + time)
-        messages?.burstUntil = burstUntil
+        family?.burstUntil = burstUntil
         schedule(.step(.endOfBurst), after: time)
     }
 

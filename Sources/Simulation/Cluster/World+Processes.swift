@@ -105,6 +105,7 @@ extension World {
         settings.durability = plan.durability
         settings.raft = plan.raft
         settings.limits.entryCacheByteCount = plan.cacheByteCount
+        settings.limits.memoryByteCount = plan.memory?.limitByteCounts[node] ?? 0
         settings.partByteCount = plan.partByteCount
         settings.applyBatchCommandCount = plan.applyBatchCommandCount
         settings.limits.snapshotLogByteCount = plan.snapshotLogByteCount

@@ -25,6 +25,8 @@ final class World {
     var workload: Workload
     /// The clients of a run that is about messages; those of ``workload`` rest then.
     var messages: MessageWorkload?
+    /// The clients that fill the cache in a run that is about eviction, beside those of ``workload``.
+    var cache: CacheWorkload?
     /// The stream of each client, by client.
     var clientStreams: [StreamID?]
 
@@ -56,6 +58,7 @@ final class World {
     var stamps = StampHistory()
     var directories: DirectoryHistory
     var deliveryBound: DeliveryBound
+    var memoryBound: MemoryBound?
     var violations: [String] = []
     var marks = Marks()
     /// Stretches of time in which the durability mode allows acknowledged writes to be lost.
@@ -90,6 +93,7 @@ final class World {
         trace = Trace(capacity: traceCapacity)
         let clientCount =
             SimulationPlan.clientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
+            + (plan.memory == nil ? 0 : CacheWorkload.clientCount)
         let hostCount = plan.nodeCount + clientCount
         paths = Paths(hostCount: hostCount, weather: plan.weather, seed: random.next())
         streams = Streams(seed: random.next())
@@ -124,7 +128,15 @@ final class World {
         workload = Workload(
             clientCount: SimulationPlan.clientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
-            seed: random.next())
+            seed: random.next(), memory: plan.memory)
+        if let memory = plan.memory {
+            memoryBound = MemoryBound(
+                limitByteCounts: memory.limitByteCounts, quotaByteCount: memory.quotaByteCount)
+            cache = CacheWorkload(
+                plan: memory,
+                capacityByteCount: memory.largestLimitByteCount * plan.nodeCount
+                    / plan.replicationFactor, nodes: clientAddresses, seed: random.next())
+        }
         guard plan.isAboutMessages else { return }
         streams.leavesHoles = false
         messages = MessageWorkload(

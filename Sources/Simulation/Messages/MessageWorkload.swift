@@ -6,7 +6,7 @@ import RESP
 ///
 /// Each write appends its number to one of a few keys. So a key's length is its version, and its last value tells which
 /// writes were committed and in what order, also of those that were never answered.
-final class MessageWorkload {
+final class MessageWorkload: FamilyWorkload {
     /// A request, transaction or script that changes one key.
     struct Write: Sendable {
         var key: String
@@ -34,8 +34,8 @@ final class MessageWorkload {
     /// Whether plain clients reach the sharded database.
     let isPlainSharded: Bool
     var generator: SeededGenerator
-    private(set) var now: UInt64 = 0
-    private var effects: [Workload.Effect] = []
+    var now: UInt64 = 0
+    var effects: [Workload.Effect] = []
     private var connectionCount = 0
 
     /// Whether nothing is wrong, so that nobody may be disconnected and no outcome unknown.
@@ -70,14 +70,6 @@ final class MessageWorkload {
     /// Whether no write waits for its reply.
     var isIdle: Bool {
         clients.allSatisfy { $0.role != .writer || $0.connection?.pending.isEmpty ?? true }
-    }
-
-    /// Calls `body` at a virtual time, and returns what the world must do then.
-    func step(at time: UInt64, _ body: (MessageWorkload) -> Void) -> [Workload.Effect] {
-        now = time
-        body(self)
-        defer { effects = [] }
-        return effects
     }
 
     // MARK: Events

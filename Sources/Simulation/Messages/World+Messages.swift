@@ -8,18 +8,13 @@ extension World {
         client < SimulationPlan.clientCount ? nil : messages
     }
 
-    /// Tells the clients something, and does what follows from it.
-    func tell(_ messages: MessageWorkload, _ body: (MessageWorkload) -> Void) {
-        for effect in messages.step(at: now, body) { perform(effect) }
-    }
-
     /// Runs from the founding to the end, and judges.
     func live(with messages: MessageWorkload) {
         guard wait(until: { isWhole }, "not all nodes have joined"),
             inspect([["CONFIG", "SET", "notify-keyspace-events", "KEA"]], messages) != nil
         else { return }
         run(until: now + .seconds(1))
-        tell(messages) { $0.start { $0 != .inspector } }
+        tell(messages) { messages.start { $0 != .inspector } }
         calm(messages) { handOver(count: 6) }
 
         beginTrouble()
@@ -51,27 +46,10 @@ extension World {
         messages.markLeaderChanges(leaderChangeTimes)
     }
 
-    /// Whether all nodes are members at the newest level, and no replica is moving.
-    private var isWhole: Bool {
-        isFormed && !isMoving && unraisedLevel == nil
-            && nodes.allSatisfy { node in
-                node.isGone || node.process.map { directory.nodes[$0.nodeID] != nil } ?? false
-            }
-    }
-
-    private func wait(until isReached: () -> Bool, _ complaint: String) -> Bool {
-        let limit = now + Simulation.movingBound
-        while !isReached(), violations.isEmpty {
-            if now > limit { violate("after a long calm, \(complaint)") }
-            run(until: now + .milliseconds(100))
-        }
-        return violations.isEmpty
-    }
-
     /// The replies to `requests`, each of which is tried until it succeeds.
     private func inspect(_ requests: [[String]], _ messages: MessageWorkload) -> [Reply]? {
         (messages.inspections, messages.inspected) = (requests, [])
-        tell(messages) { $0.start { $0 == .inspector } }
+        tell(messages) { messages.start { $0 == .inspector } }
         let isDone = wait(until: { messages.inspections.isEmpty }, "one of \(requests) still fails")
         return isDone ? messages.inspected : nil
     }

@@ -65,6 +65,8 @@ package struct Workload: Sendable {
     package var areClientsPatient = false
     private let activeCount: Int
     private let kinds: [PartitionKind]
+    /// Where keys may be evicted, which those of partitions must not be.
+    private let memory: MemoryPlan?
     private let keyPrefix: String
     /// What database 0 of plain clients is; `nil` if all clients use the cluster listener.
     private let plainDatabaseZero: DatabaseID?
@@ -76,9 +78,10 @@ package struct Workload: Sendable {
     package init(
         clientCount: Int, nodes: [Address], activeCount: Int, kinds: [PartitionKind],
         plainDatabaseZero: DatabaseID?, seed: UInt64, keyPrefix: String = "p",
-        keepsEndings: Bool = false
+        keepsEndings: Bool = false, memory: MemoryPlan? = nil
     ) {
         self.kinds = kinds
+        self.memory = memory
         self.keyPrefix = keyPrefix
         self.keepsEndings = keepsEndings
         self.plainDatabaseZero = plainDatabaseZero
@@ -214,6 +217,9 @@ package struct Workload: Sendable {
         // Only where keys are sharded can streams be.
         if kind == .sharded, plainDatabaseZero?.isSharded ?? true { database = .sharded }
         if kind == .sharded, !database.isSharded { kind = .queue }
+        if let memory {
+            (kind, database) = memory.placement(of: kind, in: database, number: number)
+        }
         partitions.append(
             Partition(
                 number: number, kind: kind, operationCount: operationCount, database: database,

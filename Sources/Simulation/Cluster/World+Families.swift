@@ -1,0 +1,38 @@
+import Primitives
+import Topology
+
+/// What the families of seeds with clients of their own have in common.
+extension World {
+    var family: (any FamilyWorkload)? { messages ?? cache }
+
+    /// The family's clients, if `client` is one of them.
+    func family(of client: Int) -> (any FamilyWorkload)? {
+        client < SimulationPlan.clientCount ? nil : family
+    }
+
+    /// Has `body` tell the clients something, and does what follows from it.
+    func tell(_ clients: any FamilyWorkload, _ body: () -> Void) {
+        clients.now = now
+        body()
+        let effects = clients.effects
+        clients.effects = []
+        for effect in effects { perform(effect) }
+    }
+
+    /// Whether all nodes are members at the newest level, and no replica is moving.
+    var isWhole: Bool {
+        isFormed && !isMoving && unraisedLevel == nil
+            && nodes.allSatisfy { node in
+                node.isGone || node.process.map { directory.nodes[$0.nodeID] != nil } ?? false
+            }
+    }
+
+    func wait(until isReached: () -> Bool, _ complaint: String) -> Bool {
+        let limit = now + Simulation.movingBound
+        while !isReached(), violations.isEmpty {
+            if now > limit { violate("after a long calm, \(complaint)") }
+            run(until: now + .milliseconds(100))
+        }
+        return violations.isEmpty
+    }
+}
