@@ -96,8 +96,9 @@ extension LoopCore {
 
     /// The same for the keys of one database.
     package func dataByteCount(in database: DatabaseID) -> Int {
-        replicas.shards.indices.reduce(0) {
-            $0 + replicas.shards[$1].machine.memoryByteCount(of: database)
+        replicas.shards.indices.reduce(0) { sum, index in
+            let machine = replicas.shards[index].machine
+            return sum + (machine.kind == .shard ? machine.memoryByteCount(of: database) : 0)
         }
     }
 

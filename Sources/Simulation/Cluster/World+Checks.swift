@@ -271,6 +271,7 @@ extension World {
     func checkHistories() -> Int {
         for fault in workload.faults { violate(fault) }
         for fault in cache?.judge(allowedLosses: allowedLosses) ?? [] { violate(fault) }
+        for fault in memoryBound?.faults ?? [] { violate(fault) }
         var bound = plan.expiryBound
         bound.unboundAfter = clockLosses
         let judge = HistoryJudge(bound: bound, settledAt: settledAt)

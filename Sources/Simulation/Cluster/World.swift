@@ -130,8 +130,7 @@ final class World {
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
             seed: random.next(), memory: plan.memory)
         if let memory = plan.memory {
-            memoryBound = MemoryBound(
-                limitByteCounts: memory.limitByteCounts, quotaByteCount: memory.quotaByteCount)
+            memoryBound = MemoryBound(memory)
             cache = CacheWorkload(
                 plan: memory,
                 capacityByteCount: memory.largestLimitByteCount * plan.nodeCount

@@ -16,14 +16,35 @@ struct MemoryBound: Sendable {
     /// By node.
     var limitByteCounts: [Int]
     let quotaByteCount: Int
+    /// The largest excess over a limit, and over the quota.
+    private var ofLimit = Excess()
+    private var ofQuota = Excess()
 
-    func fault(_ used: Use, on node: Int, isCalm: Bool) -> String? {
-        if used.quota > quotaByteCount + Self.writeByteCount {
-            return
-                "node \(node + 1) keeps \(used.quota) bytes of a database whose quota is \(quotaByteCount)"
+    private struct Excess {
+        var byteCount = 0
+        var node = 0
+        var time: UInt64 = 0
+    }
+
+    init(_ plan: MemoryPlan) {
+        limitByteCounts = plan.limitByteCounts
+        quotaByteCount = plan.quotaByteCount
+    }
+
+    var faults: [String] {
+        [(ofLimit, "its limit"), (ofQuota, "a database's quota")]
+            .filter { $0.0.byteCount > Self.writeByteCount }
+            .map { excess, what in
+                "at \(timeText(excess.time)) node \(excess.node + 1) keeps \(excess.byteCount) bytes more than \(what)"
+            }
+    }
+
+    mutating func note(_ used: Use, on node: Int, isCalm: Bool, at time: UInt64) {
+        if used.quota - quotaByteCount > ofQuota.byteCount {
+            ofQuota = Excess(byteCount: used.quota - quotaByteCount, node: node, time: time)
         }
-        guard isCalm, used.node > limitByteCounts[node] + Self.writeByteCount else { return nil }
-        return
-            "node \(node + 1) keeps \(used.node) bytes, and its limit is \(limitByteCounts[node])"
+        if isCalm, used.node - limitByteCounts[node] > ofLimit.byteCount {
+            ofLimit = Excess(byteCount: used.node - limitByteCounts[node], node: node, time: time)
+        }
     }
 }

@@ -68,7 +68,7 @@ extension World {
         let used = MemoryBound.Use(
             node: process.loops.reduce(0) { $0 + $1.core.dataByteCount },
             quota: host.core.dataByteCount(in: MemoryPlan.databaseWithQuota))
-        if let fault = bound.fault(used, on: node, isCalm: cache.isCalm) { violate(fault) }
+        memoryBound?.note(used, on: node, isCalm: cache.isCalm, at: now)
         if used.node > bound.limitByteCounts[node] * 3 / 4 { cache.marks[.fullNode] = 1 }
         if used.quota > bound.quotaByteCount / 2 { cache.marks[.fullQuota] = 1 }
     }
