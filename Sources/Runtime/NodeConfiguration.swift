@@ -32,6 +32,8 @@ package struct NodeConfiguration: Sendable {
     package var raft = RaftSettings()
 
     package var limits = NodeLimits()
+    /// If it is set, the limit of memory follows from it, whatever ``limits`` says.
+    package var availableMemory: AvailableMemory?
     /// How often the states of a shard's replicas are compared; 0 for never.
     package var stateCheckMilliseconds = 600_000
     package var allowsDebug = false

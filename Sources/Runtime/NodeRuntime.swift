@@ -45,6 +45,8 @@ package final class NodeRuntime: Sendable {
                 "the data folder has \(folder.journalCount) journals, so there are as many loops; "
                     + "loops = \(configuration.loopCount) counts for new folders only")
         }
+        var configuration = configuration
+        limitMemory(&configuration, loopCount: folder.journalCount)
         let secret = ClusterSecret(configuration.secret ?? SystemRandom.bytes(32))
         let bootID: UInt64
         do throws(SystemError) {
@@ -60,6 +62,26 @@ package final class NodeRuntime: Sendable {
             descriptorCount: try allowDescriptors(configuration, loopCount: folder.journalCount),
             shortage: DescriptorShortage(log: configuration.log))
         return try start(context)
+    }
+
+    /// Works out the limit of memory if none is given, and logs it.
+    private static func limitMemory(_ configuration: inout NodeConfiguration, loopCount: Int) {
+        var origin = "by limits.max-memory"
+        if let available = configuration.availableMemory {
+            configuration.limits.memoryByteCount = available.dataLimit(
+                configuration.limits, loopCount: loopCount)
+            origin =
+                "of the \(available.byteCount >> 20) MB that "
+                + (available.isOfCgroup ? "the process's cgroup allows" : "the machine has")
+                + " (limits.max-memory is \"auto\")"
+        }
+        let limit = configuration.limits.memoryByteCount
+        let size =
+            limit == 0
+            ? "any amount" : limit % (1 << 20) == 0 ? "\(limit >> 20) MB" : "\(limit) bytes"
+        configuration.log(
+            .info,
+            "the data may take \(size) of memory, \(origin), unless CONFIG SET has set maxmemory")
     }
 
     /// Raises the limit of file descriptors to what the node needs, as far as possible.

@@ -2,13 +2,16 @@ import EventLoop
 import Glibc
 package import Node
 
+func machineMemoryByteCount() -> Int {
+    sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
+}
+
 extension HostFacts {
     /// Those of this process.
     static func current() -> HostFacts {
         var name = utsname()
         unsafe uname(&name)
         let parts = [text(&name.sysname), text(&name.release), text(&name.machine)]
-        let pages = sysconf(Int32(_SC_PHYS_PAGES))
         var path = [CChar](repeating: 0, count: 4096)
         let byteCount = unsafe readlink("/proc/self/exe", &path, path.count)
         return HostFacts(
@@ -16,7 +19,7 @@ extension HostFacts {
             executable: String(
                 decoding: path.prefix(max(0, byteCount)).map { UInt8(bitPattern: $0) },
                 as: UTF8.self),
-            memoryByteCount: pages * sysconf(Int32(_SC_PAGESIZE)))
+            memoryByteCount: machineMemoryByteCount())
     }
 
     private static func text<Field>(_ field: inout Field) -> String {

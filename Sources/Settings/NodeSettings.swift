@@ -49,6 +49,8 @@ package struct NodeSettings: Equatable, Sendable {
     package var allowsDebug = false
 
     package var limits = NodeLimits()
+    /// What ``NodeLimits/memoryByteCount`` is to be; `nil`: it follows from the machine's memory.
+    package var maxMemoryByteCount: Int?
 
     package var heartbeatMilliseconds = 50
     package var electionMilliseconds = 300

@@ -16,6 +16,8 @@ package struct Setting: Sendable {
         case integer(Path<Int>, ClosedRange<Int>)
         /// A number of bytes, or a text with Redis's units (`"64mb"`).
         case byteCount(Path<Int>, ClosedRange<Int>)
+        /// The same, or `"auto"`.
+        case optionalByteCount(Path<Int?>, ClosedRange<Int>)
         /// A text with `ms` or `s` (`"300ms"`).
         case milliseconds(Path<Int>, ClosedRange<Int>)
         case flag(Path<Bool>)
@@ -81,7 +83,7 @@ package struct Setting: Sendable {
     /// The unit of the value, where it has one.
     package var unit: String? {
         switch kind {
-        case .byteCount: "bytes, or with kb, mb, gb (1024s)"
+        case .byteCount, .optionalByteCount: "bytes, or with kb, mb, gb (1024s)"
         case .milliseconds: "ms or s"
         case .text, .secret, .path, .optionalPath, .integer, .flag, .choice, .databaseRules,
             .listener,
@@ -103,6 +105,9 @@ package struct Setting: Sendable {
             "an integer from \(range.lowerBound) to \(range.upperBound)"
         case .byteCount(_, let range):
             "bytes from \(byteText(range.lowerBound)) to \(byteText(range.upperBound)), "
+                + "as an integer or with a unit (\"64mb\")"
+        case .optionalByteCount(_, let range):
+            "\"auto\", or bytes from \(byteText(range.lowerBound)) to \(byteText(range.upperBound)), "
                 + "as an integer or with a unit (\"64mb\")"
         case .milliseconds(_, let range):
             "a duration from \(durationText(range.lowerBound)) to "
@@ -135,6 +140,8 @@ package struct Setting: Sendable {
             settings[keyPath: path].map(quoted)
         case .integer(let path, _): "\(settings[keyPath: path])"
         case .byteCount(let path, _): byteLiteral(settings[keyPath: path])
+        case .optionalByteCount(let path, _):
+            settings[keyPath: path].map(byteLiteral) ?? quoted("auto")
         case .milliseconds(let path, _): quoted(durationText(settings[keyPath: path]))
         case .flag(let path): "\(settings[keyPath: path])"
         case .listener(let path): quoted("\(settings[keyPath: path])")

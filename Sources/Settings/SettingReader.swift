@@ -42,6 +42,9 @@ extension Setting {
             settings[keyPath: path] = value
         case .byteCount(let path, let range):
             settings[keyPath: path] = try byteCount(found, range: range)
+        case .optionalByteCount(let path, let range):
+            settings[keyPath: path] =
+                found == .text("auto") ? nil : try byteCount(found, range: range)
         case .milliseconds(let path, let range):
             guard let value = parseMilliseconds(try text(found)), range.contains(value) else {
                 throw refused(found)
@@ -83,9 +86,8 @@ extension Setting {
                     ? []
                     : text.split(separator: ",", omittingEmptySubsequences: false)
                         .map { FoundValue.text(String($0)) })
-        case .text, .secret, .path, .optionalPath, .byteCount, .milliseconds, .choice,
-            .databaseRules, .listener,
-            .optionalListener, .optionalAddress, .optionalHost:
+        case .text, .secret, .path, .optionalPath, .byteCount, .optionalByteCount, .milliseconds,
+            .choice, .databaseRules, .listener, .optionalListener, .optionalAddress, .optionalHost:
             .text(text)
         }
     }

@@ -202,11 +202,12 @@ extension Setting {
             Fewer where the process may not have as many file descriptors: the log says so.
             """),
         Setting(
-            "limits.max-memory", .byteCount(\.limits.memoryByteCount, 0...maximumLimit),
+            "limits.max-memory", .optionalByteCount(\.maxMemoryByteCount, 0...maximumLimit),
             """
-            Memory that this node's data may take (Redis: maxmemory); 0: no limit. Beyond it, writes that may \
-            need more are refused, by every shard that this node has a copy of. The process needs more than its \
-            data: see docs/configuration.md.
+            Memory that this node's data may take (Redis: maxmemory); 0: no limit. "auto": three quarters of \
+            the memory of the machine or of the process's cgroup, and less where the rest wouldn't hold the entry \
+            caches and 64 MB. At the limit keys are evicted, or writes that may need more are refused, by every \
+            shard that this node has a copy of. The process needs more than its data: see docs/configuration.md.
             """),
         Setting(
             "limits.eviction-policy", .choice(\.limits.evictionPolicy, EvictionPolicy.names),

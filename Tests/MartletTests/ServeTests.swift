@@ -80,6 +80,15 @@ struct ServeTests {
     }
 
     @Test(
+        "the limit of memory follows from the machine unless it is a number",
+        arguments: [(nil, nil), ("auto", nil), ("0", 0), ("2mb", 2 << 20)] as [(String?, Int?)])
+    func memory(text: String?, byteCount: Int?) throws {
+        let flags = text.map { ["--limits.max-memory=\($0)"] } ?? []
+        let node = NodeConfiguration(try NodeSettings.load(file: nil, flags: flags)) { _, _ in }
+        #expect((node.availableMemory == nil ? node.limits.memoryByteCount : nil) == byteCount)
+    }
+
+    @Test(
         "ends with the status of what keeps it from starting",
         arguments: [
             (StartError.folderInUse(path: "d", process: 1), ProcessStatus.folder),

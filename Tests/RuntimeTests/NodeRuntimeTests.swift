@@ -32,6 +32,20 @@ import Topology
         #expect(node.run() == .requested)
     }
 
+    @Test("the default limit of memory leaves room for the loops that the folder has")
+    func memoryLimit() throws {
+        let folder = try TemporaryFolder()
+        var configuration = TestNode.configuration(folder: folder.path + "/data")
+        configuration.availableMemory = AvailableMemory(byteCount: 512 << 20, isOfCgroup: true)
+        for loopCount in [2, 1] {
+            configuration.loopCount = loopCount
+            let node = try NodeRuntime.start(configuration)
+            #expect(try TestNode.ask(node, "CONFIG GET maxmemory").contains("\(320 << 20)"))
+            node.requestStop()
+            #expect(node.run() == .requested)
+        }
+    }
+
     enum Loss: CaseIterable {
         case newestSegment, allSegments, head
     }

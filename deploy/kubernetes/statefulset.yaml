@@ -61,7 +61,8 @@ spec:
                 martlet-2.martlet.$(POD_NAMESPACE).svc:17000"
             - {name: MARTLET_CLUSTER_SECRET, value: "file:/run/secrets/martlet/secret"}
             - {name: MARTLET_SECURITY_PASSWORD, value: "file:/run/secrets/martlet/password"}
-            # What the data may take of the memory limit below. The process needs more: docs/configuration.md, Memory.
+            # What the data may take of the memory limit below; three quarters without this line. The process needs more:
+            # docs/configuration.md, Memory.
             - {name: MARTLET_LIMITS_MAX_MEMORY, value: 600mb}
           # A server that starts reads its log first, which may take a while.
           startupProbe:

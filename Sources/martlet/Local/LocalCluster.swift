@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import Node
 import Primitives
+import Runtime
 import Settings
 
 /// A cluster of processes on this machine, kept in one folder: `local.json`, `secret`, and
@@ -116,7 +117,7 @@ struct LocalCluster {
         for number in numbers {
             try layOut(number, seeds: seeds)
             state.nodes.append(LocalState.Node(number: number))
-            try launch(number)
+            try launch(number, laterNodeCount: numbers.upperBound - number)
         }
         try waitUntilReady(Array(numbers), path: "/livez")
         let deadline = ContinuousClock.now + .seconds(Self.readySeconds)
@@ -203,15 +204,25 @@ struct LocalCluster {
         return process
     }
 
-    private mutating func launch(_ number: Int) throws {
+    /// Starts a node's process. Unless its settings limit its memory, it gets an equal share with the other nodes, and with
+    /// `laterNodeCount` that are about to be added.
+    private mutating func launch(_ number: Int, laterNodeCount: Int = 0) throws {
         let path = configurationPath(number)
+        let settings: NodeSettings
         do {
-            _ = try NodeSettings.load(file: path, flags: state.flags)
+            settings = try NodeSettings.load(file: path, flags: state.flags)
         } catch {
             throw CommandFailure(.settings, error.description)
         }
+        var flags = state.flags
+        if settings.maxMemoryByteCount == nil {
+            let limit = AvailableMemory.current().dataLimit(
+                settings.limits, loopCount: settings.loopCount,
+                nodeCount: state.nodes.count { $0.isRemoved != true } + laterNodeCount)
+            flags.append("--limits.max-memory=\(byteText(limit))")
+        }
         state.nodes[number - 1].pid = try NodeProcess.spawn(
-            NodeProcess.thisProgram(), ["serve", "--config", path] + state.flags,
+            NodeProcess.thisProgram(), ["serve", "--config", path] + flags,
             log: logPath(number))
         try save()
     }

@@ -9,7 +9,8 @@ struct LocalCommand: ParsableCommand {
         discussion: """
             Each node is a `martlet serve` process of its own, detached, with its folder, ports and \
             log file under --dir. Node i of base port P has its plain port at P+39+i, that for clients of Redis Cluster \
-            at P+i-1, the admin port at P+79+i, and the one for its peers at P+9999+i.
+            at P+i-1, the admin port at P+79+i, and the one for its peers at P+9999+i. Unless \
+            limits.max-memory is set, each node that starts gets an equal share of the machine's memory.
             """,
         subcommands: [
             Start.self, Add.self, Status.self, Kill.self, Pause.self, Resume.self, Restart.self,

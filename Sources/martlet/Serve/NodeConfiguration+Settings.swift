@@ -30,6 +30,11 @@ extension NodeConfiguration {
         raft.leaseMilliseconds =
             settings.readsName == "quorum" ? 0 : settings.electionMilliseconds * 9 / 10
         limits = settings.limits
+        if let byteCount = settings.maxMemoryByteCount {
+            limits.memoryByteCount = byteCount
+        } else {
+            availableMemory = .current()
+        }
         stateCheckMilliseconds = settings.stateCheckMilliseconds
         allowsDebug = settings.allowsDebug
         password = settings.password.map { Array($0.utf8) }

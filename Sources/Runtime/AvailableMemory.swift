@@ -1,0 +1,97 @@
+import EventLoop
+package import Primitives
+
+/// The memory that this process can have before the kernel ends it.
+package struct AvailableMemory: Equatable, Sendable {
+    package var byteCount: Int
+    /// Whether it is the limit of a cgroup, and not all that the machine has.
+    package var isOfCgroup: Bool
+
+    /// What a process needs beside its data and its entry caches.
+    private static let processByteCount = 64 << 20
+
+    package init(byteCount: Int, isOfCgroup: Bool) {
+        self.byteCount = byteCount
+        self.isOfCgroup = isOfCgroup
+    }
+
+    /// The least of the machine's memory and the limits of the process's cgroup and its ancestors (cgroups(7)).
+    ///
+    /// - Parameters:
+    ///   - machineByteCount: The machine's memory.
+    ///   - read: The text of a file; `nil` if it can't be read.
+    package init(machineByteCount: Int, read: (String) -> String?) {
+        let least = Self.limitFiles(read).compactMap { path in
+            // Without a limit, version 2 says "max", and version 1 a very large number.
+            read(path).flatMap { Int($0.prefix { !$0.isWhitespace }) }
+        }.filter { $0 > 0 && $0 < machineByteCount }.min()
+        self.init(byteCount: least ?? machineByteCount, isOfCgroup: least != nil)
+    }
+
+    /// That of this process.
+    package static func current() -> AvailableMemory {
+        AvailableMemory(machineByteCount: machineMemoryByteCount()) { path in
+            (try? FileSystem.read(path)).map { String(decoding: $0, as: UTF8.self) }
+        }
+    }
+
+    /// What a node's data may take, in whole megabytes: three quarters of the node's share. It is less where the rest
+    /// wouldn't be enough for the process, but at least a quarter.
+    ///
+    /// - Parameters:
+    ///   - limits: The node's other limits.
+    ///   - loopCount: How many loops it has.
+    ///   - nodeCount: How many nodes share this memory.
+    /// - Returns: Bytes; never 0, which would mean no limit.
+    package func dataLimit(_ limits: NodeLimits, loopCount: Int, nodeCount: Int = 1) -> Int {
+        let share = byteCount / nodeCount
+        let rest = max(share / 4, limits.entryCacheByteCount * loopCount + Self.processByteCount)
+        return max(1, max(share / 4, share - rest) >> 20) << 20
+    }
+
+    /// The files that may hold a limit of this process.
+    private static func limitFiles(_ read: (String) -> String?) -> [String] {
+        let mounts = (read("/proc/self/mountinfo") ?? "").split(separator: "\n")
+            .compactMap(CgroupMount.init)
+        return (read("/proc/self/cgroup") ?? "").split(separator: "\n").flatMap { line in
+            // Number of the hierarchy, its controllers (none in version 2), and the cgroup's path.
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3,
+                fields[1].isEmpty || fields[1].split(separator: ",").contains("memory")
+            else { return [String]() }
+            return mounts.filter { $0.isVersionTwo == fields[1].isEmpty }
+                .flatMap { $0.limitFiles(of: fields[2]) }
+        }
+    }
+}
+
+/// A folder that shows cgroups with limits of memory.
+private struct CgroupMount {
+    let isVersionTwo: Bool
+    /// The path of the cgroup that the folder is. In a container it may be the container's own.
+    private let root: [Substring]
+    private let folder: Substring
+
+    /// From a line of `/proc/self/mountinfo` (proc(5)); `nil` for any other mount.
+    init?(_ line: Substring) {
+        let fields = line.split(separator: " ")
+        guard let dash = fields.firstIndex(of: "-"), dash > 4, dash + 3 < fields.count else {
+            return nil
+        }
+        let (type, options) = (fields[dash + 1], fields[dash + 3].split(separator: ","))
+        isVersionTwo = type == "cgroup2"
+        guard isVersionTwo || type == "cgroup" && options.contains("memory") else { return nil }
+        root = fields[3].split(separator: "/")
+        folder = fields[4]
+    }
+
+    /// The files of a cgroup, and of those of its ancestors that the folder shows.
+    func limitFiles(of cgroup: Substring) -> [String] {
+        let path = cgroup.split(separator: "/")
+        guard path.starts(with: root), !path.contains("..") else { return [] }
+        let name: Substring = isVersionTwo ? "memory.max" : "memory.limit_in_bytes"
+        return (root.count...path.count).map { end in
+            ([folder] + Array(path[root.count..<end]) + [name]).joined(separator: "/")
+        }
+    }
+}

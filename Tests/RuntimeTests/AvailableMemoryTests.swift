@@ -1,0 +1,66 @@
+import Primitives
+import Runtime
+import Testing
+
+@Suite("The default limit of memory") struct AvailableMemoryTests {
+    private static let versionTwo =
+        "30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
+    private static let machine = AvailableMemory(byteCount: 8 << 30, isOfCgroup: false)
+
+    private func find(
+        cgroups: String, mounts: String = versionTwo, _ limits: [String: String]
+    ) -> AvailableMemory {
+        var files = ["/proc/self/cgroup": cgroups, "/proc/self/mountinfo": mounts]
+        for (path, text) in limits { files["/sys/fs/cgroup/" + path] = text + "\n" }
+        return AvailableMemory(machineByteCount: Self.machine.byteCount) { files[$0] }
+    }
+
+    @Test(
+        "is three quarters, less where the process needs the rest, and at least a quarter",
+        arguments: [
+            (8192, 1, 1, 6144), (1024, 1, 1, 768), (400, 1, 1, 272), (1024, 8, 1, 448),
+            (128, 1, 1, 32), (1024, 64, 1, 256), (8192, 1, 4, 1536), (1024, 1, 4, 128),
+            (2, 1, 1, 1),
+        ])
+    func limit(megabytes: Int, loopCount: Int, nodeCount: Int, expected: Int) {
+        let available = AvailableMemory(byteCount: megabytes << 20, isOfCgroup: false)
+        let limit = available.dataLimit(NodeLimits(), loopCount: loopCount, nodeCount: nodeCount)
+        #expect(limit == expected << 20)
+    }
+
+    @Test("goes by the least limit of the cgroup and its ancestors") func ancestors() {
+        let found = find(
+            cgroups: "0::/a/b/c:d\n",
+            [
+                "a/memory.max": "3000", "a/b/memory.max": "2000", "a/b/c:d/memory.max": "max",
+                "other/memory.max": "10",
+            ])
+        #expect(found == AvailableMemory(byteCount: 2000, isOfCgroup: true))
+        #expect(find(cgroups: "0::/a/c:d\n", ["a/c:d/memory.max": "700"]).byteCount == 700)
+        #expect(find(cgroups: "0::/\n", ["memory.max": "500"]).byteCount == 500)
+    }
+
+    @Test("goes by version 1 in a container, which sees only its own cgroup") func versionOne() {
+        let mounts = """
+            40 30 0:33 /docker/x /sys/fs/cgroup/cpu ro - cgroup cgroup rw,cpu
+            41 30 0:34 /docker/x /sys/fs/cgroup/memory ro master:9 - cgroup cgroup rw,memory
+            """
+        let found = find(
+            cgroups: "5:cpu:/docker/x\n4:memory:/docker/x\n0::/\n", mounts: mounts,
+            ["memory/memory.limit_in_bytes": "4000", "cpu/memory.limit_in_bytes": "10"])
+        #expect(found == AvailableMemory(byteCount: 4000, isOfCgroup: true))
+    }
+
+    @Test(
+        "goes by the machine where no cgroup allows less",
+        arguments: ["max", "9223372036854771712", "18446744073709551615", "", "-1"])
+    func unlimited(text: String) {
+        #expect(find(cgroups: "0::/a\n", ["a/memory.max": text]) == Self.machine)
+    }
+
+    @Test("goes by the machine where the process's cgroup can't be seen") func unseen() {
+        #expect(find(cgroups: "0::/../a\n", ["memory.max": "10"]) == Self.machine)
+        #expect(find(cgroups: "0::/\n", mounts: "- -\n", ["memory.max": "10"]) == Self.machine)
+        #expect(AvailableMemory(machineByteCount: 8 << 30) { _ in nil } == Self.machine)
+    }
+}
