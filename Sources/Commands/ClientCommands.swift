@@ -81,10 +81,10 @@ enum ClientCommands {
                 body: .session(.client)),
             Command(
                 "CLIENT NO-TOUCH <enabled: ON | OFF>",
-                "Keeps what the connection reads from counting as used.",
+                "Keeps the connection's commands, except TOUCH, from counting as a use of their keys.",
                 since: "7.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "Accepted and without effect: all reads count.",
+                differs: "On a shard's followers the connection's writes count all the same.",
                 body: .session(.client)),
             Command(
                 "CLIENT GETREDIR", "Answers which client gets the connection's invalidations.",

@@ -25,6 +25,8 @@ package struct ExecutionContext: Sendable {
     package var shard = ShardContext()
     package var report = CommandReport()
     package var scriptTerms = ScriptTerms()
+    /// Whether looking a key up counts as a use of it: not after `CLIENT NO-TOUCH ON`.
+    package var touchesKeys = true
     /// Whether a script has called the command.
     package var isInScript = false
     /// Whether all replicas keep the command's reply: after `ONCE`.

@@ -32,7 +32,7 @@ enum KeyCommands {
             for index in 1..<request.count {
                 let place =
                     touches
-                    ? context.locate(request[index], in: keyspace)
+                    ? context.touch(request[index], in: keyspace)
                     : context.inspect(request[index], in: keyspace)
                 if place.isPresent { present += 1 }
             }

@@ -7,8 +7,19 @@ extension ExecutionContext {
     /// Looks `key` up in order to use it.
     mutating func locate(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
         let place = inspect(key, in: keyspace)
-        keyspace.noteUse(at: place, time: present, seed: seed)
+        // An expired key's entry is about to become a new key, which must not have the old one's uses.
+        if touchesKeys || !place.isPresent {
+            keyspace.noteUse(at: place, time: present, seed: seed)
+        }
         return place
+    }
+
+    /// The same for `TOUCH`, which counts whatever ``touchesKeys`` says.
+    mutating func touch(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
+        let before = touchesKeys
+        touchesKeys = true
+        defer { touchesKeys = before }
+        return locate(key, in: keyspace)
     }
 
     /// Looks `key` up, judging its end by ``now``, and notes an end that is not certain. That is no use of it.

@@ -86,10 +86,12 @@ enum FrameFuzz {
             let start = bytes.count
             guard let item = try? reader.next() else { return }
             switch item {
-            case .request(let key, let place, let target, let version, let occasion, let range):
+            case .request(
+                let key, let place, let target, let version, let occasion, let touchesKeys,
+                let range):
                 ForwardFrame.append(
                     request: body.span.extracting(range), at: target, version: version, of: key,
-                    place, occasion, to: &bytes)
+                    place, occasion, touchesKeys: touchesKeys, to: &bytes)
             case .closed, .reply: return
             case .wishes(let place), .news(let place):
                 // Nobody reads the connection that such an item names.

@@ -44,6 +44,14 @@ import Testing
         #expect(bytes == expected)
     }
 
+    @Test("a request that is no use of its keys has 128 added to its version") func noTouch() {
+        var bytes: [UInt8] = []
+        ForwardFrame.append(
+            request: [65].span, at: KeyLocation(sharded: SlotID(1)), version: .three,
+            of: Self.channel, Self.number, .first, touchesKeys: false, to: &bytes)
+        #expect(bytes.suffix(6) == [131, 1, 0, 0, 0, 65])
+    }
+
     @Test("behind 4 GiB of a reply its parts are numbered from 1 again, and only the first has 0")
     func positions() {
         let most = Int(UInt32.max)

@@ -67,6 +67,8 @@ struct Session: Sendable {
     var isClosing = false
     var isAuthenticated: Bool
     var version = RESPVersion.two
+    /// Whether its requests count as uses of their keys (`CLIENT NO-TOUCH`). It changes only while no reply is pending.
+    var touchesKeys = true
     /// The database that requests are for.
     var database: DatabaseID
     /// Set when each request of the session concerns one shard: a slot of that shard, for commands without
@@ -241,8 +243,6 @@ struct ClientState: Sendable {
     var libraryVersion: [UInt8] = []
     var isReadOnly = false
     var isEvictionExempt = false
-    /// `CLIENT NO-TOUCH`; without effect, since no key is removed for not being used.
-    var touchesNothing = false
     let connectedAt: Instant
     var lastActiveAt: Instant
     /// The row of its last command in the ``DispatchTable``; -1: none yet.
@@ -257,7 +257,6 @@ struct ClientState: Sendable {
         name = []
         isReadOnly = false
         isEvictionExempt = false
-        touchesNothing = false
     }
 }
 

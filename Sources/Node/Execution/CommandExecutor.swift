@@ -258,6 +258,8 @@ struct CommandExecutor: ~Copyable {
             now: appliedStamp, present: present, level: machine.level,
             database: location.database,
             slot: location.slot)
+        // The write itself will count.
+        context.touchesKeys = false
         return machine.estimateGrowth(body, request, &context)
     }
 

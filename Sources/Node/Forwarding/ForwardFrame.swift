@@ -38,8 +38,8 @@ package struct ForwardNumber: Equatable, Sendable {
 /// connection index · `UInt32` connection generation · `UInt32` group, and then:
 ///
 /// ```
-/// 1 request  UInt32 attempt · UInt32 number · UInt8 database · UInt16 slot · UInt8 RESP version
-///            · UInt32 byte count · the request as the client sent it
+/// 1 request  UInt32 attempt · UInt32 number · UInt8 database · UInt16 slot · UInt8 RESP version, plus 128 after
+///            `CLIENT NO-TOUCH ON` (from apply level 6 on) · UInt32 byte count · the request as the client sent it
 /// 2 closed   nothing: the connection is gone; the group is 0
 /// 3 reply    UInt32 attempt · UInt32 number · UInt32 bytes of it before (``position(_:)``) · UInt32 bytes of it after, or
 ///            the largest number · UInt32 byte count · bytes
@@ -63,6 +63,8 @@ package struct ForwardNumber: Equatable, Sendable {
 /// Numbers have their lowest byte first. Requests, `closed`, `unblock` and `wishes` go to a leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
+    /// In the byte of a request's RESP version: the request is no use of its keys.
+    fileprivate static let noTouchBit: UInt8 = 128
 
     package enum Kind: UInt8 {
         case request = 1
@@ -89,7 +91,8 @@ package enum ForwardFrame {
 
     package static func append(
         request: Span<UInt8>, at target: KeyLocation, version: RESPVersion, of channel: ChannelKey,
-        _ number: ForwardNumber, _ occasion: ForwardOccasion, to bytes: inout [UInt8]
+        _ number: ForwardNumber, _ occasion: ForwardOccasion, touchesKeys: Bool = true,
+        to bytes: inout [UInt8]
     ) {
         bytes.append(addingCapacity: requestHeaderByteCount + request.count) { item in
             switch occasion {
@@ -103,7 +106,7 @@ package enum ForwardFrame {
             append(number, to: &item)
             item.append(target.database.rawValue)
             item.append(littleEndian: target.slot.rawValue)
-            item.append(version.rawValue)
+            item.append(version.rawValue | (touchesKeys ? 0 : noTouchBit))
             item.append(littleEndian: UInt32(request.count))
             item.append(copying: request)
         }
@@ -223,7 +226,8 @@ package struct ForwardReader {
 
     package enum Item {
         case request(
-            ChannelKey, ForwardNumber, KeyLocation, RESPVersion, ForwardOccasion, bytes: Range<Int>)
+            ChannelKey, ForwardNumber, KeyLocation, RESPVersion, ForwardOccasion, touchesKeys: Bool,
+            bytes: Range<Int>)
         case closed(ConnectionID)
         case reply(ChannelKey, ForwardNumber, before: UInt32, after: Int, bytes: Range<Int>)
         case refusal(ChannelKey, from: ForwardNumber)
@@ -277,12 +281,13 @@ package struct ForwardReader {
                 }
             let number = try readNumber()
             let target = try readTarget()
-            let version = try reader.read(UInt8.self, "RESP version")
-            guard let version = RESPVersion(rawValue: version) else {
+            let byte = try reader.read(UInt8.self, "RESP version")
+            guard let version = RESPVersion(rawValue: byte & ~ForwardFrame.noTouchBit) else {
                 throw DecodingFailure(what: "RESP version", offset: reader.offset - 1)
             }
             return .request(
-                channel, number, target, version, occasion, bytes: try readBytes())
+                channel, number, target, version, occasion,
+                touchesKeys: byte & ForwardFrame.noTouchBit == 0, bytes: try readBytes())
         case .reply:
             let number = try readNumber()
             let before = try reader.read(UInt32.self, "bytes before")
@@ -342,7 +347,8 @@ package enum ForwardOccasion: Equatable, Sendable {
 /// What a loop sends to the leader of a shard for one of its standalone clients.
 enum ForwardItem {
     case request(
-        of: ChannelKey, ForwardNumber, at: KeyLocation, version: RESPVersion, ForwardOccasion)
+        of: ChannelKey, ForwardNumber, at: KeyLocation, version: RESPVersion, ForwardOccasion,
+        touchesKeys: Bool)
     /// The connection is gone.
     case closed(ConnectionID)
     /// `CLIENT UNBLOCK`.
@@ -351,7 +357,7 @@ enum ForwardItem {
     /// The channel that it belongs to; that of a connection which is gone has no group.
     var channel: ChannelKey {
         switch self {
-        case .request(let channel, _, _, _, _), .unblock(let channel, _): channel
+        case .request(let channel, _, _, _, _, _), .unblock(let channel, _): channel
         case .closed(let connection): ChannelKey(connection: connection, group: .directory)
         }
     }
@@ -361,10 +367,11 @@ enum ForwardItem {
     /// Adds the item to a frame, with the bytes of its request.
     func append(_ request: Span<UInt8>, to bytes: inout [UInt8]) {
         switch self {
-        case .request(let channel, let number, let location, let version, let occasion):
+        case .request(
+            let channel, let number, let location, let version, let occasion, let touchesKeys):
             ForwardFrame.append(
                 request: request, at: location, version: version, of: channel, number,
-                occasion, to: &bytes)
+                occasion, touchesKeys: touchesKeys, to: &bytes)
         case .closed(let connection): ForwardFrame.append(closed: connection, to: &bytes)
         case .unblock(let channel, let ending):
             ForwardFrame.append(unblock: ending, channel, to: &bytes)

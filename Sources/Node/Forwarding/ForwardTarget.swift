@@ -7,4 +7,10 @@ enum ForwardTarget: Equatable, Sendable {
     /// Another loop of this node.
     case loop(Int)
     case node(NodeID)
+
+    /// Whether it can read a request that is marked as no use of its keys.
+    func knowsNoTouch(_ services: borrowing LoopServices) -> Bool {
+        guard case .node(let node) = self else { return true }
+        return services.cluster.knows(ApplyLevel.eviction, node)
+    }
 }

@@ -75,12 +75,13 @@ struct Forwarding: ~Copyable {
         services.statistics.forwards += 1
         let number = clients[session].channels[channel].nextNumber()
         if isWrite { clients[session].channels[channel].hasWrittenElsewhere = true }
+        let target = clients[session].channels[channel].target
         let item = ForwardItem.request(
             of: ChannelKey(connection: services.connections.id(of: session), group: group),
             number, at: location, version: services.connections[session].version,
             occasion ?? requester.formerWait.map { .again($0) }
-                ?? (services.connections[session].carriesSubrequests ? .subrequest : .first))
-        let target = clients[session].channels[channel].target
+                ?? (services.connections[session].carriesSubrequests ? .subrequest : .first),
+            touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services))
         if request.bytes.count > services.settings.partByteCount, case .node(let node) = target,
             services.cluster.knows(ApplyLevel.parts, node)
         {

@@ -22,6 +22,8 @@ struct ForwardedRequest: Sendable {
     var target: KeyLocation
     var version: RESPVersion
     var occasion: ForwardOccasion
+    /// See ``Session/touchesKeys``.
+    var touchesKeys = true
     var bytes: [UInt8]
 }
 

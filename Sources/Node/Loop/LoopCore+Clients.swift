@@ -27,6 +27,19 @@ extension LoopCore {
         return index
     }
 
+    /// Opens a session for the subrequests of a client's command.
+    mutating func openSplit(for client: SessionReference, now: Moment) -> SessionIndex {
+        let index = open(.split, now: now)
+        adoptTouching(of: client, in: index)
+        return index
+    }
+
+    /// Has a session's subrequests count as uses of their keys if the client's requests do.
+    mutating func adoptTouching(of client: SessionReference, in index: SessionIndex) {
+        let touchesKeys = services.touchesKeys(services.connections.session(client))
+        services.connections[index].touchesKeys = touchesKeys
+    }
+
     /// The connection is gone; what it asked for may still be done.
     package mutating func clientClosed(_ id: ConnectionID, now: Moment) {
         guard let index = services.connections.session(id) else { return }

@@ -55,18 +55,19 @@ extension LoopCore {
         while let item = try reader.next() {
             switch item {
             case .request(
-                let key, let number, let target, let version, let occasion, let range):
+                let key, let number, let target, let version, let occasion, let touchesKeys,
+                let range):
                 let bytes = frame.body.span.extracting(range)
                 let loop = services.cluster.loop(of: key.group)
                 guard loop == services.settings.loopIndex || isRelayed else {
                     ForwardFrame.append(
                         request: bytes, at: target, version: version, of: key, number,
-                        occasion, to: &elsewhere[loop, default: header])
+                        occasion, touchesKeys: touchesKeys, to: &elsewhere[loop, default: header])
                     continue
                 }
                 let request = ForwardedRequest(
                     number: number.number, target: target, version: version,
-                    occasion: occasion, bytes: [UInt8](copying: bytes))
+                    occasion: occasion, touchesKeys: touchesKeys, bytes: [UInt8](copying: bytes))
                 let session = incoming.receive(
                     request, of: key, attempt: number.attempt, from: origin, now: now,
                     using: &services)

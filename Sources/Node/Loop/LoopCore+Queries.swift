@@ -316,7 +316,7 @@ extension LoopCore {
         _ subrequests: [Subrequest], _ rule: Split.Rule, version: RESPVersion, row: Int,
         for ticket: ReplyTicket, now: Moment
     ) {
-        let index = open(.split, now: now)
+        let index = openSplit(for: ticket.session, now: now)
         gathers.add(
             Split(
                 sessions: [services.connections.reference(to: index)], ticket: ticket, rule: rule,
@@ -465,6 +465,7 @@ extension LoopCore {
         }
         gathers.pipelines.add(request)
         services.connections[session].version = request.ticket.version
+        adoptTouching(of: client, in: session)
         use(part.words, of: session, now: now)
     }
 
@@ -555,7 +556,7 @@ extension LoopCore {
         of requests: [Subrequest], _ work: PartitionWork, of split: Split, now: Moment
     ) {
         guard services.connections.session(split.ticket.session) != nil else { return }
-        let sessions = requests.map { _ in open(.split, now: now) }
+        let sessions = requests.map { _ in openSplit(for: split.ticket.session, now: now) }
         gathers.add(
             Split(
                 sessions: sessions.map { services.connections.reference(to: $0) },

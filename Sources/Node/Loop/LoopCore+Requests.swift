@@ -330,6 +330,7 @@ extension LoopCore {
                         && incoming.mayDo(index, in: replicas.shards[shard].group, term: view.term)
             else { return incoming.refuse(index, from: number, using: &services) }
             services.connections[index].version = request.version
+            services.connections[index].touchesKeys = request.touchesKeys
             services.connections[index].database = request.target.database
             services.connections[index].shardSlot = request.target.slot
             let bytes = request.bytes.span

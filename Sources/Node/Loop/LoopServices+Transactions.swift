@@ -18,6 +18,7 @@ extension LoopServices {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
+        context.touchesKeys = touchesKeys(session)
         guard executor.table.isTransaction(row) else {
             return executor.read(row, request, on: machine, &context, into: &connections.writer)
         }
@@ -29,6 +30,7 @@ extension LoopServices {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
+        context.touchesKeys = touchesKeys(session)
         guard executor.table.isTransaction(row) else {
             return executor.write(row, request, on: machine, &context, into: &connections.writer)
         }
@@ -37,6 +39,13 @@ extension LoopServices {
             comparesWatched: settings.fault != .watchedKeysComparedEarly)
         statistics.keyspaceHits += context.report.hits
         statistics.keyspaceMisses += context.report.misses
+    }
+
+    /// Whether a request of the session counts as a use of its keys. One without a session does.
+    @inline(__always)
+    func touchesKeys(_ session: SessionIndex?) -> Bool {
+        guard let session else { return true }
+        return connections[session].touchesKeys
     }
 
     // MARK: Transactions

@@ -11,6 +11,11 @@ extension LoopCore {
         if request[1].equalsIgnoringCase(text: "tracking") {
             return track(request, row: row, from: index, now: now)
         }
+        if request[1].equalsIgnoringCase(text: "no-touch"),
+            !services.connections[index].hasNoPendingReplies
+        {
+            return .wait(.replies)
+        }
         let query: NodeQuery?
         do throws(CommandError) {
             query = try clientQuery(request, index, now: now)
@@ -70,8 +75,8 @@ extension LoopCore {
             services.connections[index].changeClient { $0.isEvictionExempt = isExempt }
             services.connections.writer.ok()
         case "NO-TOUCH":
-            let touchesNothing = try isOn(request[2])
-            services.connections[index].changeClient { $0.touchesNothing = touchesNothing }
+            let touchesKeys = try !isOn(request[2])
+            services.connections[index].touchesKeys = touchesKeys
             services.connections.writer.ok()
         case "GETREDIR": services.connections.writer.integer(redirection(of: index))
         case "TRACKINGINFO": writeTrackingInfo(of: index)
@@ -436,8 +441,8 @@ extension LoopCore {
         if let client = services.connections[index].client {
             if client.isReadOnly { flags += "r" }
             if client.isEvictionExempt { flags += "e" }
-            if client.touchesNothing { flags += "T" }
         }
+        if !services.connections[index].touchesKeys { flags += "T" }
         if services.connections[index].isClosing { flags += "c" }
         return flags.isEmpty ? "N" : flags
     }

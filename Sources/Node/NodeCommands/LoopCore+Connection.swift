@@ -36,6 +36,8 @@ extension LoopCore {
         case .watch: return watch(request, row: row, from: index, now: now)
         case .backupShard, .backupRead, .backupWrite:
             return backUp(command, request, row: row, for: requester, now: now)
+        case .reset where !services.connections[index].touchesKeys:
+            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
         default: break
         }
         if let subscription = Subscription(command) {
@@ -202,6 +204,7 @@ extension LoopCore {
 
     private mutating func reset(_ index: SessionIndex) {
         services.connections[index].version = .two
+        services.connections[index].touchesKeys = true
         services.connections[index].changeClient { $0.reset() }
         if services.connections[index].isStandaloneClient {
             services.connections[index].database = services.cluster.plainDatabaseZero

@@ -220,6 +220,7 @@ extension Replicas {
             appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
         // What would have to wait has no final reply.
         context.mayWait = true
+        context.touchesKeys = services.touchesKeys(requester.session)
         let reply = services.connections.beginReply(to: requester)
         let isFinal = services.executor.dryRun(
             row, request, on: shards[shard].machine, &context, into: &services.connections.writer)
