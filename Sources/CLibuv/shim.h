@@ -67,6 +67,9 @@ static inline void martlet_keep_freed_memory(int byte_count) {
     mallopt(M_TRIM_THRESHOLD, byte_count);
 }
 
+/* Gives the free pages of all heaps back to the kernel. */
+static inline void martlet_release_free_memory(void) { malloc_trim(0); }
+
 /* The heap of the first thread grows by so much at a time. */
 static inline void martlet_grow_heap_by(int byte_count) { mallopt(M_TOP_PAD, byte_count); }
 

@@ -128,7 +128,30 @@ enum ObjectCommands {
             "MEMORY", "Commands about memory.",
             since: "4.0.0", group: .server, body: .help,
             [
+                Command(
+                    "MEMORY DOCTOR", "Says what is wrong with this node's memory, and what to do.",
+                    since: "4.0.0", group: .server, complexity: "O(1)", flags: [],
+                    tips:
+                        "nondeterministic_output request_policy:all_shards response_policy:special",
+                    body: .session(.memory)),
                 .help(of: "MEMORY", since: "4.0.0"),
+                Command(
+                    "MEMORY PURGE", "Gives this node's free memory back to the system.",
+                    since: "4.0.0", group: .server, complexity: "O(N) for N free blocks.",
+                    flags: [], tips: "request_policy:all_shards response_policy:all_succeeded",
+                    differs: "Answers at once; another thread does the work. Requests that need"
+                        + " memory may wait for that thread. The log says how long it took.",
+                    body: .session(.memory)),
+                Command(
+                    "MEMORY STATS", "Answers what this node's memory is used for.",
+                    since: "4.0.0", group: .server, complexity: "O(1)", flags: [],
+                    tips:
+                        "nondeterministic_output request_policy:all_shards response_policy:special",
+                    differs: "Counts all replicas on the node. `total.allocated` is the data, as"
+                        + " `used_memory` is; `replication.backlog` is the log entries in memory."
+                        + " `martlet.resident` is the process, `martlet.limit` is `maxmemory`."
+                        + " No figures on peaks, databases or the allocator.",
+                    body: .session(.memory)),
                 Command(
                     "MEMORY USAGE key [SAMPLES count]",
                     "Estimates how many bytes of memory a key takes, with its value.",

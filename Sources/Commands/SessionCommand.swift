@@ -28,6 +28,8 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case scripts
     case slowlog
     case latency
+    /// `MEMORY`, but for its subcommand on a key.
+    case memory
     case lolwut
     case multi
     case exec

@@ -12,6 +12,9 @@ package enum Heap {
     /// page with a system call for each; worth it where one thread allocates nearly everything.
     /// Called before other threads are made.
     package static func shareOneHeap() { martlet_share_one_heap() }
+
+    /// Gives all free pages back to the system, also those in the middle of a heap. Each heap is locked meanwhile.
+    package static func releaseFreeMemory() { martlet_release_free_memory() }
 }
 
 /// Asks the kernel for huge pages (2 MiB on most machines) as the heap of all threads grows. It gives them

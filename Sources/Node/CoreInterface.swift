@@ -114,6 +114,8 @@ package enum LoopEffect: Sendable {
     case snapshot(SnapshotRequest)
     /// Kept apart: a message is large, and every effect would be as large as it, to be copied in every turn.
     indirect case post(CoreMessage, to: CoreID)
+    /// Give the memory that the process has freed back to the system.
+    case releaseFreeMemory
     case log(LogLevel, String)
     case stop(StopReason)
 }

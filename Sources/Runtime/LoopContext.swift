@@ -19,6 +19,9 @@ struct LoopContext: Sendable {
     /// How many file descriptors the process can have.
     let descriptorCount: Int
     let shortage: DescriptorShortage
+    /// Taken before any loop has read its data.
+    let host = HostFacts.current()
+    let trimmer = HeapTrimmer()
     let clients = ConnectionPlaces()
     /// Connections to the peer listener that haven't proven the secret yet.
     let unprovenLinks = ConnectionPlaces()

@@ -303,6 +303,7 @@ final class LoopShell {
         case .disk(let request): perform(request, now: now)
         case .snapshot(let request): snapshots?.submit(request)
         case .post(let message, let target): post(message, to: target, now: now)
+        case .releaseFreeMemory: context.trimmer.start(log: context.configuration.log)
         case .log(let level, let text): context.log(level, text)
         case .stop(let reason): abandon(.stopped(reason))
         }

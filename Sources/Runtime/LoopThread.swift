@@ -164,7 +164,7 @@ struct LoopThread: Sendable {
         settings.allowsDebug = configuration.allowsDebug
         settings.password = configuration.password
         settings.serverVersion = configuration.serverVersion
-        settings.host = .current()
+        settings.host = context.host
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }
         let recovery: Journal.Recovery
         do throws(JournalError) {

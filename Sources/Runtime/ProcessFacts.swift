@@ -19,7 +19,8 @@ extension HostFacts {
             executable: String(
                 decoding: path.prefix(max(0, byteCount)).map { UInt8(bitPattern: $0) },
                 as: UTF8.self),
-            memoryByteCount: machineMemoryByteCount())
+            memoryByteCount: machineMemoryByteCount(),
+            startupByteCount: ProcessUsage.current()?.residentByteCount ?? 0)
     }
 
     private static func text<Field>(_ field: inout Field) -> String {

@@ -75,6 +75,8 @@ final class LoopRig {
     private(set) var received = SortedMap<ConnectionID, [UInt8]>()
     private(set) var closed: [ConnectionID] = []
     private(set) var log: [String] = []
+    /// How often the shell was asked to give free memory back.
+    private(set) var purgeCount = 0
     /// What the loops have told the home.
     private(set) var homePosts: [CoreMessage] = []
     /// For each turn of the first loop since ``startRecordingTurns()``, how far each group was applied.
@@ -215,6 +217,12 @@ final class LoopRig {
     /// Whether the process has no file descriptor left.
     func noteDescriptors(areUsedUp: Bool) {
         for core in cores { core.core.noteDescriptors(areUsedUp: areUsedUp) }
+    }
+
+    func noteResident(byteCount: Int) {
+        let usage = ProcessUsage(
+            residentByteCount: byteCount, userMicroseconds: 0, systemMicroseconds: 0)
+        for core in cores { core.core.processMeasured(usage) }
     }
 
     /// Whether the disk has no room for the write that it does now: the system's error number, or 0.
@@ -405,6 +413,7 @@ final class LoopRig {
             cores[target].core.received(message, from: .loop(loop), now: now)
         case .post(let message, .home): homePosts.append(message)
         case .log(_, let text): log.append(text)
+        case .releaseFreeMemory: purgeCount += 1
         case .pauseClient, .resumeClient, .frame, .tellWhenSent, .stop: break
         }
     }

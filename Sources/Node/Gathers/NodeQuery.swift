@@ -11,6 +11,9 @@ package enum NodeQuery: Sendable {
     case replicas(ReplicaWish)
     /// What `INFO` tells.
     case report(InfoWish)
+    /// The same figures, for `MEMORY STATS` and `MEMORY DOCTOR`.
+    case memoryStatistics
+    case memoryFindings
     /// Set the counts of `INFO` to 0.
     case resetStatistics
     case clientList(ClientFilter)

@@ -38,6 +38,7 @@ extension LoopCore {
             return takeReplicaEvents(now: now)
         case .flush: return `continue`(.flush(number), now: now)
         case .report(let wish): result = .report(report(withCalls: wish.takesCalls))
+        case .memoryStatistics, .memoryFindings: result = .report(report(withCalls: false))
         case .resetStatistics:
             resetStatistics()
             result = .done

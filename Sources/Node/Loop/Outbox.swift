@@ -37,6 +37,8 @@ struct Outbox: Sendable {
 
     mutating func log(_ level: LogLevel, _ text: String) { effects.append(.log(level, text)) }
 
+    mutating func releaseFreeMemory() { effects.append(.releaseFreeMemory) }
+
     mutating func post(_ message: CoreMessage, to core: CoreID) {
         effects.append(.post(message, to: core))
     }

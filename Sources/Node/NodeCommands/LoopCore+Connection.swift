@@ -31,6 +31,7 @@ extension LoopCore {
         case .scripts: return scripts(request, row: row, for: requester, now: now)
         case .slowlog: return slowlog(request, from: index, now: now)
         case .latency: return latency(request, from: index, now: now)
+        case .memory: return memory(request, from: index, now: now)
         case .cluster where !isStandaloneClient && isAboutKeysInSlot(request):
             return keysInSlot(request, from: index, now: now)
         case .watch: return watch(request, row: row, from: index, now: now)
@@ -85,7 +86,7 @@ extension LoopCore {
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
-            .pubsub, .monitor:
+            .pubsub, .monitor, .memory:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }

@@ -129,6 +129,10 @@ extension LoopCore {
         section.add("maxmemory_policy", replicas.memory.rules[wish.database].policy.rawValue)
         section.add("martlet_database_quota", replicas.memory.rules[wish.database].quota)
         section.add("mem_not_counted_for_evict", report.garbageByteCount)
+        if let fragmentation = MemoryReport(report, host: services.settings.host).fragmentation {
+            section.add("mem_fragmentation_ratio", fragmentation.ratio)
+            section.add("mem_fragmentation_bytes", fragmentation.byteCount)
+        }
         section.add("mem_clients_normal", report.clientByteCount)
         section.add("lazyfree_pending_objects", report.garbageCount)
         return section
@@ -270,7 +274,7 @@ extension LoopCore {
     // MARK: Numbers as Redis writes them
 
     /// `1.50M`.
-    private static func human(_ byteCount: Int) -> String {
+    static func human(_ byteCount: Int) -> String {
         var unit = 1
         for name in ["B", "K", "M", "G", "T"] {
             if byteCount < unit * 1024 || name == "T" {
@@ -284,7 +288,7 @@ extension LoopCore {
     private static func kilobytes(_ byteCount: Int) -> String { hundredths(byteCount, 1024) }
 
     /// `value / unit` with two digits behind the point.
-    private static func hundredths(_ value: Int, _ unit: Int) -> String {
+    static func hundredths(_ value: Int, _ unit: Int) -> String {
         let rest = value % unit * 100 / unit
         return "\(value / unit).\(rest < 10 ? "0" : "")\(rest)"
     }

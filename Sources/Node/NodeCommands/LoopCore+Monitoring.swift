@@ -3,7 +3,7 @@ import Consensus
 import Primitives
 import RESP
 
-/// `SLOWLOG`, `LATENCY` and `LOLWUT`: what was measured on all loops of this node.
+/// `SLOWLOG`, `LATENCY`, `MEMORY` and `LOLWUT`: what was measured on all loops of this node.
 extension LoopCore {
     mutating func slowlog(
         _ request: borrowing Request, from index: SessionIndex, now: Moment
@@ -51,6 +51,23 @@ extension LoopCore {
         }
     }
 
+    mutating func memory(
+        _ request: borrowing Request, from index: SessionIndex, now: Moment
+    ) -> Disposition {
+        switch text(request[1]).uppercased() {
+        case "STATS": return run(.memoryStatistics, for: index, now: now)
+        case "DOCTOR": return run(.memoryFindings, for: index, now: now)
+        default:
+            // What the client has deleted before is to be given back too.
+            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+            services.outbox.releaseFreeMemory()
+            let reply = services.connections.beginReply(to: Requester(index))
+            services.connections.writer.ok()
+            services.endReply(reply)
+            return .executed
+        }
+    }
+
     /// Sets the counts of `INFO` to 0.
     mutating func resetStatistics() {
         administration.baseline = counters
@@ -74,6 +91,12 @@ extension LoopCore {
             services.connections.writer.integer(min(count, administration.parameters.slowLogCount))
         case (.report(let wish), .report(let report)):
             services.connections.writer.verbatim(info(wish, report))
+        case (.memoryStatistics, .report(let report)):
+            let memory = MemoryReport(report, host: services.settings.host)
+            memory.writeStatistics(into: &services.connections.writer)
+        case (.memoryFindings, .report(let report)):
+            let memory = MemoryReport(report, host: services.settings.host)
+            services.connections.writer.verbatim(memory.findingsText)
         case (.slowLog(let count), .slowEntries(let entries)): write(entries, count: count)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
         case (.histograms(let names), .calls(let calls)): writeHistograms(calls, of: names)
@@ -312,8 +335,14 @@ package struct HostFacts: Sendable {
     package var system: String
     package var executable: String
     package var memoryByteCount: Int
+    /// The process's resident size before it had read any data.
+    package var startupByteCount: Int
 
-    package init(processID: Int, system: String, executable: String, memoryByteCount: Int) {
+    package init(
+        processID: Int, system: String, executable: String, memoryByteCount: Int,
+        startupByteCount: Int
+    ) {
+        self.startupByteCount = startupByteCount
         self.processID = processID
         self.system = system
         self.executable = executable

@@ -31,6 +31,8 @@ package struct LoopReport: Sendable {
     var keyspaceByteCount = 0
     /// The same, and what they take in tables: what ``memoryLimit`` is for.
     var memoryByteCount = 0
+    /// Of all replicas: their keys, their scripts, and the entries that their logs hold in memory.
+    var (replicaKeyCount, scriptByteCount, entryByteCount) = (0, 0, 0)
     /// Of the whole node, see ``MemoryWatch/limit``; every loop reports the same.
     var memoryLimit = 0
     /// What of ``memoryByteCount`` was removed and is still to be freed, and how many values and tables that is.
@@ -109,6 +111,9 @@ package struct LoopReport: Sendable {
         statistics.forwardRefusals += other.statistics.forwardRefusals
         keyspaceByteCount += other.keyspaceByteCount
         memoryByteCount += other.memoryByteCount
+        replicaKeyCount += other.replicaKeyCount
+        scriptByteCount += other.scriptByteCount
+        entryByteCount += other.entryByteCount
         memoryLimit = max(memoryLimit, other.memoryLimit)
         garbageByteCount += other.garbageByteCount
         garbageCount += other.garbageCount

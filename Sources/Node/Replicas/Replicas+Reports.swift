@@ -82,6 +82,9 @@ extension Replicas {
             report.keyspaceByteCount += shards[shard].machine.keyspaceByteCount
             report.memoryByteCount += shards[shard].machine.memoryByteCount
             let scripts = shards[shard].machine.scripts
+            report.replicaKeyCount += shards[shard].machine.keyCount
+            report.scriptByteCount += scripts.byteCount
+            report.entryByteCount += shards[shard].heldByteCount
             report.noteScripts(
                 scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
             if !shards[shard].machine.isReady { report.isLoading = true }

@@ -1,0 +1,36 @@
+import EventLoop
+import Node
+import Primitives
+import Synchronization
+
+/// Gives free memory back to the system (`MEMORY PURGE`), on a thread of its own.
+///
+/// A loop goes on meanwhile, until it needs a block from the heap that the allocator has locked for this. So the thread
+/// has the usual priority.
+final class HeapTrimmer: Sendable {
+    private let isRunning = Atomic(false)
+
+    /// Begins, unless it is under way. Logs the outcome if it is a megabyte or more.
+    func start(log: @escaping @Sendable (LogLevel, String) -> Void) {
+        guard !isRunning.exchange(true, ordering: .relaxed) else { return }
+        do throws(SystemError) {
+            try WorkerThread(name: "trim") {
+                self.trim(log: log)
+                self.isRunning.store(false, ordering: .relaxed)
+            }.detach()
+        } catch {
+            isRunning.store(false, ordering: .relaxed)
+            log(.warning, "MEMORY PURGE can't begin: \(error)")
+        }
+    }
+
+    private func trim(log: (LogLevel, String) -> Void) {
+        let (before, start) = (ProcessUsage.current(), SystemClock.now().boot)
+        Heap.releaseFreeMemory()
+        let milliseconds = SystemClock.now().boot.milliseconds(since: start)
+        guard let before, let after = ProcessUsage.current() else { return }
+        let megabytes = (before.residentByteCount - after.residentByteCount) >> 20
+        guard megabytes > 0 else { return }
+        log(.info, "MEMORY PURGE gave \(megabytes) MB back to the system in \(milliseconds) ms")
+    }
+}

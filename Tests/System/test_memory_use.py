@@ -1,0 +1,72 @@
+#!/usr/bin/env python3
+"""The default limit of memory, and what MEMORY tells and does in a real process."""
+import pathlib
+import re
+from typing import Any
+
+from harness import LocalCluster, Suite, cluster, wait_until
+
+suite = Suite("memory use")
+
+
+def plain(nodes: LocalCluster, protocol: int = 2) -> Any:
+    import redis
+    return redis.Redis(port=nodes.nodes[0]["plain_port"], protocol=protocol)
+
+
+def log(nodes: LocalCluster) -> str:
+    return (pathlib.Path(nodes.nodes[0]["dir"]) / "node.log").read_text()
+
+
+@suite.test
+def default_limit(nodes: LocalCluster) -> None:
+    """a node limits its data by the machine's memory, and the nodes of a local cluster share that"""
+    shared = plain(nodes).info("memory")["maxmemory"]
+    with cluster(1) as alone:
+        whole = plain(alone).info("memory")
+    assert 0 < whole["maxmemory"] <= 0.75 * whole["total_system_memory"], whole
+    assert 0 < shared <= whole["maxmemory"] / 3, (shared, whole)
+    with cluster(1, ["limits.max-memory=0"]) as unlimited:
+        assert "the data may take any amount of memory, by limits.max-memory" in log(unlimited)
+        assert plain(unlimited).info("memory")["maxmemory"] == 0
+
+
+@suite.test
+def statistics(nodes: LocalCluster) -> None:
+    """redis-py reads MEMORY STATS in both protocols"""
+    plain(nodes).set("key", "v" * 100_000)
+    wait_until(lambda: plain(nodes).memory_stats()["keys.count"] == 1, 10, "the node has applied the write")
+    for protocol in (2, 3):
+        stats = plain(nodes, protocol).memory_stats()
+        assert 100_000 < stats["dataset.bytes"] <= stats["total.allocated"], stats
+        assert stats["startup.allocated"] > 1 << 20 and float(stats["fragmentation"]) > 0.5, stats
+
+
+@suite.test
+def purge(nodes: LocalCluster) -> None:
+    """after most keys are deleted, MEMORY DOCTOR advises MEMORY PURGE, and that makes the process smaller"""
+    client = plain(nodes)
+
+    def resident() -> int:
+        return int(client.info("memory")["used_memory_rss"])
+
+    # The keys that stay keep the heap from shrinking at its end.
+    for number in range(200):
+        client.setrange(f"large{number}", 1 << 20, "x")
+    client.delete(*(f"large{number}" for number in range(200) if number % 20 != 19))
+    wait_until(lambda: b"try MEMORY PURGE" in client.execute_command("MEMORY", "DOCTOR"), 10, "the advice")
+    before = resident()
+    assert client.memory_purge()
+    wait_until(lambda: resident() < before - (100 << 20), 10, "the process is smaller")
+    wait_until(lambda: re.search(r"MEMORY PURGE gave \d+ MB back", log(nodes)), 10, "the log says so")
+
+
+def main() -> None:
+    with cluster(3) as nodes:
+        nodes.wait_ready()
+        suite.check_all(nodes)
+    suite.end()
+
+
+if __name__ == "__main__":
+    main()
