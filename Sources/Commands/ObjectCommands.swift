@@ -149,7 +149,8 @@ enum ObjectCommands {
                         "nondeterministic_output request_policy:all_shards response_policy:special",
                     differs: "Counts all replicas on the node. `total.allocated` is the data, as"
                         + " `used_memory` is; `replication.backlog` is the log entries in memory."
-                        + " `martlet.resident` is the process, `martlet.limit` is `maxmemory`."
+                        + " `martlet.resident` is the process, `martlet.limit` is `maxmemory`,"
+                        + " `martlet.obtainable` what is free or can be evicted."
                         + " No figures on peaks, databases or the allocator.",
                     body: .session(.memory)),
                 Command(

@@ -266,14 +266,15 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: 5)
         try world.startAll()
         world.run(milliseconds: 15_000)
-        func use(_ percent: Int, isRefusing: Bool = false) {
+        func use(_ percent: Int, isRefusing: Bool = false, obtainable: Int = 0) {
             world.act(on: 1) {
                 $0.received(
                     .condition(
                         diskMilliseconds: 1,
                         memory: MemoryUse(
                             usedByteCount: percent << 10, limitByteCount: 100 << 10,
-                            isRefusing: isRefusing)), from: .loop(0), now: $1, into: &$2)
+                            isRefusing: isRefusing, obtainableByteCount: obtainable << 10)),
+                    from: .loop(0), now: $1, into: &$2)
             }
             world.run(milliseconds: 1500)
         }
@@ -304,6 +305,15 @@ import Topology
             warnings().count == 3 && warnings()[0].hasSuffix("writes that need more are refused"))
         use(50)
         #expect(warnings() == [])
+        for other in [0, 2] {
+            let node = try #require(world.node(other))
+            world.act(on: 1) { $0.linkUp(node, applyLevel: ApplyLevel.newest, now: $1, into: &$2) }
+        }
+        // A full cache is well, until little of it can be evicted.
+        use(101, obtainable: 60)
+        #expect(warnings() == [])
+        use(100, obtainable: 5)
+        #expect(warnings().count == 3 && warnings()[0].hasSuffix("takes 100 % of what it may"))
     }
 
     @Test("hands over what it leads before it stops") func draining() throws {

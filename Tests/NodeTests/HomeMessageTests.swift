@@ -99,6 +99,22 @@ import Topology
                 == .reports([Self.report]))
     }
 
+    @Test("tell of evictions behind all that earlier releases read") func evictions() throws {
+        var activity = Self.activity
+        (activity.hitRate, activity.missRate, activity.evictionRate) = (1, 2, 3)
+        let condition = HomeMessage.condition(
+            [NodeDelay(node: NodeID(5), milliseconds: 9)], isSlow: false,
+            memory: MemoryUse(usedByteCount: 1024, limitByteCount: 1024, obtainableByteCount: 700))
+        let ends: [(HomeMessage, [UInt8])] = [
+            (.activity(activity), [1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0]),
+            (condition, [188, 2, 0, 0, 0, 0, 0, 0]),
+        ]
+        for (message, end) in ends {
+            #expect(message.encode() == message.encode(for: ApplyLevel.eviction - 1) + end)
+            #expect(try HomeMessage(decoding: message.encode()) == message)
+        }
+    }
+
     @Test("are refused when cut short", arguments: messages)
     func truncation(message: HomeMessage, _: String) {
         if case .gossip = message { return }

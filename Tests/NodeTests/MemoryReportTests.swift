@@ -1,5 +1,6 @@
 import Primitives
 import Testing
+import Topology
 
 @testable import Node
 
@@ -56,6 +57,41 @@ import Testing
         #expect(rig.purgeCount == 0)
         #expect(rig.run([["MEMORY", "PURGE"]], on: client) == "+OK\r\n")
         #expect(rig.purgeCount == 1)
+    }
+
+    @Test(
+        "a full node is well if it evicts, and says so in all places",
+        arguments: ["allkeys-lru", "noeviction"])
+    func fullCache(policy: String) throws {
+        let evicts = policy != "noeviction"
+        let rig = try LoopRig { $0.limits.memoryByteCount = 200_000 }
+        rig.found(parameters: [ParameterValue("maxmemory-policy", policy)])
+        let level = NodeLevel(node: LoopRig.node, level: ApplyLevel.newest)
+        rig.post(.proposeDirectory(.setLevels([level])), to: 0)
+        rig.advance(milliseconds: 200)
+        let client = rig.connect()
+        for number in 0..<300 {
+            _ = rig.run(
+                [["SET", "k\(number)", String(repeating: "v", count: 1000)], ["GET", "none"]],
+                on: client)
+            rig.advance(milliseconds: 10)
+        }
+        var (use, activity) = (MemoryUse(), LoopActivity())
+        for message in rig.homePosts {
+            if case .condition(_, let memory) = message { use = memory }
+            if case .activity(let last) = message { activity = last }
+        }
+        #expect(use.percent >= 90 && use.isScarce != evicts, "\(use)")
+        #expect((activity.evictionRate > 50) == evicts)
+        #expect(activity.missRate > 50 && activity.hitRate == 0)
+        let samples = rig.metrics().split(separator: "\n").map { $0.split(separator: " ") }
+        func metric(_ name: String) throws -> Int {
+            try #require(samples.first { $0[0] == "martlet_\(name)" }.flatMap { Int($0[1]) })
+        }
+        #expect(try (metric("evicted_keys_total") > 90) == evicts)
+        #expect(try (metric("evicted_bytes_total") > 90_000) == evicts)
+        #expect(try (metric("obtainable_memory_bytes") > 100_000) == evicts)
+        #expect(rig.run([["MEMORY", "DOCTOR"]], on: client).contains("nearly full") != evicts)
     }
 
     @Test("DOCTOR names each finding, and only that") func findings() {

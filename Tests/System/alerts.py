@@ -35,6 +35,8 @@ CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletMemoryFull": {"martlet_used_memory_bytes": Value(80, 80), "martlet_max_memory_bytes": Value(0, 70),
                           "martlet_memory_refusals_total": Rise(0, 0)},
     "MartletMemoryFills": {"martlet_used_memory_bytes": Value(80, 95), "martlet_max_memory_bytes": Value(100, 100)},
+    # A few writes wait in each burst.
+    "MartletWritesWaitForMemory": {"martlet_memory_waits_total": Rise(5, 600)},
     "MartletSlowDisk": {f'{BUCKETS}{{le="0.065"}}': Rise(100, 0), f'{BUCKETS}{{le="1"}}': Rise(100, 100),
                         f'{BUCKETS}{{le="+Inf"}}': Rise(100, 100)},
     "MartletReplicaBehind": {'martlet_replication_lag_entries{node="b"}': Value(9, 20_000)},
@@ -45,6 +47,11 @@ CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletDescriptorsRunOut": {'process_open_fds{job="martlet"}': Value(9, 95),
                                  'process_max_fds{job="martlet"}': Value(100, 100)},
 }
+# A cache is full all the time. It raises these alerts only while too little of it can be evicted.
+FULL_CACHE: dict[str, Value | Rise] = {
+    "martlet_used_memory_bytes": Value(101, 101), "martlet_max_memory_bytes": Value(100, 100),
+    "martlet_obtainable_memory_bytes": Value(60, 0)}
+CACHE_CASES = [("MartletMemoryFull", FULL_CACHE), ("MartletMemoryFills", FULL_CACHE)]
 
 
 def samples(series: Value | Rise) -> str:
@@ -62,7 +69,7 @@ def samples(series: Value | Rise) -> str:
 def write_tests(rules: pathlib.Path, path: pathlib.Path) -> None:
     """Writes what `promtool test rules` reads: each alert fires, lasts as long as its cause, and ends."""
     tests = []
-    for name, series in CASES.items():
+    for name, series in [*CASES.items(), *CACHE_CASES]:
         firing = f'count(ALERTS{{alertname="{name}", alertstate="firing"}}) or vector(0)'
         moments = ((WELL - 1, 0), (WELL + 30, 1), (WELL + WRONG - 1, 1), (WELL + WRONG + AFTER - 1, 0))
         tests.append({

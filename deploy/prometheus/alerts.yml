@@ -73,24 +73,39 @@ groups:
 
       - alert: MartletMemoryFull
         expr: >-
-          martlet_used_memory_bytes >= (martlet_max_memory_bytes > 0) or increase(martlet_memory_refusals_total[5m]) > 0
+          (martlet_used_memory_bytes >= (martlet_max_memory_bytes > 0) unless martlet_obtainable_memory_bytes > 0)
+          or increase(martlet_memory_refusals_total[5m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses writes for lack of memory"
           description: >-
             Writes that need more memory are answered with OOM; reads and deletions go on. martlet cluster status names
-            the full servers, and the setting that limits them. Delete keys or let them expire, or raise the limit if the
-            machine has the memory.
+            the full servers, and the setting that limits them. Delete keys or let them expire, choose a maxmemory-policy
+            that evicts keys, or raise the limit if the machine has the memory.
 
+      # A full cache is well while it can evict keys.
       - alert: MartletMemoryFills
-        expr: martlet_used_memory_bytes / (martlet_max_memory_bytes > 0) > 0.9
+        expr: >-
+          martlet_used_memory_bytes / (martlet_max_memory_bytes > 0) > 0.9
+          unless martlet_obtainable_memory_bytes > martlet_max_memory_bytes / 10
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The data of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory"
           description: >-
-            When it takes all that maxmemory or limits.max-memory allows, writes are refused. Delete keys or let them
-            expire, or raise the limit if the machine has the memory.
+            Too little of it can be evicted. When it takes all that maxmemory or limits.max-memory allows, writes are
+            refused. Delete keys or let them expire, choose a maxmemory-policy that evicts keys, or raise the limit if the
+            machine has the memory.
+
+      - alert: MartletWritesWaitForMemory
+        expr: rate(martlet_memory_waits_total[2m]) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes on {{ $labels.instance }} have waited for evictions for 15 minutes"
+          description: >-
+            Keys come faster than others are evicted, so writes take longer. Raise maxmemory if the machine has the memory,
+            write less at once, or see whether a server is slow: each eviction waits for the disks of most servers.
 
       - alert: MartletSlowDisk
         expr: >-

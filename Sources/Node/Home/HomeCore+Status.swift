@@ -63,7 +63,7 @@ extension HomeCore {
             }
         }
         return uses.filter(\.use.isScarce).map { node, use in
-            use.percent >= 100 || isRefusing
+            use.isFull || isRefusing
                 ? "the memory of node \(label(node)) is full: writes that need more are refused"
                 : "the memory of node \(label(node)) is nearly full: its data takes \(use.percent) % of what it may"
         }

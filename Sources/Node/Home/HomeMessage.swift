@@ -105,9 +105,12 @@ package enum HomeMessage: Equatable, Sendable {
                 bytes.append(littleEndian: delay.node.rawValue)
                 bytes.append(littleEndian: UInt32(clamping: delay.milliseconds))
             }
+            if let memory, level >= ApplyLevel.eviction {
+                bytes.append(littleEndian: UInt64(clamping: memory.obtainableByteCount))
+            }
         case .activity(let activity):
             bytes.append(Kind.activity.rawValue)
-            activity.encode(into: &bytes)
+            activity.encode(for: level, into: &bytes)
         case .goOn(let lost):
             bytes.append(Kind.goOn.rawValue)
             bytes.append(littleEndian: UInt16(lost.count))
@@ -170,7 +173,11 @@ package enum HomeMessage: Equatable, Sendable {
                 let delay = Int(try reader.read(UInt32.self, "delay"))
                 delays.append(NodeDelay(node: node, milliseconds: delay))
             }
-            let memory = Self.takeMemory(from: &delays)
+            var memory = Self.takeMemory(from: &delays)
+            if memory != nil, !reader.isAtEnd {
+                let byteCount = try reader.read(UInt64.self, "obtainable memory")
+                memory?.obtainableByteCount = Int(clamping: byteCount)
+            }
             self = .condition(delays, isSlow: isSlow, memory: memory)
         case .activity: self = .activity(try NodeActivity(reading: &reader))
         case .goOn:

@@ -17,6 +17,10 @@ package struct NodeActivity: Equatable, Sendable {
     package var slowCommands: [SlowCommand] = []
     /// Of the shards that it leads.
     package var busyKeys = BusyKeys()
+    /// Keys that reads found, keys that they didn't, and keys that were evicted; each a second. 0 from earlier releases.
+    package var hitRate = 0
+    package var missRate = 0
+    package var evictionRate = 0
 
     package init() {}
 }
@@ -49,6 +53,7 @@ package struct SlowCommand: Equatable, Sendable {
 package struct LoopActivity: Sendable {
     var requestRate = 0
     var failureRate = 0
+    var (hitRate, missRate, evictionRate) = (0, 0, 0)
     var commitLatency = LatencyHistogram()
     var slowCommands: [SlowCommand] = []
     var busyKeys = BusyKeys()
@@ -66,6 +71,9 @@ extension NodeActivity {
         for loop in loops {
             requestRate += loop.requestRate
             failureRate += loop.failureRate
+            hitRate += loop.hitRate
+            missRate += loop.missRate
+            evictionRate += loop.evictionRate
             latency.add(loop.commitLatency)
             slowCommands += loop.slowCommands
         }
@@ -77,7 +85,7 @@ extension NodeActivity {
         slowCommands.keepSlowest(Self.slowCommandLimit)
     }
 
-    func encode(into bytes: inout [UInt8]) {
+    func encode(for level: UInt16, into bytes: inout [UInt8]) {
         for number in [requestRate, failureRate, typicalMicroseconds, longMicroseconds] {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
@@ -92,6 +100,10 @@ extension NodeActivity {
             bytes.append(sized: command.client)
         }
         busyKeys.encode(into: &bytes)
+        guard level >= ApplyLevel.eviction else { return }
+        for number in [hitRate, missRate, evictionRate] {
+            bytes.append(littleEndian: UInt32(clamping: number))
+        }
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -110,6 +122,10 @@ extension NodeActivity {
                     client: try reader.readText("client")))
         }
         busyKeys = try BusyKeys(reading: &reader)
+        guard !reader.isAtEnd else { return }
+        hitRate = Int(try reader.read(UInt32.self, "hits"))
+        missRate = Int(try reader.read(UInt32.self, "misses"))
+        evictionRate = Int(try reader.read(UInt32.self, "evictions"))
     }
 }
 

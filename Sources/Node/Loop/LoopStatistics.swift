@@ -107,15 +107,16 @@ package struct LoopStatistics: Equatable, Sendable {
 /// How much a loop does in a second, measured over about the last one.
 struct ServiceRates: Sendable {
     private var measuredAt = Instant.zero
-    private var commands = 0
-    private var inputByteCount = 0
-    private var outputByteCount = 0
-    private var failures = 0
+    /// The counts at that time.
+    private var last = LoopStatistics()
     private(set) var commandsPerSecond = 0
     /// Rounded up, so that none is lost.
     private(set) var failuresPerSecond = 0
     private(set) var inputBytesPerSecond = 0
     private(set) var outputBytesPerSecond = 0
+    private(set) var hitsPerSecond = 0
+    private(set) var missesPerSecond = 0
+    private(set) var evictionsPerSecond = 0
 
     /// - Returns: Whether a second was over, and has been measured.
     mutating func measure(_ statistics: LoopStatistics, now: Instant) -> Bool {
@@ -125,16 +126,16 @@ struct ServiceRates: Sendable {
         func rate(_ present: Int, _ past: Int) -> Int {
             isFirst ? 0 : (present - past) * 1000 / elapsed
         }
-        commandsPerSecond = rate(statistics.commands, commands)
-        let newFailures = statistics.failures - failures
+        commandsPerSecond = rate(statistics.commands, last.commands)
+        let newFailures = statistics.failures - last.failures
         failuresPerSecond = isFirst ? 0 : (newFailures * 1000 + elapsed - 1) / elapsed
-        inputBytesPerSecond = rate(statistics.inputByteCount, inputByteCount)
-        outputBytesPerSecond = rate(statistics.outputByteCount, outputByteCount)
+        inputBytesPerSecond = rate(statistics.inputByteCount, last.inputByteCount)
+        outputBytesPerSecond = rate(statistics.outputByteCount, last.outputByteCount)
+        hitsPerSecond = rate(statistics.keyspaceHits, last.keyspaceHits)
+        missesPerSecond = rate(statistics.keyspaceMisses, last.keyspaceMisses)
+        evictionsPerSecond = rate(statistics.evictedKeys, last.evictedKeys)
         measuredAt = now
-        commands = statistics.commands
-        failures = statistics.failures
-        inputByteCount = statistics.inputByteCount
-        outputByteCount = statistics.outputByteCount
+        last = statistics
         return true
     }
 }

@@ -201,7 +201,7 @@ extension Replicas {
             usedByteCount: memory.own.used, limitByteCount: memory.limit,
             isRefusing: memory.refusedAt.map {
                 now.milliseconds(since: $0) < refusalMilliseconds
-            } ?? false)
+            } ?? false, obtainableByteCount: min(memory.obtainable, memory.limit))
     }
 
     /// Logs when a tenth of the memory is left or can be evicted, in time to do something, and when there is more again.

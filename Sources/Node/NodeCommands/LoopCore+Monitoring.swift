@@ -301,6 +301,9 @@ extension LoopCore {
         var activity = LoopActivity()
         activity.requestRate = administration.rates.commandsPerSecond
         activity.failureRate = administration.rates.failuresPerSecond
+        activity.hitRate = administration.rates.hitsPerSecond
+        activity.missRate = administration.rates.missesPerSecond
+        activity.evictionRate = administration.rates.evictionsPerSecond
         activity.commitLatency = replicas.commitLatency.since(administration.reportedLatency)
         administration.reportedLatency = replicas.commitLatency
         let limit = NodeActivity.slowCommandLimit

@@ -35,6 +35,8 @@ package struct LoopReport: Sendable {
     var (replicaKeyCount, scriptByteCount, entryByteCount) = (0, 0, 0)
     /// Of the whole node, see ``MemoryWatch/limit``; every loop reports the same.
     var memoryLimit = 0
+    /// See ``MemoryUse/obtainableByteCount``.
+    var obtainableByteCount = 0
     /// What of ``memoryByteCount`` was removed and is still to be freed, and how many values and tables that is.
     var garbageByteCount = 0
     var garbageCount = 0
@@ -114,6 +116,7 @@ package struct LoopReport: Sendable {
         replicaKeyCount += other.replicaKeyCount
         scriptByteCount += other.scriptByteCount
         entryByteCount += other.entryByteCount
+        obtainableByteCount = max(obtainableByteCount, other.obtainableByteCount)
         memoryLimit = max(memoryLimit, other.memoryLimit)
         garbageByteCount += other.garbageByteCount
         garbageCount += other.garbageCount

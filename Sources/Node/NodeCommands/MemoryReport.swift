@@ -37,6 +37,7 @@ struct MemoryReport {
             ("overhead.total", total - dataset), ("keys.count", report.replicaKeyCount),
             ("keys.bytes-per-key", report.replicaKeyCount > 0 ? total / report.replicaKeyCount : 0),
             ("dataset.bytes", dataset), ("martlet.limit", report.memoryLimit),
+            ("martlet.obtainable", report.obtainableByteCount),
         ]
         var ratios = [("dataset.percentage", LoopCore.hundredths(dataset * 100, max(1, total)))]
         if let host { counts.append(("startup.allocated", host.startupByteCount)) }
@@ -69,7 +70,8 @@ struct MemoryReport {
 
     private var fullness: String? {
         let use = MemoryUse(
-            usedByteCount: report.memoryByteCount, limitByteCount: report.memoryLimit)
+            usedByteCount: report.memoryByteCount, limitByteCount: report.memoryLimit,
+            obtainableByteCount: report.obtainableByteCount)
         guard use.isScarce else { return nil }
         return "Memory is nearly full, and too little can be evicted. At the limit, writes that "
             + "need more are refused. Delete keys, raise maxmemory, or choose a maxmemory-policy "

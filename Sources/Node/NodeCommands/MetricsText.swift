@@ -21,6 +21,7 @@ package enum MetricsText {
         addConsensus(report, to: &page)
         addClients(report, to: &page)
         addStorage(report, to: &page)
+        addEviction(report, to: &page)
         add(node, to: &page)
         return page.text
     }
@@ -137,6 +138,24 @@ package enum MetricsText {
         page.counter("turns_over_5ms_total", statistics.longTurns, "Turns of a loop over 5 ms.")
     }
 
+    private static func addEviction(_ report: LoopReport, to page: inout MetricsPage) {
+        let statistics = report.statistics
+        page.counter(
+            "evicted_keys_total", statistics.evictedKeys,
+            "Keys removed to make room, from shards led here.")
+        page.counter("evicted_bytes_total", statistics.evictedByteCount, "Memory that they took.")
+        page.counter(
+            "memory_waits_total", statistics.memoryWaits,
+            "Times that a client's write had to wait for room in memory.")
+        page.gauge(
+            "obtainable_memory_bytes", report.obtainableByteCount,
+            "Memory within the limit that is free, or can be freed by evicting keys; 0 without a limit."
+        )
+        page.gauge(
+            "unfreed_memory_bytes", report.garbageByteCount,
+            "Used memory of keys that were removed, which is still to be freed.")
+    }
+
     private static func addStorage(_ report: LoopReport, to page: inout MetricsPage) {
         let statistics = report.statistics
         page.metric(
@@ -155,7 +174,7 @@ package enum MetricsText {
             "Memory that the data of all replicas takes.")
         page.gauge(
             "max_memory_bytes", report.memoryLimit,
-            "How much it may take before writes are refused; 0: no limit.")
+            "How much it may take before keys are evicted or writes refused; 0: no limit.")
         page.gauge("journal_segments", report.segmentCount, "Files of the log.")
         page.counter("snapshots_taken_total", statistics.snapshotsTaken, "Snapshots taken.")
         page.counter(

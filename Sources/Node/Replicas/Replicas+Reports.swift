@@ -99,6 +99,7 @@ extension Replicas {
             report.memoryByteCount += shards[shard].machine.garbageByteCount
         }
         report.memoryLimit = memory.limit
+        report.obtainableByteCount = min(memory.obtainable, memory.limit)
         report.queues.diskRequestCount = requestsUnderWay.count
         report.commitLatency = commitLatency
         report.diskLatency = diskLatency

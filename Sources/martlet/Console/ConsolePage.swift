@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-SG+4TnEEYbxxn69d6EUSd5nx6m5z7TMtxkkK/foaHDg='; style-src 'sha256-0hKTctkzDc15D9vVnnflCDhmaH71ZiZsxE3a/7lUoww='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-VFWxy+0SiPNyJ5nXjkxaR0cshrOfYnPWTW1qbteHNJ4='; style-src 'sha256-0hKTctkzDc15D9vVnnflCDhmaH71ZiZsxE3a/7lUoww='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -241,27 +241,31 @@ function showNodes() {
     const lags = copies.map(shard => shard.replicas.find(replica => replica.node === node.id).lag ?? 0);
     const [state, color] = STATES[node.state] ?? [node.state, ""];
     const disk = { full: "disk is full", hung: "disk hangs" }[node.disk];
-    const { requests, long, free } = node.activity ?? {};
+    const { requests, long, free, hits, misses, evictions } = node.activity ?? {};
     return [
       node.id === topology.node ? make("span", "", nodeName(node.id)) : consoleOf(node),
       make("span", disk ? "critical" : color, disk ?? state),
       format(topology.shards.filter(shard => shard.leader === node.id).length), format(copies.length),
       requests === undefined ? "–" : format(requests), long ? duration(long) : "–",
-      color === "critical" ? "–" : format(Math.max(0, ...lags)), memory(node), free === undefined ? "–" : size(free),
+      color === "critical" ? "–" : format(Math.max(0, ...lags)), memory(node),
+      evictions === undefined ? "–" : format(evictions),
+      hits || misses ? `${(100 * hits / (hits + misses)).toFixed(1)} %` : "–", free === undefined ? "–" : size(free),
     ];
   });
-  show("nodes", rows.map(row => row.map(cell => cell.textContent ?? cell)), () => [
+  show("nodes", rows.map(row => row.map(cell => cell.outerHTML ?? cell)), () => [
     make("h2", "", "Nodes"),
     table([["Node", "name"], ["State", ""], ["Leads shards", "number"], ["Has copies", "number wide"],
            ["Requests a second", "number"], ["99 of 100 writes within", "number wide"],
-           ["Entries behind", "number wide"], ["Data in memory", "number"], ["Free on disk", "number wide"]], rows),
+           ["Entries behind", "number wide"], ["Data in memory", "number"], ["Evictions a second", "number wide"],
+           ["Hit ratio", "number wide"], ["Free on disk", "number wide"]], rows),
   ]);
 }
 
 function memory({ memory }) {
   if (!memory) return "–";
   if (!memory.limit) return size(memory.used);
-  const share = memory.used / memory.limit;
+  // A full cache is well while it can evict.
+  const share = Math.min(memory.used, memory.limit - (memory.obtainable ?? 0)) / memory.limit;
   return make("span", share >= 1 ? "critical" : share >= 0.9 ? "warning" : "",
               `${size(memory.used)} of ${size(memory.limit)}`);
 }

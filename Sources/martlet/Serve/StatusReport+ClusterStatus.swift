@@ -25,7 +25,8 @@ extension StatusReport {
                     memory: node.memory.map { use in
                         Memory(
                             used: use.usedByteCount,
-                            limit: use.limitByteCount > 0 ? use.limitByteCount : nil)
+                            limit: use.limitByteCount > 0 ? use.limitByteCount : nil,
+                            obtainable: use.limitByteCount > 0 ? use.obtainableByteCount : nil)
                     }, level: node.level.map { Int($0) })
             },
             directory: status.directory.map(Shard.init), shards: status.shards.map(Shard.init),
@@ -92,7 +93,8 @@ extension StatusReport.Activity {
             requests: activity.requestRate, failures: activity.failureRate,
             typical: activity.typicalMicroseconds, long: activity.longMicroseconds,
             free: isMeasured ? activity.freeByteCount : nil,
-            size: isMeasured ? activity.diskByteCount : nil)
+            size: isMeasured ? activity.diskByteCount : nil, hits: activity.hitRate,
+            misses: activity.missRate, evictions: activity.evictionRate)
     }
 }
 

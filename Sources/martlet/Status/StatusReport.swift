@@ -51,6 +51,8 @@ struct StatusReport: Codable, Equatable, Sendable {
     struct Memory: Codable, Equatable, Sendable {
         var used: Int
         var limit: Int?
+        /// What is free, or can be freed by evicting keys; absent without a limit.
+        var obtainable: Int?
     }
 
     /// What a node does for clients, over about the last second.
@@ -64,6 +66,10 @@ struct StatusReport: Codable, Equatable, Sendable {
         /// Bytes that are free on the disk of its data folder, and its size; absent until they are known.
         var free: Int?
         var size: Int?
+        /// Keys that reads found, keys that they didn't, and keys that were evicted; each a second.
+        var hits: Int?
+        var misses: Int?
+        var evictions: Int?
     }
 
     struct Replica: Codable, Equatable, Sendable {
