@@ -91,7 +91,9 @@ package struct LoopCore: ~Copyable {
         if hasWaitedForTurn { resumeSuspended(now: now) }
         useArrivals(now: now)
         replicas.applyCommitted(now: now, using: &services)
-        if replicas.memory.hasNews { replicas.continueMakingRoom(now: now, using: &services) }
+        if replicas.memory.hasNews || replicas.memory.isHalfSpent {
+            replicas.continueMakingRoom(now: now, using: &services)
+        }
         replicas.endWaits(now: now, using: &services)
         takeReplicaEvents(now: now)
         continueParts(now: now)

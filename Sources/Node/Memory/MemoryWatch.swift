@@ -96,6 +96,9 @@ struct MemoryWatch: Sendable {
             used: node.used, margin: margin, canBeMet: node.evictable > 0 && obtainable > 0)
     }
 
+    /// Whether writes have taken so much since the last count that the next tick would be too late.
+    var isHalfSpent: Bool { awaitedGrowth > left / 2 && rules.evicts }
+
     /// Whether evictions must not wait for the next tick.
     var isPressing: Bool { shortage > left }
 }
