@@ -75,7 +75,7 @@ enum FrameFuzz {
             guard let report = try? StateReport(decoding: frame.body) else { return }
             try expect(report.encode() == frame.body, "\(report) is written otherwise")
         case .forward, .forwarded: try checkForwards(frame.body)
-        case .snapshotChunk: break
+        case .snapshotChunk, .memory: break
         }
     }
 
@@ -136,7 +136,7 @@ enum FrameFuzz {
                 guard !hasDelivered, let first = firstMessage(of: frame) else { continue }
                 hasDelivered = true
                 harness.receive(first, from: FuzzSeeds.peer)
-            case .snapshotChunk, .stateReport, .forward, .forwarded:
+            case .snapshotChunk, .stateReport, .forward, .forwarded, .memory:
                 harness.receive(frame, from: FuzzSeeds.peer)
             case .home: break
             }
