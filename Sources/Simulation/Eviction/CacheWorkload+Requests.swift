@@ -5,7 +5,9 @@ extension CacheWorkload {
     typealias Requests = [(words: [String], purpose: Purpose)]
 
     /// The sizes of values that may be evicted.
-    static let valueByteCounts = [20, 200, 600, 1_200, 2_000]
+    private static let valueByteCounts = [20, 200, 600, 1_200, 2_000]
+    /// How many reads and writes a pipeline has at most.
+    static let pipelineCount = 6
     private static let shardedGroupCount = 10
 
     func drawKeys(_ plan: MemoryPlan, capacityByteCount: Int) {
@@ -19,10 +21,10 @@ extension CacheWorkload {
         addGroup(MemoryPlan.databaseWithoutEviction, byteCount: 0, plan)
     }
 
-    /// One to six reads and writes of a group's keys.
+    /// Some reads and writes of a group's keys.
     func pipeline(on group: Int) -> Requests {
         var requests: Requests = []
-        for _ in 0..<generator.number(in: 1...6) {
+        for _ in 0..<generator.number(in: 1...Self.pipelineCount) {
             let range = groups[group].keys
             let key = range.lowerBound + generator.below(range.count)
             let purpose = Purpose.attempt(key: key, keys[key].history.attempts.count)

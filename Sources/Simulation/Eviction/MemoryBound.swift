@@ -1,4 +1,4 @@
-/// How much data a node may keep: its limit, or a database's quota, and one write more.
+/// How much data a node may keep: a database's quota and one write more; its limit and one entry of the log more.
 ///
 /// A quota always holds, since one leader counts it. A node's limit holds while nothing is wrong: leaders go on without a
 /// node that they don't hear, and it applies their logs when it is back, in any order of the shards.
@@ -11,7 +11,10 @@ struct MemoryBound: Sendable {
     }
 
     /// What the largest write of the clients takes in memory.
-    static let writeByteCount = 3 << 10
+    static let writeByteCount = 2_560
+    /// The same for the entry that a client's longest pipeline makes. Leaders let several writes through before a follower has told
+    /// them what it has left.
+    static let entryByteCount = CacheWorkload.pipelineCount * writeByteCount
 
     /// By node.
     var limitByteCounts: [Int]
@@ -32,9 +35,9 @@ struct MemoryBound: Sendable {
     }
 
     var faults: [String] {
-        [(ofLimit, "its limit"), (ofQuota, "a database's quota")]
-            .filter { $0.0.byteCount > Self.writeByteCount }
-            .map { excess, what in
+        [(ofLimit, Self.entryByteCount, "its limit"), (ofQuota, Self.writeByteCount, "a quota")]
+            .filter { $0.0.byteCount > $0.1 }
+            .map { excess, _, what in
                 "at \(timeText(excess.time)) node \(excess.node + 1) keeps \(excess.byteCount) bytes more than \(what)"
             }
     }
