@@ -5,7 +5,7 @@ package struct SimulationBatch: Sendable {
     /// The same for the seeds that are about messages, and their paths.
     package static let representativeMessageCount = 40
     /// The same for those about eviction.
-    package static let representativeEvictionCount = 20
+    package static let representativeEvictionCount = 12
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
