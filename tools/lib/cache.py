@@ -1,0 +1,296 @@
+"""Martlet as a cache: hit ratios beside redis-server, what evictions cost clients, and how well memory is counted."""
+import contextlib
+import statistics
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple
+
+import accounting
+import cache_loads
+import harness
+from pipelines import Connection, leader_of, wait_served
+
+# What is measured, as it is kept in benchmarks.json.
+Figures = dict[str, Any]
+# Runs `martlet bench` with these words, and answers its report.
+Generator = Callable[..., Figures]
+
+
+class Scale(NamedTuple):
+    key_count: int
+    warm_up_count: int
+    request_count: int
+    write_seconds: float
+    # Fields of the large hash, of 1,000 bytes each.
+    field_count: int
+    # Keys whose memory is counted.
+    small_count: int
+    large_count: int
+
+
+FULL = Scale(100_000, 80_000, 160_000, 4, 1_000_000, 1_000_000, 1000)
+QUICK = Scale(10_000, 4000, 2000, 0.3, 20_000, 20_000, 0)
+
+WORKLOADS = (cache_loads.scans, cache_loads.drift, cache_loads.mixed_sizes)
+LRU, LFU = "allkeys-lru", "allkeys-lfu"
+REDIS, ONE, THREE, SHARDED = "redis-server", "1 node", "3 nodes", "3 nodes, sharded"
+SIDES = [(LRU, REDIS), (LRU, ONE), (LFU, REDIS), (LFU, ONE), (LFU, THREE), (LFU, SHARDED)]
+# Redis's LRU clock counts seconds. At full speed all its keys would seem to be of the same age.
+REQUESTS_A_SECOND = 6000
+PERIODIC = "durability=periodic"
+WRITE_CLIENTS, WRITE_BYTES = 50, 1000
+# The limit while writes are timed, for each second that they take.
+WRITE_LIMIT_A_SECOND = 2_000_000
+
+MEAN_GAIN_POINTS, NODES_POINTS, FAILOVER_POINTS = 3, 1, 1
+WRITE_MS, LARGE_VALUE_MS, ACCOUNTING_PERCENT = 20, 5, 10
+
+
+def say(text: str) -> None:
+    print(f"   {text}", flush=True)
+
+
+def set_limit(client: Connection, byte_count: int, policy: str) -> None:
+    assert client.run("CONFIG", "SET", "maxmemory", byte_count, "maxmemory-policy", policy) == b"OK"
+
+
+@contextlib.contextmanager
+def martlet(side: str, settings: Sequence[str] = (PERIODIC,)) -> Iterator[harness.LocalCluster]:
+    # Leaders stay though many servers share the cores.
+    more = [*harness.CALM, *["plain.database0=sharded"] * (side == SHARDED)]
+    with harness.cluster(1 if side == ONE else 3, [*settings, *more]) as nodes:
+        nodes.wait_ready()
+        if side != ONE:
+            nodes.wait_balanced()
+        yield nodes
+
+
+@contextlib.contextmanager
+def limited(side: str, byte_count: int, policy: str) -> Iterator[Connection]:
+    """A connection to a new server that has so much memory for keys."""
+    with contextlib.ExitStack() as stack:
+        if side == REDIS:
+            client = stack.enter_context(Connection(stack.enter_context(harness.redis_server())[0]))
+            # Redis counts its own memory, and the histogram that it makes at each command's first call.
+            for words in (("SET", "key", "value"), ("GET", "key"), ("DEL", "key"), ("CONFIG", "SET", "maxmemory", 0), ("INFO",)):
+                client.run(*words)
+            byte_count += client.info("used_memory")
+        else:
+            client = stack.enter_context(Connection(stack.enter_context(martlet(side)).nodes[0]["plain_port"]))
+        set_limit(client, byte_count, policy)
+        yield client
+
+
+def hit_percents(clients: Sequence[Connection], workload: cache_loads.Workload, start: int, end: int,
+                 requests_a_second: int = REQUESTS_A_SECOND) -> list[float]:
+    """Replays these requests, no faster than told."""
+    hits, step, begin = [0] * len(clients), 4 * cache_loads.BATCH, time.monotonic()
+    for first in range(start, end, step):
+        time.sleep(max(0.0, begin + (first - start) / requests_a_second - time.monotonic()))
+        found = cache_loads.replay(clients, workload, first, min(first + step, end))
+        hits = [total + count for total, count in zip(hits, found, strict=True)]
+    return [100 * count / (end - start) for count in hits]
+
+
+def hit_ratios(workload: cache_loads.Workload, scale: Scale) -> list[Figures]:
+    """A row for each policy."""
+    limit = workload.data_byte_count // 10
+    rows: dict[str, Figures] = {policy: {"workload": workload.name, "policy": policy, "limit": limit} for policy in (LRU, LFU)}
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(limited(side, limit, policy)) for policy, side in SIDES]
+        hit_percents(clients, workload, 0, scale.warm_up_count)
+        percents = hit_percents(clients, workload, scale.warm_up_count, len(workload.requests))
+        for (policy, side), client, percent in zip(SIDES, clients, percents, strict=True):
+            rows[policy][side] = {"percent": percent, "keys": client.integer("DBSIZE")}
+            say(f"{workload.name}, {policy}, {side}: {percent:.1f} % hits, {rows[policy][side]['keys']:,} keys")
+    return list(rows.values())
+
+
+def failovers(scale: Scale) -> list[Figures]:
+    """Hit ratios around the death of a leader, beside those of a node that gets the same requests and lives."""
+    warm_count = scale.warm_up_count + scale.request_count
+    workload = cache_loads.zipf(scale.key_count, warm_count + scale.key_count)
+    limit, sides = workload.data_byte_count // 10, (THREE, SHARDED)
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(martlet(side)) for side in sides]
+        victims = [leader_of(clusters[0]), 1]
+        # Each client uses the node after the victim.
+        clients = [stack.enter_context(Connection(nodes.nodes[victim % 3]["plain_port"]))
+                   for nodes, victim in zip(clusters, victims, strict=True)]
+        for client in clients:
+            set_limit(client, limit, LFU)
+        clients.append(stack.enter_context(limited(ONE, limit, LFU)))
+
+        def percents(start: int, end: int) -> list[float]:
+            return hit_percents(clients, workload, start, end, 2 * REQUESTS_A_SECOND)
+
+        percents(0, warm_count * 3 // 4)
+        before = percents(warm_count * 3 // 4, warm_count)
+        count = clients[0].integer("DBSIZE")
+        for nodes, victim in zip(clusters, victims, strict=True):
+            nodes.kill(victim)
+        for client in clients:
+            wait_served(client)
+        after = percents(warm_count, warm_count + count)
+        later = percents(warm_count + count, warm_count + 4 * count)
+    rows = [{"side": side, "keys": count, "before": before[index], "after": after[index], "later": later[index]}
+            for index, side in enumerate((*sides, ONE))]
+    for row in rows:
+        say(f"failover, {row['side']}: {row['before']:.1f} % before, {row['after']:.1f} % after, {row['later']:.1f} % later")
+    return rows
+
+
+def writes(side: str, durability: str, scale: Scale, generator: Generator) -> Figures:
+    """How long SETs of new keys take, with full memory and without a limit."""
+    row: Figures = {"side": f"{side}, {durability}"}
+    for name, limit in (("full", int(scale.write_seconds * WRITE_LIMIT_A_SECOND)), ("unlimited", 0)):
+        with martlet(side, [f"durability={durability}"]) as nodes, contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(Connection(node["cluster_port"])) for node in nodes.nodes]
+            set_limit(clients[0], limit, LFU)
+            load = ["--cluster", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--command", "set", "--no-fill",
+                    "--keys", 1_000_000, "--size", WRITE_BYTES, "--clients", WRITE_CLIENTS, "--pipeline", 1, "--warmup", 0]
+            generator(*load, "--requests", int(1.5 * scale.write_seconds * WRITE_LIMIT_A_SECOND / WRITE_BYTES))
+            before = sum(client.info("evicted_keys") for client in clients)
+            found = generator(*load, "--seconds", scale.write_seconds, "--seed", 2)["median"]
+            evicted = sum(client.info("evicted_keys") for client in clients) - before
+        assert bool(evicted) == bool(limit), f"{evicted} keys were evicted with maxmemory {limit}"
+        row[name] = {"throughput": found["throughput"], "p99_ms": found["p99_us"] / 1000, "longest_ms": found["max_us"] / 1000}
+        say(f"writes, {row['side']}, {name}: p99 {row[name]['p99_ms']:.1f} ms, slowest {row[name]['longest_ms']:.1f} ms")
+    return row
+
+
+def longest_wait_ms(client: Connection, is_over: Callable[[int], bool]) -> float:
+    """Asks for `used_memory` without a pause until it ends the wait, and answers how long the slowest reply took."""
+    longest, end = 0.0, time.monotonic() + 60
+    while time.monotonic() < end:
+        begin = time.perf_counter()
+        used = client.info("used_memory")
+        longest = max(longest, time.perf_counter() - begin)
+        if is_over(used):
+            return longest * 1000
+    raise AssertionError("the large value is not freed within a minute")
+
+
+def large_value(scale: Scale) -> Figures:
+    """What another client notices when a large hash is evicted and freed."""
+    value = b"v" * 1000
+    # No snapshot is taken meanwhile: it would keep the value.
+    with martlet(ONE, [PERIODIC, "journal.snapshot-after=16gb"]) as nodes, \
+            Connection(nodes.nodes[0]["plain_port"]) as client, Connection(nodes.nodes[0]["plain_port"]) as other:
+        client.run_all((harness.request(["HSET", "large", *(word for number in range(first, first + 100) for word in (number, value))])
+                        for first in range(0, scale.field_count, 100)), 4)
+        used = accounting.settled(client)[0]
+        limit, begin = used // 100, time.monotonic()
+        client.socket.sendall(harness.request(["CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", LFU]))
+        longest = longest_wait_ms(other, lambda now: now <= limit)
+        seconds = time.monotonic() - begin
+        assert client.reply() == b"OK" and client.info("evicted_keys") == 1
+        calm = longest_wait_ms(other, lambda _: time.monotonic() > begin + 2 * seconds)
+    say(f"a hash of {used / 1e6:,.0f} MB goes in {seconds:.2f} s: longest wait {longest:.1f} ms, afterwards {calm:.1f} ms")
+    return {"bytes": used, "fields": scale.field_count, "seconds": seconds, "longest_ms": longest, "calm_ms": calm}
+
+
+def counted_memory(scale: Scale) -> list[Figures]:
+    rows = []
+    for case in accounting.CASES:
+        if count := scale.large_count if case.is_large else scale.small_count:
+            used, resident = accounting.growth(case, count)
+            rows.append({"keys": f"{count:,} {case.name}", "used": used, "resident": resident})
+            say(f"{count:,} {case.name}: used_memory grows by {used / 1e6:.1f} MB, the process by {resident / 1e6:.1f} MB")
+    return rows
+
+
+def measure(scale: Scale, generator: Generator) -> Figures:
+    request_count = scale.warm_up_count + scale.request_count
+    return {"scale": scale._asdict(),
+            "accounting": counted_memory(scale),
+            "hits": [row for make in WORKLOADS for row in hit_ratios(make(scale.key_count, request_count), scale)],
+            "failovers": failovers(scale),
+            "writes": [writes(ONE, "periodic", scale, generator), writes(THREE, "sync", scale, generator)],
+            "large_value": large_value(scale)}
+
+
+# ---- the report
+
+
+def table(heads: Sequence[str], text_count: int, rows: Sequence[Sequence[str]]) -> list[str]:
+    """The first `text_count` columns are text, the others numbers."""
+    rule = ["---"] * text_count + ["--:"] * (len(heads) - text_count)
+    return ["", *("| " + " | ".join(row) + " |" for row in (heads, rule, *rows))]
+
+
+def gain(row: Figures) -> float:
+    return row[ONE]["percent"] - row[REDIS]["percent"]
+
+
+def error_percent(row: Figures) -> float:
+    return 100 * (row["used"] / max(row["resident"], 1) - 1)
+
+
+def goals(found: Figures) -> list[str]:
+    gains = [gain(row) for row in found["hits"]]
+    nodes = min(row[side]["percent"] - row[ONE]["percent"] for row in found["hits"] for side in (THREE, SHARDED) if side in row)
+    failover = min(row["after"] - row["before"] for row in found["failovers"] if row["side"] != ONE)
+    write = max(row["full"]["longest_ms"] for row in found["writes"])
+    wait = found["large_value"]["longest_ms"]
+    error = max(map(error_percent, found["accounting"]), key=abs)
+    rows = [
+        ("hit ratio at least that of redis-server, in each case", min(gains) >= 0, f"{min(gains):+.1f} points"),
+        (f"{MEAN_GAIN_POINTS} points better on average", statistics.mean(gains) >= MEAN_GAIN_POINTS, f"{statistics.mean(gains):+.1f} points"),
+        (f"three nodes lose at most {NODES_POINTS} point against one", nodes >= -NODES_POINTS, f"{nodes:+.1f} points"),
+        (f"a killed leader costs at most {FAILOVER_POINTS} point", failover >= -FAILOVER_POINTS, f"{failover:+.1f} points"),
+        (f"no write slower than {WRITE_MS} ms while keys go", write <= WRITE_MS, f"{write:.1f} ms"),
+        (f"no wait over {LARGE_VALUE_MS} ms while a large value goes", wait <= LARGE_VALUE_MS, f"{wait:.1f} ms"),
+        (f"`used_memory` within {ACCOUNTING_PERCENT} % of the resident size", abs(error) <= ACCOUNTING_PERCENT, f"{error:+.1f} %")]
+    return table(["goal", "result", "worst case, or mean"], 2,
+                 [(goal, "met" if is_met else "**missed**", figure) for goal, is_met, figure in rows])
+
+
+def hits_section(found: Figures) -> list[str]:
+    scale = Scale(**found["scale"])
+
+    def cell(row: Figures, side: str) -> str:
+        return f"{row[side]['percent']:.1f} ({row[side]['keys']:,})" if side in row else ""
+
+    return [
+        "", f"**Hit ratio.** A client sends `GET` in pipelines of {cache_loads.BATCH}, and `SET` after a miss. It draws from "
+        f"{scale.key_count:,} keys by Zipf's law with exponent 1; values have {cache_loads.VALUE_BYTES:,} bytes. `maxmemory` is a tenth "
+        "of all values. redis-server gets on top what it uses when it is empty, about 1 MB, since Martlet counts only data. "
+        f"All servers get the same seeded requests side by side: {scale.warm_up_count:,} to warm up, then {scale.request_count:,} that "
+        f"count. They get at most {REQUESTS_A_SECOND:,} a second, because Redis's LRU clock counts whole seconds. Redis has its default "
+        "settings, so its LFU counters, which fall once a minute, hardly fall in a run. Martlet is used through the plain "
+        "listener, with `periodic`.", "",
+        f"- Scans: a fifth of the requests, {scale.key_count // 10:,} in a row, are for keys that are never asked for again.",
+        f"- Drift: each rank passes to a new key once in {scale.key_count:,} requests.",
+        f"- Mixed sizes: {cache_loads.SMALLEST_BYTES} bytes to {cache_loads.LARGEST_BYTES // 1000} KB, Pareto with exponent ½, whatever a key's popularity.",
+        "", "Hits in % of the requests; in brackets, the keys held at the end:",
+        *table(["workload", "policy", "`maxmemory`", REDIS, ONE, "gain", THREE, SHARDED], 2, [
+            (row["workload"], f"`{row['policy']}`", f"{row['limit'] / 1e6:.1f} MB", cell(row, REDIS), cell(row, ONE),
+             f"**{gain(row):+.1f}**", cell(row, THREE), cell(row, SHARDED)) for row in found["hits"]])]
+
+
+def markdown(found: Figures) -> list[str]:
+    """The section of benchmarks.md."""
+    large, count = found["large_value"], found["failovers"][0]["keys"]
+    return [
+        "", "## As a cache", "", "Measured by `tools/bench --only cache`, once.", *goals(found), *hits_section(found),
+        "", f"**After a failover.** The same with plain Zipf and `{LFU}`, at twice the pace. SIGKILL ends the leader of the database; "
+        "in the sharded keyspace, the leader of a third of it. One node that is not killed shows what chance does to the same "
+        f"requests. {count:,} keys were cached. Hits in %:",
+        *table(["server", "before", f"first {count:,} requests after", f"next {3 * count:,}"], 1, [
+            (row["side"] + ", not killed" * (row["side"] == ONE), *(f"{row[name]:.1f}" for name in ("before", "after", "later")))
+            for row in found["failovers"]]),
+        "", f"**Writes while keys go.** {WRITE_CLIENTS} clients `SET` values of {WRITE_BYTES:,} bytes, without pipelines, among a million "
+        f"keys, for {found['scale']['write_seconds']:g} s. Times in ms:",
+        *table(["server", "memory", "requests/s", "p99", "slowest"], 2, [
+            (row["side"], text, f"{row[name]['throughput']:,.0f}", f"{row[name]['p99_ms']:.1f}", f"{row[name]['longest_ms']:.1f}")
+            for row in found["writes"] for name, text in (("full", f"full, `{LFU}`"), ("unlimited", "no limit"))]),
+        "", f"**A large value.** A hash of {large['fields']:,} fields and {large['bytes'] / 1e6:,.0f} MB is evicted and freed in "
+        f"{large['seconds']:.2f} s. Another client sends `INFO` without a pause. Its longest wait is **{large['longest_ms']:.1f} ms**; "
+        f"in as long a time afterwards, {large['calm_ms']:.1f} ms.",
+        "", "**Counted memory.** How much a node grows, in MB. Keys have 16 bytes; an element, or a field with its value, has "
+        f"{accounting.ELEMENT_BYTES}. The cache of log entries is no data: `limits.entry-cache` is 1 MiB. A fifth as many keys "
+        "of the same kind are written first, which fills it and gives buffers their sizes.",
+        *table(["keys", "`used_memory`", "`used_memory_rss`", "difference"], 1, [
+            (row["keys"], f"{row['used'] / 1e6:.1f}", f"{row['resident'] / 1e6:.1f}", f"{error_percent(row):+.1f} %")
+            for row in found["accounting"]])]
