@@ -17,6 +17,8 @@ from harness import LONG, MARTLET, ROOT, Suite, admin, client_of, cluster, folde
 from released import ARCHIVE, PROGRAM, contents, fill, server
 
 COMMIT = "d4810a9"
+# The apply level of this release.
+LEVEL = 6
 
 suite = Suite("upgrades")
 
@@ -145,6 +147,13 @@ def publish(nodes):
         return client.run("PUBLISH", "channel", "a")
 
 
+def choose_eviction(nodes):
+    """The replies to an evicting policy for the cluster, and to one for a database."""
+    with nodes.connect() as client:
+        return [client.run("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"),
+                client.run("CONFIG", "SET", "maxmemory-databases", "2:allkeys-lru")]
+
+
 @suite.test
 def node_by_node(old):
     """a cluster of it is upgraded under load, back and again, and loses nothing; then its level rises"""
@@ -178,18 +187,21 @@ def node_by_node(old):
             install(nodes, MARTLET, number)
         feed()
         time.sleep(3)
-        assert levels(nodes) == {"cluster": 1, "nodes": {5}, "shards": {1}}, levels(nodes)
+        assert levels(nodes) == {"cluster": 1, "nodes": {LEVEL}, "shards": {1}}, levels(nodes)
         install(nodes, old, 2)
         feed()
         assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
         assert publish(nodes).startswith(b"-ERR level 5 is needed for 'publish'")
+        for reply in choose_eviction(nodes):
+            assert reply.startswith(b"-ERR") and b"level 6 is needed" in reply, reply
         install(nodes, MARTLET, 2)
         with client_of(nodes, 2) as client:
             client.config_set("hold-level", "no")
-        wait_until(lambda: levels(nodes) == {"cluster": 5, "nodes": {5}, "shards": {5}}, 20,
+        wait_until(lambda: levels(nodes) == {"cluster": LEVEL, "nodes": {LEVEL}, "shards": {LEVEL}}, 20,
                    lambda: f"the levels rise: {levels(nodes)}")
         assert push(nodes) == b":1\r\n"
         assert publish(nodes) == b":0\r\n"
+        assert choose_eviction(nodes) == [b"+OK\r\n"] * 2
         feed()
         for thread in (*loads, consumer):
             thread.stop.set()
@@ -230,7 +242,7 @@ def too_late(old):
     harness.MARTLET = MARTLET
     with cluster(3) as nodes:
         nodes.wait_ready()
-        wait_until(lambda: levels(nodes)["cluster"] == 5, 20, "the level rises")
+        wait_until(lambda: levels(nodes)["cluster"] == LEVEL, 20, "the level rises")
         nodes.kill(2)
         harness.MARTLET = old
         nodes.restart(2)
