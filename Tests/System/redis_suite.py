@@ -5,6 +5,7 @@ Martlet must pass, less those of the skip file. So a test that vanishes (its blo
 unit ended early) is noticed like one that fails."""
 import collections
 import contextlib
+import itertools
 import os
 import re
 import signal
@@ -21,8 +22,10 @@ OPTIONS = [
     "--tags", "-needs:debug -needs:repl"]
 # Of these the suite calls all tests slow. Of other units such tests are left out.
 ALL_SLOW = ["type/list-2", "querybuf"]
-# The suite runs these only with a server that it has started itself.
-NEED_NO_OWN_SERVER = ["info", "pubsubshard", "obuf-limits"]
+# The suite runs these only with a server that it has started itself. The numbers are those of the blocks, from 0, that
+# don't need one. Others start a replica, read what it is sent, or count from the server's start. Block 0 of maxmemory
+# expects clients' buffers to push keys out, and here they don't count.
+NEED_NO_OWN_SERVER = {"info": [0], "pubsubshard": [0], "obuf-limits": [0], "maxmemory": [1, 3]}
 
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 STATUS = re.compile(r"\[(?:\d+/\d+ )?([A-Za-z]+)\]: (.*)")
@@ -207,8 +210,9 @@ def suite_for(unit):
         yield fetch()
         return
     with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
-        # Only in the first block: a later one starts a replica.
-        copy.write(original.read().replace("external:skip", "external", 1))
+        blocks = itertools.count()
+        copy.write(re.sub("external:skip", lambda tag: "external" if next(blocks) in NEED_NO_OWN_SERVER[unit] else tag[0],
+                          original.read()))
         copy.flush()
         with suite_with(unit, copy.name) as path:
             yield path

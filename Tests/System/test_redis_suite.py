@@ -17,12 +17,12 @@ UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "ty
          "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
          "expire", "keyspace", "scan", "multi", "info-command", "quit", "type/list-2", "latency-monitor", "info",
          "querybuf", "pause", "scripting", "functions", "pubsub", "pubsubshard", "tracking", "introspection",
-         "introspection-2", "obuf-limits"]
+         "introspection-2", "obuf-limits", "lazyfree", "maxmemory"]
 # Nearly all of their time goes into random trials or waiting, of which test_collections.py and its like have shorter ones.
 SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "introspection-2", "obuf-limits"]
 # These look at what a node has counted, which is what it has done itself, or expect CONFIG SET to hold at the leader at once.
 # So they get a node that forwards nothing.
-COUNTING = ["latency-monitor", "info", "scripting", "functions", "introspection-2", "pubsub"]
+COUNTING = ["latency-monitor", "info", "scripting", "functions", "introspection-2", "pubsub", "lazyfree", "maxmemory"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
 
@@ -36,10 +36,15 @@ class Setup:
         self.passed = {}
         self.hangs = False
 
+    def clusters(self):
+        return [self.nodes]
+
     def check(self, unit, skips):
         skipped = skips.names.get(unit, []) + skips.names.get(f"{self.name}:{unit}", [])
+        for port in (self.redis_port, *(nodes.nodes[0]["cluster_port"] for nodes in self.clusters())):
+            prepare(port, unit)
         with suite_for(unit) as folder:
-            theirs = run_unit(folder, unit, self.redis_port, self.flags)
+            theirs = run_unit(folder, unit, self.redis_port, self.flags(unit))
             self.passed[unit] = theirs.passed
             assert not self.hangs, "an earlier unit hung on this listener"
             ours, problems = self.run(folder, unit, skipped)
@@ -58,29 +63,37 @@ class Setup:
 class Cluster(Setup):
     """The cluster listener of a node that is alone; the suite doesn't follow redirections."""
 
-    name, flags = "cluster", ["--cluster-mode"]
+    name = "cluster"
+
+    def flags(self, unit):
+        return ["--cluster-mode"]
 
     def run(self, folder, unit, skipped):
-        return run_unit(folder, unit, self.nodes.nodes[0]["cluster_port"], self.flags, skipped), []
+        return run_unit(folder, unit, self.nodes.nodes[0]["cluster_port"], self.flags(unit), skipped), []
 
 
 class Plain(Setup):
     """The plain listener of a node that leads nothing of database 0, and so forwards everything."""
 
     name = "plain"
-    # After a CONFIG SET, other nodes may still refuse writes for a moment.
-    flags = ["--singledb", "--tags", "-needs:config-maxmemory"]
 
     def __init__(self, nodes, redis_port, alone):
         super().__init__(nodes, redis_port)
         self.alone = alone
 
+    def clusters(self):
+        return [self.nodes, self.alone]
+
+    def flags(self, unit):
+        # After a CONFIG SET of maxmemory, other nodes may still take or refuse writes for a moment.
+        return ["--singledb", *["--tags", "-needs:config-maxmemory"] * (unit == "multi")]
+
     def run(self, folder, unit, skipped):
         if unit in COUNTING:
-            return run_unit(folder, unit, self.alone.nodes[0]["plain_port"], self.flags, skipped), []
+            return run_unit(folder, unit, self.alone.nodes[0]["plain_port"], self.flags(unit), skipped), []
         port = wait_until(self.forwarding_port, 20, "a node that forwards everything")
         before = forwards(port)
-        ours = run_unit(folder, unit, port, self.flags, skipped)
+        ours = run_unit(folder, unit, port, self.flags(unit), skipped)
         count = forwards(port) - before
         return ours, [] if count else ["no request was forwarded to another node"]
 
@@ -94,6 +107,15 @@ class Plain(Setup):
             if forwards(port) >= before + 20:
                 return port
         return None
+
+
+def prepare(port, unit):
+    with RawClient("127.0.0.1", port) as client:
+        # Some units leave a small maxmemory behind.
+        assert client.run("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", "noeviction") == b"+OK\r\n"
+        # It waits for used_memory to fall below twice that of the empty server, which is 0 here. Scripts count, and stay.
+        if unit == "lazyfree":
+            assert client.run("SCRIPT", "LOAD", "return 1" + " " * 20_000).startswith(b"$40")
 
 
 def forwards(port):
