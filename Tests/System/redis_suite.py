@@ -26,6 +26,11 @@ ALL_SLOW = ["type/list-2", "querybuf"]
 # don't need one. Others start a replica, read what it is sent, or count from the server's start. Block 0 of maxmemory
 # expects clients' buffers to push keys out, and here they don't count.
 NEED_NO_OWN_SERVER = {"info": [0], "pubsubshard": [0], "obuf-limits": [0], "maxmemory": [1, 3]}
+# The unit maxmemory first writes until 4 KB are left. That would never end, since keys go up to a sixteenth ahead of the
+# limit: so it also stops at the first eviction. What it asserts is unchanged.
+CHANGES = {"maxmemory": {
+    "set numkeys 0": "set numkeys 0; set evicted [s evicted_keys]",
+    "[s used_memory]+4096 > $limit": "[s used_memory]+4096 > $limit || [s evicted_keys] > $evicted"}}
 
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 STATUS = re.compile(r"\[(?:\d+/\d+ )?([A-Za-z]+)\]: (.*)")
@@ -211,8 +216,12 @@ def suite_for(unit):
         return
     with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
         blocks = itertools.count()
-        copy.write(re.sub("external:skip", lambda tag: "external" if next(blocks) in NEED_NO_OWN_SERVER[unit] else tag[0],
-                          original.read()))
+        text = re.sub("external:skip", lambda tag: "external" if next(blocks) in NEED_NO_OWN_SERVER[unit] else tag[0],
+                      original.read())
+        for old, new in CHANGES.get(unit, {}).items():
+            assert old in text, old
+            text = text.replace(old, new)
+        copy.write(text)
         copy.flush()
         with suite_with(unit, copy.name) as path:
             yield path
