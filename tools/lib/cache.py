@@ -1,4 +1,5 @@
 """Martlet as a cache: hit ratios beside redis-server, what evictions cost clients, and how well memory is counted."""
+import concurrent.futures
 import contextlib
 import statistics
 import time
@@ -17,6 +18,7 @@ Generator = Callable[..., Figures]
 
 
 class Scale(NamedTuple):
+    workload_count: int
     key_count: int
     warm_up_count: int
     request_count: int
@@ -28,8 +30,8 @@ class Scale(NamedTuple):
     large_count: int
 
 
-FULL = Scale(100_000, 80_000, 160_000, 4, 1_000_000, 1_000_000, 1000)
-QUICK = Scale(10_000, 4000, 2000, 0.3, 20_000, 20_000, 0)
+FULL = Scale(3, 100_000, 80_000, 160_000, 4, 1_000_000, 1_000_000, 1000)
+QUICK = Scale(1, 10_000, 4000, 2000, 0.3, 20_000, 20_000, 0)
 
 WORKLOADS = (cache_loads.scans, cache_loads.drift, cache_loads.mixed_sizes)
 LRU, LFU = "allkeys-lru", "allkeys-lfu"
@@ -40,7 +42,7 @@ REQUESTS_A_SECOND = 6000
 PERIODIC = "durability=periodic"
 WRITE_CLIENTS, WRITE_BYTES = 50, 1000
 # The limit while writes are timed, for each second that they take.
-WRITE_LIMIT_A_SECOND = 2_000_000
+WRITE_LIMIT_A_SECOND = 16_000_000
 
 MEAN_GAIN_POINTS, NODES_POINTS, FAILOVER_POINTS = 3, 1, 1
 WRITE_MS, LARGE_VALUE_MS, ACCOUNTING_PERCENT = 20, 5, 10
@@ -149,7 +151,7 @@ def writes(side: str, durability: str, scale: Scale, generator: Generator) -> Fi
             set_limit(clients[0], limit, LFU)
             load = ["--cluster", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--command", "set", "--no-fill",
                     "--keys", 1_000_000, "--size", WRITE_BYTES, "--clients", WRITE_CLIENTS, "--pipeline", 1, "--warmup", 0]
-            generator(*load, "--requests", int(1.5 * scale.write_seconds * WRITE_LIMIT_A_SECOND / WRITE_BYTES))
+            generator(*load, "--requests", int(1.1 * scale.write_seconds * WRITE_LIMIT_A_SECOND / WRITE_BYTES))
             before = sum(client.info("evicted_keys") for client in clients)
             found = generator(*load, "--seconds", scale.write_seconds, "--seed", 2)["median"]
             evicted = sum(client.info("evicted_keys") for client in clients) - before
@@ -191,20 +193,22 @@ def large_value(scale: Scale) -> Figures:
 
 
 def counted_memory(scale: Scale) -> list[Figures]:
-    rows = []
-    for case in accounting.CASES:
-        if count := scale.large_count if case.is_large else scale.small_count:
-            used, resident = accounting.growth(case, count)
-            rows.append({"keys": f"{count:,} {case.name}", "used": used, "resident": resident})
-            say(f"{count:,} {case.name}: used_memory grows by {used / 1e6:.1f} MB, the process by {resident / 1e6:.1f} MB")
-    return rows
+    def row(case: accounting.Case) -> Figures:
+        count = scale.large_count if case.is_large else scale.small_count
+        used, resident = accounting.growth(case, count)
+        say(f"{count:,} {case.name}: used_memory grows by {used / 1e6:.1f} MB, the process by {resident / 1e6:.1f} MB")
+        return {"keys": f"{count:,} {case.name}", "used": used, "resident": resident}
+
+    # Nothing is timed, so several nodes run at once.
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        return list(pool.map(row, [case for case in accounting.CASES if scale.large_count or not case.is_large]))
 
 
 def measure(scale: Scale, generator: Generator) -> Figures:
     request_count = scale.warm_up_count + scale.request_count
     return {"scale": scale._asdict(),
             "accounting": counted_memory(scale),
-            "hits": [row for make in WORKLOADS for row in hit_ratios(make(scale.key_count, request_count), scale)],
+            "hits": [row for make in WORKLOADS[:scale.workload_count] for row in hit_ratios(make(scale.key_count, request_count), scale)],
             "failovers": failovers(scale),
             "writes": [writes(ONE, "periodic", scale, generator), writes(THREE, "sync", scale, generator)],
             "large_value": large_value(scale)}
@@ -272,6 +276,7 @@ def hits_section(found: Figures) -> list[str]:
 def markdown(found: Figures) -> list[str]:
     """The section of benchmarks.md."""
     large, count = found["large_value"], found["failovers"][0]["keys"]
+    seconds = found["scale"]["write_seconds"]
     return [
         "", "## As a cache", "", "Measured by `tools/bench --only cache`, once.", *goals(found), *hits_section(found),
         "", f"**After a failover.** The same with plain Zipf and `{LFU}`, at twice the pace. SIGKILL ends the leader of the database; "
@@ -281,7 +286,7 @@ def markdown(found: Figures) -> list[str]:
             (row["side"] + ", not killed" * (row["side"] == ONE), *(f"{row[name]:.1f}" for name in ("before", "after", "later")))
             for row in found["failovers"]]),
         "", f"**Writes while keys go.** {WRITE_CLIENTS} clients `SET` values of {WRITE_BYTES:,} bytes, without pipelines, among a million "
-        f"keys, for {found['scale']['write_seconds']:g} s. Times in ms:",
+        f"keys, for {seconds:g} s, after they have written more than `maxmemory`, {seconds * WRITE_LIMIT_A_SECOND / 1e6:g} MB. Times in ms:",
         *table(["server", "memory", "requests/s", "p99", "slowest"], 2, [
             (row["side"], text, f"{row[name]['throughput']:,.0f}", f"{row[name]['p99_ms']:.1f}", f"{row[name]['longest_ms']:.1f}")
             for row in found["writes"] for name, text in (("full", f"full, `{LFU}`"), ("unlimited", "no limit"))]),
