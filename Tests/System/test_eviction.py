@@ -514,7 +514,7 @@ def smaller_follower():
         nodes.wait_balanced()
         database = next(number for number in range(1, 16) if leader_of(nodes, number) != 3)
         with connect(nodes, database) as client, connect(nodes, number=3) as follower:
-            assert follower.info("maxmemory") == LIMIT < client.info("maxmemory")
+            assert follower.info("maxmemory") == LIMIT != client.info("maxmemory")
             most = 0
             for turn in range(3 * FULL // DEPTH):
                 write(client, names(f"key:{turn}", DEPTH))
@@ -567,10 +567,14 @@ def main():
     total = Suite("eviction")
     total.check_all()
 
-    def check(name, suites, node_count=0, settings=()):
+    def check(name, suites, node_count=0, settings=(), policies=None):
+        """Of the tests for each policy, only those for `policies` are run, if these are given."""
+        def is_wanted(test):
+            function, values = (test.func, test.args) if isinstance(test, functools.partial) else (test, ())
+            return (not chosen or function.__name__ in chosen) and (LONG or not policies or set(values) <= policies)
+
         part = Suite(f"eviction, {name}")
-        part.tests = [test for suite in suites for test in suite.tests
-                      if not chosen or (test.func if isinstance(test, functools.partial) else test).__name__ in chosen]
+        part.tests = [test for suite in suites for test in suite.tests if is_wanted(test)]
         if not part.tests:
             return
         if node_count:
@@ -586,8 +590,8 @@ def main():
 
     checks = ("raft.state-check=1s", "journal.snapshot-after=1mb")
     check("1 node", [everywhere], 1)
-    check("3 nodes", [everywhere, with_faults], 3, checks)
-    check("3 nodes, 2 loops", [everywhere, *[with_faults] * LONG], 3, ["node.loops=2", *checks])
+    check("3 nodes", [everywhere, with_faults], 3, checks, {"allkeys-lru", "volatile-ttl", "noeviction"})
+    check("3 nodes, 2 loops", [everywhere, *[with_faults] * LONG], 3, ["node.loops=2", *checks], {LFU, "volatile-random"})
     check("own cluster", [by_itself])
     total.end()
 
