@@ -58,8 +58,7 @@ def set_limit(client: Connection, byte_count: int, policy: str) -> None:
 
 @contextlib.contextmanager
 def martlet(side: str, settings: Sequence[str] = (PERIODIC,)) -> Iterator[harness.LocalCluster]:
-    # Leaders stay though many servers share the cores.
-    more = [*harness.CALM, *["plain.database0=sharded"] * (side == SHARDED)]
+    more = ["plain.database0=sharded"] * (side == SHARDED)
     with harness.cluster(1 if side == ONE else 3, [*settings, *more]) as nodes:
         nodes.wait_ready()
         if side != ONE:
