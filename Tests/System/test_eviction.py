@@ -266,8 +266,7 @@ def cold_database(nodes):
             return len(write(hot, missing))
 
         # Without a common level the database that is written would keep evicting its own keys.
-        counts = [misses() for _ in range(8)]
-        assert counts[-1] < len(keys) / 50, counts
+        wait_until(lambda: misses() < len(keys) / 50, 3, lambda: f"the keys in use stay: {misses()} are missing")
         assert 0.15 * FULL < cold.run("DBSIZE") < 0.4 * FULL, cold.run("DBSIZE")
 
 
