@@ -100,8 +100,9 @@ private final class Cache {
         ]
         let replies = cache.run(promises)
         #expect(!replies.contains("-ERR"), "\(replies)")
-        let before = cache.rig.inspect(0)?.keyCount
-        #expect(before == 5)
+        let kept = ["EXISTS", "{b}lock", "{b}stream", "{b}rate", "{b}once"]
+        #expect(cache.run([kept]) == ":4\r\n")
+        let leased = cache.run("CACHE.FETCH", "{b}lease", "60000").prefix(14)
         #expect(cache.write("k", 0..<1200) { _ in ["EX", "90000"] } == 0)
         #expect((Cache.limit * 8 / 10...Cache.limit).contains(cache.used(on: 1)))
         #expect(cache.rig.counters(0).evictedKeys == 1200 - cache.count("k", 0..<1200))
@@ -113,7 +114,8 @@ private final class Cache {
         cache.rig.propose(.setParameters(change))
         cache.rig.advance(milliseconds: 2000)
         #expect(cache.count("k", 0..<1200) == 0)
-        #expect(cache.rig.inspect(0)?.keyCount == before)
+        #expect(cache.run([kept]) == ":4\r\n")
+        #expect(cache.run("CACHE.FETCH", "{b}lease", "60000").prefix(14) == leased)
         #expect(cache.run("SET", "k", "v") == Cache.refusal)
         cache.expectEqualStates()
     }
@@ -217,6 +219,8 @@ private final class Cache {
         #expect((85...105).contains(cache.count("k", 0..<500)))
         #expect(cache.run("SELECT", "2") == "+OK\r\n")
         #expect((55...65).contains(cache.write("k", 0..<100)))
+        #expect(cache.run("SET", "k", Cache.value).contains("quota"))
+        #expect(cache.rig.counters(0).memoryRefusals == 0)
         #expect(cache.run("SELECT", "0") == "+OK\r\n")
         #expect(cache.run("INFO", "memory").contains("maxmemory_policy:noeviction\r\n"))
         #expect(cache.count("job", 0..<100) == 100)

@@ -265,9 +265,11 @@ struct CommandExecutor: ~Copyable {
 
     /// Why a write can't be done while there is no memory for it; `nil` if it needs none to speak of, like `DEL`. A
     /// transaction needs memory if one of its commands does.
-    func memoryError(_ row: Int, _ request: borrowing Request) -> CommandError? {
+    func memoryError(_ row: Int, _ request: borrowing Request, cause: CommandError = .outOfMemory)
+        -> CommandError?
+    {
         guard table.isTransaction(row) else {
-            return table.rows[row].needsMemory ? .outOfMemory : nil
+            return table.rows[row].needsMemory ? cause : nil
         }
         var frame = RequestFrame()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
@@ -280,7 +282,7 @@ struct CommandExecutor: ~Copyable {
                 table.rows[row].needsMemory
             {
                 return CommandError(
-                    "EXECABORT Transaction discarded because of: \(CommandError.outOfMemory.text)")
+                    "EXECABORT Transaction discarded because of: \(cause.text)")
             }
         }
         return nil

@@ -1,6 +1,8 @@
 import Consensus
 import Keyspace
 import Primitives
+import RESP
+import Commands
 
 /// The memory of single databases: what they can give up, and what their quotas leave.
 extension Replicas {
@@ -54,6 +56,19 @@ extension Replicas {
             by: policy, burst: memory.own.burst, now: now)
     }
 
+    /// That is no trouble of the cluster's, so no operator is told.
+    @inline(never)
+    func refuseForQuota(
+        _ request: borrowing Request, _ row: Int, _ requester: Requester,
+        using services: inout LoopServices
+    ) -> Disposition {
+        let cause = CommandError(
+            "OOM command not allowed when used memory > the database's quota in 'maxmemory-databases'."
+        )
+        return services.refuse(
+            requester, services.executor.memoryError(row, request, cause: cause) ?? cause)
+    }
+
     /// Whether a database loses keys, or soon will. Only then the heat of its keys is looked after.
     func isCache(_ database: DatabaseID, of index: ShardIndex) -> Bool {
         let rule = memory.rules[database]
@@ -101,9 +116,9 @@ extension DatabaseMemory {
         let (free, coming) = (allowance.left(used: used), coming.total)
         if byteCount < free - coming { return .there }
         let mayEvict = evictableByteCount > 0 || policy != .none && exhausted == nil && coming > 0
-        guard byteCount < (mayEvict ? allowance.limit : free) else { return .lacking }
+        guard byteCount < (mayEvict ? allowance.limit : free) else { return .overQuota }
         wanted.note(byteCount, now: now)
-        return wanted.waitedMilliseconds(now: now) < patience ? .coming : .lacking
+        return wanted.waitedMilliseconds(now: now) < patience ? .coming : .overQuota
     }
 }
 

@@ -8,6 +8,8 @@ enum Room {
     /// Keys are about to be evicted, or what was removed is about to be freed.
     case coming
     case lacking
+    /// The nodes may have some, and the database has none.
+    case overQuota
 }
 
 /// The limits of memory: the node's (Redis: `maxmemory`), and the quotas of databases. Leaders hold back writes that there is no

@@ -112,9 +112,12 @@ extension Replicas {
                 return waitForMemory(requester, now: now, using: &services)
             }
             isMemoryFull = room != .there
-            if room == .lacking, let error {
+            if room == .lacking || room == .overQuota, let error {
                 // It may be done already. Then its replies are kept, and can be looked up soon.
                 if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
+                guard room == .lacking else {
+                    return refuseForQuota(request, row, requester, using: &services)
+                }
                 services.statistics.memoryRefusals += 1
                 return services.refuse(requester, error)
             }
