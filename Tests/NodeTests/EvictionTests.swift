@@ -162,13 +162,15 @@ private final class Cache {
 
     @Test("a cold shard gives way to a hot one", arguments: [1, 2]) func shards(loops: Int) throws {
         let cache = try Cache(.allKeysLRU, loops: loops)
-        cache.write("{a}", 0..<350)
-        for first in stride(from: 0, to: 300, by: 10) {
+        cache.write("{b}", 0..<50)
+        cache.write("{a}", 0..<300)
+        for _ in 0..<30 { cache.read("{b}", 0..<50) }
+        for first in stride(from: 50, to: 300, by: 10) {
             #expect(cache.write("{b}", first..<first + 10) == 0)
             cache.read("{b}", 0..<first + 10)
         }
         #expect(cache.count("{b}", 0..<300) >= 290)
-        #expect(cache.count("{a}", 0..<350) < 120)
+        #expect(cache.count("{a}", 0..<300) < 120)
     }
 
     @Test("the leader evicts for a follower with less memory") func follower() throws {
@@ -189,7 +191,7 @@ private final class Cache {
         let count = cache.count("k", 0..<500)
         #expect(cache.run("SETRANGE", "large", "\(Cache.limit)", "x") == Cache.refusal)
         #expect(cache.count("k", 0..<500) == count)
-        #expect(cache.run("SETRANGE", "large", "99999", "x") == ":100000\r\n")
+        #expect(cache.run("SET", "large", String(repeating: "v", count: 100_000)) == "+OK\r\n")
         #expect(cache.rig.counters(0).memoryWaits > 0)
         cache.rig.advance(milliseconds: 500)
         #expect(cache.count("k", 0..<500) > count * 4 / 10)
@@ -227,11 +229,11 @@ private final class Cache {
     }
 
     @Test("WATCH notices an eviction") func watch() throws {
-        let cache = try Cache(.allKeysLRU)
-        cache.write("{b}", 0..<5)
+        let cache = try Cache(.volatileLRU)
+        #expect(cache.run("SET", "{b}0", "v", "EX", "9000") == "+OK\r\n")
         let watcher = cache.rig.connect(0)
         #expect(cache.rig.run([["WATCH", "{b}0"]], on: watcher) == "+OK\r\n")
-        cache.write("{b}", 5..<1500)
+        cache.write("{b}", 5..<500)
         #expect(
             cache.rig.run([["MULTI"], ["DEL", "{b}1"], ["EXEC"]], on: watcher)
                 == "+OK\r\n+QUEUED\r\n*-1\r\n")

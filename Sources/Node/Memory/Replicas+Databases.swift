@@ -53,7 +53,7 @@ extension Replicas {
             through: shards[index].resolvedOperation, last: shards[index].lastOperation)
         machine.memory.databases[valueAt: position].count(
             used: used, evictableCount: evictableCount,
-            by: policy, burst: memory.own.burst, now: now)
+            by: policy, burst: memory.node.burst, now: now)
     }
 
     /// That is no trouble of the cluster's, so no operator is told.
