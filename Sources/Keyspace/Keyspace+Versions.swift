@@ -15,13 +15,14 @@ extension Keyspace {
     ) -> Bool {
         let entry = presentEntry(place)
         return entry.hasChangedUnseen(now: place.now)
-            || entry.mayHaveChanged(after: index, through: last)
+            || Entry.mayHaveChanged(entry.version, after: index, through: last)
     }
 }
 
 extension Entry {
-    /// What the version says to ``Keyspace/mayHaveChanged(at:after:through:)``.
-    func mayHaveChanged(after index: UInt64, through last: UInt64) -> Bool {
+    /// What a version says to ``Keyspace/mayHaveChanged(at:after:through:)``.
+    static func mayHaveChanged(_ version: UInt32, after index: UInt64, through last: UInt64) -> Bool
+    {
         guard last >= index, last - index <= UInt64(UInt32.max) else { return true }
         return UInt64(UInt32(truncatingIfNeeded: last) &- version) < last - index
     }

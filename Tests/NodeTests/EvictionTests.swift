@@ -211,6 +211,19 @@ private final class Cache {
         #expect(cache.count("{b}", 0..<300) == 300)
     }
 
+    @Test("keys that are read outlast large values that small requests make") func amplified()
+        throws
+    {
+        let cache = try Cache(.allKeysLFU)
+        cache.write("{b}hot", 0..<50)
+        #expect(cache.run("SET", "{b}source", String(repeating: "v", count: 4000)) == "+OK\r\n")
+        for number in 0..<120 {
+            #expect(cache.run("COPY", "{b}source", "{b}\(number)") == ":1\r\n")
+            if number % 10 == 0 { cache.read("{b}hot", 0..<50) }
+        }
+        #expect(cache.count("{b}hot", 0..<50) >= 40)
+    }
+
     @Test("a database has its own policy and quota") func databases() throws {
         let cache = try Cache(.none, databases: "1:allkeys-lru:50000 2:noeviction:20000")
         cache.client = cache.rig.connect(1, .plain)

@@ -19,7 +19,9 @@ package struct EvictionScope: Equatable, Sendable {
         (entry.type.mayBeEvicted || includesProtectedKeys) && entry.end > now
             && (!needsDeadline || entry.deadline != Entry.noDeadline)
             && ((entry.mark?.leaseEnd ?? .min) <= now || includesProtectedKeys)
-            && !entry.mayHaveChanged(after: unchangedSince, through: last)
+            && !Entry.mayHaveChanged(entry.version, after: unchangedSince, through: last)
+            // A value that is being restored in parts has the complement of its version.
+            && !Entry.mayHaveChanged(~entry.version, after: unchangedSince, through: last)
     }
 }
 

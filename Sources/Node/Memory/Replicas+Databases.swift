@@ -18,7 +18,8 @@ extension Replicas {
                 continue
             }
             if machine.memory.databases.index(of: database) == nil {
-                machine.memory.databases[database] = DatabaseMemory(quota: quota)
+                machine.memory.databases[database] = DatabaseMemory(
+                    quota: quota, at: shards[index].appliedIndex)
             }
             let position = machine.memory.databases.position(of: database).index
             watch(database, at: position, of: index, now: now.boot)
@@ -48,7 +49,8 @@ extension Replicas {
         }
         let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
         machine.memory.databases[valueAt: position].age(
-            writtenByteCount: written, of: used, index: applied)
+            writtenByteCount: written,
+            of: used / max(1, machine.keyCount(of: database)) * evictableCount, index: applied)
         machine.memory.databases[valueAt: position].coming.forget(
             through: shards[index].resolvedOperation, last: shards[index].lastOperation)
         machine.memory.databases[valueAt: position].count(
@@ -79,8 +81,10 @@ extension Replicas {
 }
 
 extension DatabaseMemory {
-    fileprivate init(quota: Int) {
+    /// The keys that are there at the entry `index` count as old.
+    fileprivate init(quota: Int, at index: LogIndex) {
         self.init()
+        endYouth(at: index)
         allowance = Allowance(limit: quota)
     }
 
@@ -93,7 +97,7 @@ extension DatabaseMemory {
             exhausted.evictableCount != evictableCount
                 || now.milliseconds(since: exhausted.at) > 1000
         {
-            self.exhausted = nil
+            (self.exhausted, fruitless) = (nil, (0, 0))
         }
         evictableByteCount = evictableCount > 0 && exhausted == nil ? used : 0
         guard allowance.limit > 0 else { return }

@@ -251,8 +251,8 @@ extension Replicas {
         }
         services.executor.workInTurn += eviction.prints.count * workOfEviction + step.work
         machine.memory.noteFreed(step.byteCount, of: database, at: applying.entry.index)
-        machine.memory.databases[database]?.spread.evictedCount += step.keyCount
-        machine.memory.databases[database]?.shortage -= step.byteCount
+        machine.memory.databases[database]?.noteEvicted(
+            keyCount: step.keyCount, byteCount: step.byteCount)
         memory.bursts.evictedByteCount += step.byteCount
         (memory.hasNews, memory.hasFreed) = (true, true)
         if applying.batch != nil {

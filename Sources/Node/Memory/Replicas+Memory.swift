@@ -81,7 +81,10 @@ extension Replicas {
             || applied < shards[index].recoveredIndex
                 && now.boot.milliseconds(since: startedAt) < startMilliseconds
         // What the folder holds may be more than the limit.
-        if isStarting { memory.allowance = Allowance(limit: memory.limit) }
+        if let before = machine.memory.startingByteCount, machine.memoryByteCount > before {
+            memory.allowance = Allowance(limit: memory.limit)
+        }
+        machine.memory.startingByteCount = isStarting ? machine.memoryByteCount : nil
         let age = shards[index].raft.stamp(now: now) - shards[index].appliedStamp
         let isBehind = machine.memory.isBehind(
             applied: applied, ageMilliseconds: age, now: now.boot)

@@ -50,6 +50,9 @@ struct ShardMemory {
         return counted.behindAt.map { now.milliseconds(since: $0) < 200 } ?? false
     }
 
+    /// What the replica took when memory was last counted, while it is starting.
+    var startingByteCount: Int?
+
     var hasEvicted: Bool { !freed.isEmpty }
 
     mutating func noteFreed(_ byteCount: Int, of database: DatabaseID, at index: LogIndex) {
@@ -90,7 +93,9 @@ struct DatabaseMemory {
     var evictableByteCount = 0
 
     /// Keys that were written after the first of these entries are young, and stay: they have had no time to be read.
-    private var youth = (since: LogIndex.zero, next: LogIndex.zero, writtenByteCount: 0)
+    private var youth = (
+        since: LogIndex.zero, next: LogIndex.zero, writtenByteCount: 0, evictedByteCount: 0
+    )
     var hand = KeyHand()
     /// How far the hand has gone since it last found a key that may go.
     var fruitless = (lookCount: 0, roundCount: 0)
@@ -106,13 +111,22 @@ struct DatabaseMemory {
 
     var youngSince: LogIndex { youth.since }
 
-    /// Lets keys grow old as others are written: the young ones take 2.5 to 5 % of the database.
+    /// Lets keys grow old as others are written: the young ones take 2.5 to 5 % of the bytes that may go.
     mutating func age(writtenByteCount: Int, of byteCount: Int, index: LogIndex) {
-        guard writtenByteCount - youth.writtenByteCount > byteCount / 40 else { return }
-        youth = (youth.next, index, writtenByteCount)
+        // Small requests may make large values: then what is evicted for them tells more.
+        guard
+            max(writtenByteCount - youth.writtenByteCount, youth.evictedByteCount) > byteCount / 40
+        else { return }
+        youth = (youth.next, index, writtenByteCount, 0)
     }
 
-    /// Nothing else may go.
+    mutating func noteEvicted(keyCount: Int, byteCount: Int) {
+        spread.evictedCount += keyCount
+        youth.evictedByteCount += byteCount
+        shortage -= byteCount
+    }
+
+    /// All keys are old from now on.
     mutating func endYouth(at index: LogIndex) { (youth.since, youth.next) = (index, index) }
 }
 
