@@ -73,6 +73,7 @@ package final class Restorer {
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in name.hasPrefix("maxmemory") }
         var refused = try restorer.setParameters(checked.header.parameters) { !isLate($0) }
+        try restorer.suspendEviction(by: checked.header.parameters)
         let summary: BackupSummary
         do throws(BackupFailure) {
             summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
@@ -169,6 +170,20 @@ package final class Restorer {
             }
         }
         return refused
+    }
+
+    /// Has nothing evicted by the cluster's own rules where those of the backup will take their place.
+    private func suspendEviction(by parameters: [String]) throws(BackupFailure) {
+        var suspended: [String] = []
+        for position in stride(from: 0, to: parameters.count - 1, by: 2) {
+            let (name, value) = (parameters[position], parameters[position + 1])
+            if name == "maxmemory-policy" { suspended += [name, "noeviction"] }
+            guard name == "maxmemory-databases" else { continue }
+            let rules = value.split(separator: " ").map { $0.prefix { $0 != ":" } + ":noeviction" }
+            suspended += [name, rules.joined(separator: " ")]
+        }
+        // A cluster that refuses them evicts nothing, and refuses the backup's own too.
+        _ = try setParameters(suspended) { _ in true }
     }
 
     // MARK: Keys

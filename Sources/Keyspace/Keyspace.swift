@@ -21,8 +21,8 @@ package struct Keyspace: ~Copyable {
     package internal(set) var keyCount = 0
     /// How many of them are missing, and only there because somebody computes their value: see ``CacheMark``.
     var leaseCount = 0
-    /// How many keys are of types that are never evicted.
-    var keptCount = 0
+    /// How many keys are of types that are never evicted, and what they have of ``byteCount``.
+    var kept = (count: 0, byteCount: 0)
     /// How many keys are those of partitions, which clients don't see.
     private var partitionCount = 0
     /// How many keys hold a ``StreamSharding``.
@@ -100,7 +100,7 @@ package struct Keyspace: ~Copyable {
         expiries.removeAll()
         keyCount = 0
         leaseCount = 0
-        keptCount = 0
+        kept = (0, 0)
         partitionCount = 0
         shardedStreamCount = 0
         byteCount = 0
@@ -244,7 +244,7 @@ package struct Keyspace: ~Copyable {
 
     mutating func link(_ entry: Entry, at place: inout Place) {
         note(.value, of: entry)
-        entry.use = place.now == .min ? .unknown : KeyUse(at: place.now, halfLife)
+        entry.use = place.now == .min ? .unknown : KeyUse(at: place.now)
         tables[place.table].insert(entry, hash: place.hash, secret: hashSecret)
         count(entry, by: 1)
         byteCount += Self.accountedByteCount(entry)
@@ -262,9 +262,15 @@ package struct Keyspace: ~Copyable {
 
     mutating func count(_ entry: Entry, by difference: Int) {
         keyCount += difference
-        if !entry.type.mayBeEvicted { keptCount += difference }
+        countIfKept(entry, by: difference)
         if entry.type == .sharding { shardedStreamCount += difference }
         if PartitionKey.isOne(entry.key) { partitionCount += difference }
+    }
+
+    mutating func countIfKept(_ entry: Entry, by difference: Int) {
+        guard !entry.type.mayBeEvicted else { return }
+        kept.count += difference
+        kept.byteCount += difference * Self.accountedByteCount(entry)
     }
 
     static func accountedByteCount(_ entry: Entry) -> Int {
@@ -308,7 +314,7 @@ package struct Keyspace: ~Copyable {
         era = other.era
         swap(&keyCount, &other.keyCount)
         leaseCount = other.leaseCount
-        keptCount = other.keptCount
+        kept = other.kept
         partitionCount = other.partitionCount
         shardedStreamCount = other.shardedStreamCount
         swap(&byteCount, &other.byteCount)

@@ -49,7 +49,7 @@ import Testing
             set("k\(number)", in: &keyspace)
             let place = keyspace.locate([UInt8]("k\(number)".utf8).span, now: Self.now)
             keyspace.setUse(
-                KeyUse(at: Self.now, idleSeconds: Int64(number * 10), .standard), at: place)
+                KeyUse(at: Self.now, idleSeconds: Int64(number * 10)), at: place)
         }
         func spread(blindUntil: Int64) -> Int {
             var generator = SeededGenerator(seed: 1)

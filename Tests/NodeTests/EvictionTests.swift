@@ -224,6 +224,27 @@ private final class Cache {
         #expect(cache.count("{b}hot", 0..<50) >= 40)
     }
 
+    @Test("a write that doesn't fit beside a stream costs no key") func besideStream() throws {
+        let cache = try Cache(.allKeysLRU)
+        let part = String(repeating: "v", count: Cache.limit / 10)
+        for _ in 0..<6 { #expect(cache.run("XADD", "{b}stream", "*", "f", part).hasPrefix("$")) }
+        cache.write("{b}", 0..<50)
+        #expect(cache.run("SET", "{b}", String(repeating: part, count: 5)) == Cache.refusal)
+        #expect(cache.count("{b}", 0..<50) == 50)
+    }
+
+    @Test("a node whose own rules differ says so when keys go against them") func differing() throws
+    {
+        let rig = try ClusterRig { node, settings in
+            settings.limits.memoryByteCount = 10_000
+            if node == 0 { settings.limits.evictionPolicy = "allkeys-lru" }
+        }
+        rig.link()
+        _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
+        rig.advance(milliseconds: 1000)
+        #expect(rig.log(1).count { $0.contains("has evicted keys of the sharded keyspace") } == 1)
+    }
+
     @Test("a database has its own policy and quota") func databases() throws {
         let cache = try Cache(.none, databases: "1:allkeys-lru:50000 2:noeviction:20000")
         cache.client = cache.rig.connect(1, .plain)

@@ -523,10 +523,13 @@ def smaller_follower():
 
 @by_itself.test
 def backup():
-    """a cache's backup is restored with every key and its policies"""
-    def run(nodes, *words):
-        done = subprocess.run([MARTLET, *words, "--connect", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}"],
+    """a cache's backup is restored with every key and its policies, or fails without evicting"""
+    def attempt(nodes, *words):
+        return subprocess.run([MARTLET, *words, "--connect", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}"],
                               capture_output=True, text=True, timeout=120)
+
+    def run(nodes, *words):
+        done = attempt(nodes, *words)
         assert done.returncode == 0, done.stderr
 
     def contents(nodes):
@@ -544,6 +547,10 @@ def backup():
             configure(nodes, LFU, LIMIT * 11 // 10, f"{WHOLE}:allkeys-lru")
             run(nodes, "backup", "--out", place / "backup")
             expected = contents(nodes)
+        with cluster(1, SETTINGS) as nodes:
+            configure(nodes, LFU, LIMIT // 2)
+            done = attempt(nodes, "restore", place / "backup")
+            assert done.returncode != 0 and "OOM" in done.stderr and evicted(nodes) == 0, done.stderr
         with cluster(1, SETTINGS) as nodes:
             run(nodes, "restore", place / "backup")
             assert contents(nodes) == expected and evicted(nodes) == 0

@@ -81,7 +81,7 @@ enum DumpCommands {
         try context.willMake(weight(of: value, payload: request[3]))
         try value.store(as: request[1], at: &place, deadline: deadline, in: &keyspace)
         if place.isPresent {
-            keyspace.setUse(options.use(now: context.now, keyspace.halfLife), at: place)
+            keyspace.setUse(options.use(now: context.now), at: place)
         }
         reply.ok()
     }

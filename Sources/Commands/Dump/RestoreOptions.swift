@@ -35,8 +35,8 @@ struct RestoreOptions {
         }
     }
 
-    func use(now: Int64, _ halfLife: HalfLife) -> KeyUse {
-        KeyUse(at: now, idleSeconds: idleSeconds ?? 0, frequency: frequency, halfLife)
+    func use(now: Int64) -> KeyUse {
+        KeyUse(at: now, idleSeconds: idleSeconds ?? 0, frequency: frequency)
     }
 
     /// The deadline that the argument `ttl` stands for; it may have passed.

@@ -22,8 +22,8 @@ func logarithm(_ number: Int) -> Int { Int(Float(number).bitPattern) - Int(Float
 
 /// When a key was used last, and how often, on this replica. No part of the state: only leaders see reads.
 ///
-/// The high 24 bits are the second of the last use, and come round after 194 days. The low 8 are the key's **heat** at the
-/// beginning of that second: the logarithm of its uses, 5 for one and 8 more for each doubling. So nothing has to age keys, and
+/// The high 24 bits are the second of the last use, and come round after 194 days. The low 8 are the key's **heat** in that
+/// second: the logarithm of its uses, 5 for one and 8 more for each doubling. So nothing has to age keys, and
 /// the half-life may change at any time.
 package struct KeyUse: Equatable, Sendable {
     private static let heatOfOne = 5
@@ -41,14 +41,9 @@ package struct KeyUse: Equatable, Sendable {
     ///   - time: In milliseconds since the epoch, as all times here.
     ///   - idleSeconds: How long before that it was used.
     ///   - frequency: Its heat then; that of a new key, if it is `nil`.
-    ///   - halfLife: The keyspace's.
-    package init(
-        at time: Int64, idleSeconds: Int64 = 0, frequency: UInt8? = nil, _ halfLife: HalfLife
-    ) {
+    package init(at time: Int64, idleSeconds: Int64 = 0, frequency: UInt8? = nil) {
         let idle = min(idleSeconds, Int64(Self.secondBits / 2))
-        let lead = halfLife.fall(inMilliseconds: Int(time % 1000)) >> Self.stepShift
-        self.init(
-            second: time / 1000 &- idle, heat: (frequency.map(Int.init) ?? Self.heatOfOne) &+ lead)
+        self.init(second: time / 1000 &- idle, heat: frequency.map(Int.init) ?? Self.heatOfOne)
     }
 
     private init(second: Int64, heat: Int) {
@@ -63,7 +58,7 @@ package struct KeyUse: Equatable, Sendable {
         return idle > Self.secondBits - 3600 ? 0 : idle
     }
 
-    /// The logarithm of the uses, as they count at the beginning of the second of `time`.
+    /// The logarithm of the uses, as they count in the second of `time`.
     private func uses(inSecondOf time: Int64, _ halfLife: HalfLife) -> Int {
         (Int(word & 0xFF) &- Self.heatOfOne) << Self.stepShift
             &- halfLife.fall(inMilliseconds: Int(idleSeconds(at: time)) &* 1000)
@@ -74,10 +69,7 @@ package struct KeyUse: Equatable, Sendable {
     func used(at time: Int64, seed: UInt64, _ halfLife: HalfLife) -> KeyUse {
         let one = Int(Float(1).bitPattern)
         let former = max(uses(inSecondOf: time, halfLife), -(64 << 23))
-        let present = halfLife.fall(inMilliseconds: Int(time % 1000))
-        let sum =
-            Float(bitPattern: UInt32(truncatingIfNeeded: one &+ former))
-            + Float(bitPattern: UInt32(truncatingIfNeeded: one &+ present))
+        let sum = Float(bitPattern: UInt32(truncatingIfNeeded: one &+ former)) + 1
         let luck = Int((~seed &* 0x9E37_79B9_7F4A_7C15) >> UInt64(64 - Self.stepShift))
         return KeyUse(
             second: time / 1000,
@@ -86,14 +78,14 @@ package struct KeyUse: Equatable, Sendable {
 
     // MARK: Measure
 
-    /// The ``logarithm(_:)`` of the uses, as they count at `time`.
+    /// The ``logarithm(_:)`` of the uses, as they count at `time`. It falls evenly, and not once a second.
     func uses(at time: Int64, _ halfLife: HalfLife) -> Int {
         uses(inSecondOf: time, halfLife) - halfLife.fall(inMilliseconds: Int(time % 1000))
     }
 
     /// The heat at `time`, as `OBJECT FREQ` answers it.
     package func frequency(at time: Int64, _ halfLife: HalfLife) -> UInt32 {
-        let steps = (uses(at: time, halfLife) + 1 << (Self.stepShift - 1)) >> Self.stepShift
+        let steps = (uses(inSecondOf: time, halfLife) + 1 << (Self.stepShift - 1)) >> Self.stepShift
         return UInt32(max(0, steps + Self.heatOfOne))
     }
 }
@@ -105,7 +97,7 @@ extension Keyspace {
         // What has expired is about to become a new key.
         entry.use =
             place.isPresent
-            ? use(of: entry).used(at: time, seed: seed, halfLife) : KeyUse(at: time, halfLife)
+            ? use(of: entry).used(at: time, seed: seed, halfLife) : KeyUse(at: time)
     }
 
     /// Of a key that is present.
@@ -114,6 +106,6 @@ extension Keyspace {
     package func setUse(_ use: KeyUse, at place: borrowing Place) { presentEntry(place).use = use }
 
     func use(of entry: Entry) -> KeyUse {
-        entry.use == .unknown ? KeyUse(at: snapshotTime, halfLife) : entry.use
+        entry.use == .unknown ? KeyUse(at: snapshotTime) : entry.use
     }
 }

@@ -41,10 +41,16 @@ extension Keyspace {
             + (entry.expiryIndex == Entry.notInHeap ? 0 : ExpiryHeap.itemByteCount)
     }
 
+    /// No more of ``memoryByteCount`` may go by any policy.
+    package var evictableByteCount: Int {
+        memoryByteCount - kept.byteCount - Self.tableByteCount * kept.count
+    }
+
     /// No more keys may go by a policy.
     package func evictableCount(by policy: EvictionPolicy) -> Int {
         guard policy != .none else { return 0 }
-        return (policy.needsDeadline ? expiries.evictable.count : keyCount - keptCount) - leaseCount
+        return (policy.needsDeadline ? expiries.evictable.count : keyCount - kept.count)
+            - leaseCount
     }
 
     /// The version of a key with the print; `nil` if there is none.

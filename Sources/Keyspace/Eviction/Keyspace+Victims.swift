@@ -166,7 +166,7 @@ extension Keyspace {
     ) -> Int {
         var use = use(of: entry)
         if view.now - Int64(use.idleSeconds(at: view.now)) * 1000 < view.blindUntil {
-            let blind = KeyUse(at: view.blindUntil, halfLife)
+            let blind = KeyUse(at: view.blindUntil)
             if use.uses(at: view.now, halfLife) < blind.uses(at: view.now, halfLife) { use = blind }
         }
         var worth =

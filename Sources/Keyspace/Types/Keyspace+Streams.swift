@@ -25,7 +25,9 @@ extension Keyspace {
             let (before, due) = (entry.stream.byteCount, entry.stream.due)
             // Whoever changes it may throw.
             defer {
-                byteCount += entry.stream.byteCount - before
+                let growth = entry.stream.byteCount - before
+                byteCount += growth
+                kept.byteCount += growth
                 if entry.stream.due < due
                     || entry.expiryIndex == Entry.notInHeap && entry.isListed
                 {

@@ -166,9 +166,8 @@ extension Keyspace {
     ) {
         replacement.version = version
         replacement.use = entry.use
-        if entry.type != replacement.type {
-            keptCount += (entry.type.mayBeEvicted ? 1 : 0) - (replacement.type.mayBeEvicted ? 1 : 0)
-        }
+        countIfKept(entry, by: -1)
+        countIfKept(replacement, by: 1)
         tables[place.table].replace(entry, with: replacement, hash: place.hash)
         expiries.replace(entry, with: replacement, hash: place.hash)
         byteCount += Self.accountedByteCount(replacement) - Self.accountedByteCount(entry)

@@ -66,6 +66,7 @@ struct MemoryWatch: Sendable {
     var generator = SeededGenerator(seed: 0)
     /// Whether the log says that it is nearly full.
     var isScarce = false
+    var hasWarnedOfEviction = false
     /// How many writes were refused by the last report, and when the last one was first reported.
     var refusalCount = 0
     var refusedAt: Instant?

@@ -42,19 +42,21 @@ extension Replicas {
         let policy = mayEvict ? memory.rules[database].policy : .none
         let halfLife =
             isCache(database, of: index) ? machine.memory.pace.halfLife(of: policy) : .standard
-        var (used, evictableCount) = (0, 0)
+        var (used, evictable) = (0, (count: 0, byteCount: 0))
         machine.withKeyspace(of: database) { keyspace in
             keyspace.halfLife = halfLife
-            (used, evictableCount) = (keyspace.memoryByteCount, keyspace.evictableCount(by: policy))
+            used = keyspace.memoryByteCount
+            evictable = (keyspace.evictableCount(by: policy), keyspace.evictableByteCount)
         }
         let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
         machine.memory.databases[valueAt: position].age(
             writtenByteCount: written,
-            of: used / max(1, machine.keyCount(of: database)) * evictableCount, index: applied)
+            of: evictable.byteCount / max(1, machine.keyCount(of: database)) * evictable.count,
+            index: applied)
         machine.memory.databases[valueAt: position].coming.forget(
             through: shards[index].resolvedOperation, last: shards[index].lastOperation)
         machine.memory.databases[valueAt: position].count(
-            used: used, evictableCount: evictableCount,
+            used: used, evictable: evictable,
             by: policy, burst: memory.node.burst, now: now)
     }
 
@@ -89,17 +91,17 @@ extension DatabaseMemory {
     }
 
     fileprivate mutating func count(
-        used: Int, evictableCount: Int, by policy: EvictionPolicy, burst: Int,
+        used: Int, evictable: (count: Int, byteCount: Int), by policy: EvictionPolicy, burst: Int,
         now: Instant
     ) {
         self.policy = policy
         if let exhausted,
-            exhausted.evictableCount != evictableCount
+            exhausted.evictableCount != evictable.count
                 || now.milliseconds(since: exhausted.at) > 1000
         {
             (self.exhausted, fruitless) = (nil, (0, 0))
         }
-        evictableByteCount = evictableCount > 0 && exhausted == nil ? used : 0
+        evictableByteCount = evictable.count > 0 && exhausted == nil ? evictable.byteCount : 0
         guard allowance.limit > 0 else { return }
         let margin = allowance.margin(forBurst: burst)
         let free = allowance.left(used: used, margin: margin, canBeMet: evictableByteCount > 0)
@@ -120,7 +122,8 @@ extension DatabaseMemory {
         let (free, coming) = (allowance.left(used: used), coming.total)
         if byteCount < free - coming { return .there }
         let mayEvict = evictableByteCount > 0 || policy != .none && exhausted == nil && coming > 0
-        guard byteCount < (mayEvict ? allowance.limit : free) else { return .overQuota }
+        let obtainable = allowance.limit - max(0, used - evictableByteCount)
+        guard byteCount < (mayEvict ? max(free, obtainable) : free) else { return .overQuota }
         wanted.note(byteCount, now: now)
         return wanted.waitedMilliseconds(now: now) < patience ? .coming : .overQuota
     }

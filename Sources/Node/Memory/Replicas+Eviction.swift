@@ -255,6 +255,11 @@ extension Replicas {
             keyCount: step.keyCount, byteCount: step.byteCount)
         memory.bursts.evictedByteCount += step.byteCount
         (memory.hasNews, memory.hasFreed) = (true, true)
+        if memory.rules[database].policy == .none,
+            applying.entry.index > shards[applying.shard].recoveredIndex
+        {
+            warnOfEviction(in: database, using: &services)
+        }
         if applying.batch != nil {
             services.statistics.evictedKeys += step.keyCount
             services.statistics.evictedByteCount += step.byteCount

@@ -209,6 +209,17 @@ extension Replicas {
             } ?? false, obtainableByteCount: min(memory.obtainable, memory.limit))
     }
 
+    /// Logs once that a leader has evicted keys which this node would keep.
+    mutating func warnOfEviction(in database: DatabaseID, using services: inout LoopServices) {
+        guard !memory.hasWarnedOfEviction else { return }
+        memory.hasWarnedOfEviction = true
+        let name = database.number.map { "database \($0)" } ?? "the sharded keyspace"
+        services.outbox.log(
+            .warning,
+            "a leader has evicted keys of \(name), which has noeviction on this node. Unless the policy has just been changed, "
+                + "the nodes differ in limits.eviction-policy or limits.databases")
+    }
+
     /// Logs when a tenth of the memory is left or can be evicted, in time to do something, and when there is more again.
     private mutating func noteScarceMemory(using services: inout LoopServices) {
         guard services.settings.loopIndex == 0 else { return }

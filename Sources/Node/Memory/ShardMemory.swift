@@ -202,7 +202,7 @@ struct RequestPace {
             let isOver = requestCount - period.requestCount >= period.length
             if isOver { measured = ((measured ?? time) + time) / 2 }
             // While requests pause, keys must not cool as if they went on.
-            turnaroundMilliseconds = measured.map { max($0, time, 100) }
+            turnaroundMilliseconds = measured.map { max($0, time, 250) }
             guard isOver else { return }
         }
         period = (now, requestCount, max(keyCount, 1000))

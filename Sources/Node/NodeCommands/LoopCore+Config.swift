@@ -243,7 +243,14 @@ extension LoopCore {
         let keyLimit = number("tracking-table-max-keys")
         subscribers.trackedKeys.keyLimit =
             keyLimit == 0 ? .max : max(1, keyLimit / services.settings.loopCount)
-        replicas.adopt(memoryLimit: number("maxmemory"), evictionRules)
+        let rules = evictionRules
+        if rules != replicas.memory.rules, services.settings.loopIndex == 0 {
+            services.outbox.log(
+                .info,
+                "eviction goes by the policy \(value(ofParameter: "maxmemory-policy")), and for single databases by "
+                    + "\"\(value(ofParameter: "maxmemory-databases"))\"")
+        }
+        replicas.adopt(memoryLimit: number("maxmemory"), rules)
         replicas.watchMemory(now: now, using: &services)
         services.executor.adopt(administration.parameters)
         noteClientLimit()

@@ -128,6 +128,8 @@ extension LoopCore {
         section.add("maxmemory_human", Self.human(report.memoryLimit))
         section.add("maxmemory_policy", replicas.memory.rules[wish.database].policy.rawValue)
         section.add("martlet_database_quota", replicas.memory.rules[wish.database].quota)
+        section.add(
+            "martlet_database_memory", report.databaseByteCounts[Int(wish.database.rawValue)])
         section.add("mem_not_counted_for_evict", report.garbageByteCount)
         if let fragmentation = MemoryReport(report, host: services.settings.host).fragmentation {
             section.add("mem_fragmentation_ratio", fragmentation.ratio)

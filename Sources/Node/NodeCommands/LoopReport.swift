@@ -40,6 +40,8 @@ package struct LoopReport: Sendable {
     /// What of ``memoryByteCount`` was removed and is still to be freed, and how many values and tables that is.
     var garbageByteCount = 0
     var garbageCount = 0
+    /// What each database takes, by its raw value.
+    var databaseByteCounts = [Int](repeating: 0, count: DatabaseID.all.count)
     /// Of the replica that has most.
     var (scriptCount, functionCount, libraryCount) = (0, 0, 0)
     var segmentCount = 0
@@ -120,6 +122,7 @@ package struct LoopReport: Sendable {
         memoryLimit = max(memoryLimit, other.memoryLimit)
         garbageByteCount += other.garbageByteCount
         garbageCount += other.garbageCount
+        databaseByteCounts = zip(databaseByteCounts, other.databaseByteCounts).map(+)
         noteScripts(other.scriptCount, other.functionCount, other.libraryCount)
         segmentCount += other.segmentCount
         if other.hindrance.rawValue > hindrance.rawValue { hindrance = other.hindrance }

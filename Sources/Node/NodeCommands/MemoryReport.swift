@@ -72,10 +72,15 @@ struct MemoryReport {
         let use = MemoryUse(
             usedByteCount: report.memoryByteCount, limitByteCount: report.memoryLimit,
             obtainableByteCount: report.obtainableByteCount)
-        guard use.isScarce else { return nil }
+        guard use.isScarce else {
+            guard use.percent > 100 else { return nil }
+            return
+                "The data takes more than maxmemory, and keys have yet to be evicted. If that lasts, see martlet cluster status."
+        }
         return "Memory is nearly full, and too little can be evicted. At the limit, writes that "
             + "need more are refused. Delete keys, raise maxmemory, or choose a maxmemory-policy "
-            + "that evicts."
+            + "that evicts. No policy takes streams, locks, or keys of a database with noeviction; the volatile ones take only "
+            + "keys with a time to live."
     }
 
     private var missingLimit: String? {

@@ -94,6 +94,10 @@ extension Replicas {
             if shards[shard].isLeader { addLed(shard, to: &report) }
         }
         for shard in shards.indices {
+            for database in DatabaseID.all where shards[shard].machine.kind == .shard {
+                report.databaseByteCounts[Int(database.rawValue)] += shards[shard].machine
+                    .memoryByteCount(of: database)
+            }
             report.garbageCount += shards[shard].machine.garbageCount
             report.garbageByteCount += shards[shard].machine.garbageByteCount
             report.memoryByteCount += shards[shard].machine.garbageByteCount

@@ -34,6 +34,12 @@ extension World {
         }
         cache.meanPause = nil
         _ = wait(until: { cache.isIdle }, "the cache's clients wait for replies")
+        // What must stay may have filled the memory, and the last operations of the others must all succeed.
+        let ample = 4 * memory.largestLimitByteCount
+        memoryBound?.limitByteCounts = nodes.map { _ in ample }
+        if configure(["CONFIG", "SET", "maxmemory", "\(ample)"], cache) {
+            run(until: now + .milliseconds(500))
+        }
     }
 
     private func configure(_ request: [String], _ cache: CacheWorkload) -> Bool {

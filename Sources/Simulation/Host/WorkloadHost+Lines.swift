@@ -58,8 +58,8 @@ extension WorkloadHost {
         let waiting = answered.filter { $0.operation.waitMilliseconds != nil }
         let added = answered.filter { $0.operation.waitMilliseconds == nil }
         for (place, entry) in waiting.enumerated() {
-            let awaited = added[isGroup ? place : 0]
-            guard case .bulk(let id)? = awaited.reply,
+            guard let awaited = added.dropFirst(isGroup ? place : 0).first,
+                case .bulk(let id)? = awaited.reply,
                 entry.reply?.shownEntries.first?.id == EntryID(id),
                 entry.returned <= awaited.returned + bounds.waiting
             else {

@@ -267,8 +267,8 @@ extension StatusReport {
     }
 
     private var memoryAdvice: String {
-        "Delete keys or let them expire. For a cache, have keys evicted: CONFIG SET maxmemory-policy allkeys-lfu, or "
-            + "maxmemory-databases for single databases, which also has their quotas. Or allow the data more memory, if the machine has it: "
+        "Delete keys or let them expire. A cache can have keys evicted (docs/eviction.md): first give databases with jobs "
+            + "noeviction. Streams and locks never go. Or allow the data more memory, if the machine has it: "
             + (cluster.maxmemory == nil
                 ? "with limits.max-memory in the node's settings, and a restart; or at once and for all nodes with "
                     + "CONFIG SET maxmemory."
