@@ -219,7 +219,8 @@ struct Forwarding: ~Copyable {
             let channel = clients[session].channel(to: key.group),
             let record = record(of: session, key.group, number, services)
         else { return }
-        if before > 0 || after > 0 || !hasOvertaken(record, of: session, services) {
+        let isNext = record == clients[session].requests.indices.lowerBound
+        if isNext || before > 0 || after > 0 || !hasOvertaken(record, of: session, services) {
             clients[session].channels[channel].lastReplyAt = now.boot
         }
         if before == 0 {

@@ -69,7 +69,7 @@ extension LoopCore {
     }
 
     /// Goes on with a request that may be done.
-    @inline(__always)
+    @inline(always)
     mutating func dispatch(
         _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
         slot hint: SlotID?, row: inout Int, now: Moment

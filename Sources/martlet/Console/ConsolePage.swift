@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-VFWxy+0SiPNyJ5nXjkxaR0cshrOfYnPWTW1qbteHNJ4='; style-src 'sha256-0hKTctkzDc15D9vVnnflCDhmaH71ZiZsxE3a/7lUoww='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-VFWxy+0SiPNyJ5nXjkxaR0cshrOfYnPWTW1qbteHNJ4='; style-src 'sha256-u0c+BcVOuDAVAUR1y+Mwz2Htj1C1f2aFEh45L54VNcY='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -63,6 +63,7 @@ tr:last-child td { border-bottom: 0; }
 th:last-child, td:last-child { padding-right: 0; }
 .number { width: 1%; text-align: right; white-space: nowrap; }
 .name { white-space: nowrap; }
+#nodes th.number { width: auto; white-space: normal; }
 .key { overflow-wrap: anywhere; }
 .chart svg { display: block; width: 100%; height: 80px; border: solid var(--line); border-width: 1px 0; }
 .axis { display: flex; justify-content: space-between; font-size: 12px; }
@@ -72,7 +73,7 @@ th:last-child, td:last-child { padding-right: 0; }
   main { grid-template-columns: minmax(0, 1fr); }
   .wide { display: none; }
   th, td { padding-right: 8px; }
-  th.number { white-space: normal; }
+  th.number, #nodes .number { white-space: normal; }
 }
 </style>
 </head>
