@@ -289,7 +289,9 @@ final class World {
         trace.record(.turn, at: now, host: life.node, UInt64(loop))
         host.core.endTurn(now: moment(life.node))
         host.isTurnOpen = false
-        let time = UInt64(host.core.workOfLastTurn) * plan.nanosecondsOfWork
+        var time = UInt64(host.core.workOfLastTurn) * plan.nanosecondsOfWork
+        // `STREAM.REDRIVE` counts for 8 MiB, however little it does. A longer turn would be a fault, and those are over.
+        if now >= settledAt { time = min(time, .milliseconds(200)) }
         if time > .microseconds(50) { nodes[life.node].busyUntil = now + time }
         drain(host, life, loop)
     }
