@@ -15,6 +15,8 @@ package struct LoopMemory: Equatable, Sendable {
     var wanted = 0
     /// Whether a replica is on its way to the present. Nothing is evicted for what it holds until then.
     var isCatchingUp = false
+    /// Whether the node's directory has reached the present since the start. Before, the rules may be long outdated.
+    var hasPresentRules = false
     /// The keys that may go; measured only while some have to.
     var spread: [KeyWorth] = []
 
@@ -25,6 +27,7 @@ package struct LoopMemory: Equatable, Sendable {
         burst += other.burst
         wanted = max(wanted, other.wanted)
         if other.isCatchingUp { isCatchingUp = true }
+        if other.hasPresentRules { hasPresentRules = true }
     }
 
     /// Whether the other loops have to learn that it is no longer as `told`.
@@ -32,7 +35,8 @@ package struct LoopMemory: Equatable, Sendable {
         abs(used - told.used) > byteCount || abs(evictable - told.evictable) > byteCount
             || abs(burst - told.burst) > byteCount || (garbage == 0) != (told.garbage == 0)
             || (evictable == 0) != (told.evictable == 0) || wanted != told.wanted
-            || isCatchingUp != told.isCatchingUp || spread != told.spread
+            || hasPresentRules != told.hasPresentRules || isCatchingUp != told.isCatchingUp
+            || spread != told.spread
     }
 }
 
@@ -80,7 +84,9 @@ struct MemoryWatch: Sendable {
 
     /// How much has to be evicted on the whole node.
     var shortage: Int {
-        guard limit > 0, node.evictable > 0, !node.isCatchingUp else { return 0 }
+        guard limit > 0, node.evictable > 0, !node.isCatchingUp, node.hasPresentRules else {
+            return 0
+        }
         // Nothing is evicted for a write that will be refused in any case.
         let wanted = node.wanted < obtainable ? node.wanted : 0
         return allowance.shortage(needed: node.used - node.garbage + wanted, margin: margin)

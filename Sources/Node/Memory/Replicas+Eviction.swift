@@ -31,7 +31,7 @@ extension Replicas {
 
     private mutating func proposeEvictions(now: Moment, using services: inout LoopServices) {
         (memory.hasNews, memory.hasFreed) = (false, false)
-        guard !isStopping else { return }
+        guard !isStopping, memory.node.hasPresentRules else { return }
         let led = shards.indices.filter { mayEvict(in: $0, now: now) }
         for index in led {
             proposeEvictions(

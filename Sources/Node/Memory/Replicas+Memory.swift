@@ -34,7 +34,8 @@ extension Replicas {
 
     /// Counts what this loop uses, tells the other loops, and has the Raft groups tell their leaders what is left.
     mutating func watchMemory(now: Moment, using services: inout LoopServices) {
-        memory.own = LoopMemory(spread: memory.own.spread)
+        let hasPresentRules = memory.own.hasPresentRules || isDirectoryPresent(services.cluster)
+        memory.own = LoopMemory(hasPresentRules: hasPresentRules, spread: memory.own.spread)
         for index in shards.indices where shards[index].machine.kind == .shard {
             count(index, now: now)
         }
@@ -57,12 +58,25 @@ extension Replicas {
                 countWanted(of: index, now: now, using: &services)
             }
         }
-        if memory.limit > 0, memory.own.differs(from: memory.told, byMoreThan: memory.limit / 1024)
+        let step = memory.limit > 0 ? memory.limit / 1024 : 1 << 20
+        if memory.limit > 0 || memory.rules.evicts,
+            memory.own.differs(from: memory.told, byMoreThan: step)
         {
             memory.told = memory.own
             services.outbox.postToOtherLoops(.memory(memory.own))
         }
         noteScarceMemory(using: &services)
+    }
+
+    /// Whether this loop has the directory's replica, and goes by all that its leader has committed.
+    private func isDirectoryPresent(_ cluster: borrowing ClusterView) -> Bool {
+        guard let index = shardIndexes[.directory], cluster.leaders[.directory]?.leader != nil
+        else { return false }
+        let (applied, epoch) = (shards[index].appliedIndex, cluster.directory.epoch)
+        let recovered = min(shards[index].recoveredIndex, shards[index].raft.lastIndex)
+        return applied >= max(recovered, shards[index].raft.commitIndex) && applied > .zero
+            && shards[index].appliedTerm == shards[index].raft.term
+            && epoch >= shards[index].machine.directory.epoch
     }
 
     private mutating func count(_ index: ShardIndex, now: Moment) {
