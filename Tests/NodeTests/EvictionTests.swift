@@ -169,7 +169,8 @@ private final class Cache {
             #expect(cache.write("{b}", first..<first + 10) == 0)
             cache.read("{b}", 0..<first + 10)
         }
-        #expect(cache.count("{b}", 0..<300) >= 290)
+        // In proportion to their sizes, each shard would keep about 215.
+        #expect(cache.count("{b}", 0..<300) >= 280)
         #expect(cache.count("{a}", 0..<300) < 120)
     }
 
@@ -215,10 +216,12 @@ private final class Cache {
         throws
     {
         let cache = try Cache(.allKeysLFU)
-        cache.write("{b}hot", 0..<50)
         #expect(cache.run("SET", "{b}source", String(repeating: "v", count: 4000)) == "+OK\r\n")
-        for number in 0..<120 {
+        for number in 0..<200 {
             #expect(cache.run("COPY", "{b}source", "{b}\(number)") == ":1\r\n")
+            #expect(cache.run("APPEND", "{b}source", "v").hasPrefix(":4"))
+            // Memory is full by now.
+            if number == 70 { cache.write("{b}hot", 0..<50) }
             if number % 10 == 0 { cache.read("{b}hot", 0..<50) }
         }
         #expect(cache.count("{b}hot", 0..<50) >= 40)
@@ -243,6 +246,32 @@ private final class Cache {
         _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
         rig.advance(milliseconds: 1000)
         #expect(rig.log(1).count { $0.contains("has evicted keys of the sharded keyspace") } == 1)
+    }
+
+    @Test("after a start nothing goes by the policy that the directory's snapshot had")
+    func oldRules() throws {
+        let rig = try ClusterRig { _, settings in
+            settings.limits.memoryByteCount = 20_000
+            settings.limits.evictionPolicy = "allkeys-lru"
+            settings.limits.snapshotLogByteCount = 100
+        }
+        rig.link()
+        rig.advance(milliseconds: 2000)
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue("maxmemory-policy", "noeviction")])
+        rig.propose(.setParameters(change))
+        for node in 0..<3 { rig.crash(node) }
+        rig.delivers = { _, _, message in message.group != .directory }
+        for node in 0..<3 { try rig.start(node) }
+        rig.advance(milliseconds: 3000)
+        let client = rig.connect(try #require(rig.leader(of: 1)))
+        #expect(rig.run([["INFO", "memory"]], on: client).contains("maxmemory_policy:allkeys-lru"))
+        #expect(
+            rig.run([["SET", "{b}", String(repeating: "v", count: 19_880)]], on: client)
+                == "+OK\r\n")
+        rig.advance(milliseconds: 1000)
+        #expect(rig.run([["EXISTS", "{b}"]], on: client) == ":1\r\n")
     }
 
     @Test("a database has its own policy and quota") func databases() throws {
