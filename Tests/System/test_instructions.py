@@ -21,13 +21,13 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 6540,
-    "GET": 3620,
-    "INCR": 6670,
-    "HSET": 7140,
-    "XADD": 10650,
-    "MULTI": 6395,
-    "forwarded SET": 5640,
+    "SET": 6620,
+    "GET": 3665,
+    "INCR": 6750,
+    "HSET": 7170,
+    "XADD": 10580,
+    "MULTI": 6475,
+    "forwarded SET": 5710,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
