@@ -461,13 +461,16 @@ def replicas_stay_equal(nodes):
 
     snapshots = figures(nodes, "martlet_snapshots_taken")
     with connect(nodes) as client:
-        churn(client, "first")
+        # A snapshot is due only when the log is twice as long as the last one.
+        def has_taken_snapshots():
+            churn(client, "first")
+            return all(now > then for now, then in zip(figures(nodes, "martlet_snapshots_taken"), snapshots, strict=True))
+
+        wait_until(has_taken_snapshots, 20, "every node takes a snapshot")
         configure(nodes, "noeviction", 2 * LIMIT)
         # A write follows all evictions that were under way.
         write(client, [b"last"])
         keys = sorted(client.run("KEYS", "*"))
-        wait_until(lambda: all(now > then for now, then in zip(figures(nodes, "martlet_snapshots_taken"), snapshots, strict=True)),
-                   20, "every node takes a snapshot")
     with without_leader(nodes) as client:
         assert sorted(client.run("KEYS", "*")) == keys
         client.run("CONFIG", "SET", "maxmemory", LIMIT, "maxmemory-policy", LFU)
