@@ -73,7 +73,7 @@ REFUSALS = """
     a CLIENT TRACKING ON BCAST PREFIX key; a CLIENT TRACKING ON BCAST PREFIX k; a CLIENT TRACKING ON; a CLIENT TRACKINGINFO
 """
 MONITORED = r"""
-    r MONITOR; a SET k "a \"b\" \\ \r\n\t\x00\xff"; a get k; a SELECT 3; a GET k; a PING; a NOSUCH; a GET; a CONFIG GET maxmemory
+    r MONITOR; a SET k "a \"b\" \\ \r\n\t\x00\xff"; a get k; a SELECT 3; a GET k; a PING; a NOSUCH; a GET; a CONFIG GET timeout
     a PUBLISH channel x; a ECHO last
 
     r MONITOR; a AUTH secret; a AUTH user secret; a HELLO 2 AUTH user secret; a ECHO last
