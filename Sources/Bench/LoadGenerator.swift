@@ -252,7 +252,9 @@ package final class LoadGenerator {
         phase = .filling
         idleCount = 0
         unfilledCount = 0
-        for node in nodes { node.fillCursor = 0 }
+        // Scripts are loaded once on each server, not for each key.
+        let isForEachKey = presentWorkload != .scripts
+        for node in nodes { node.fillCursor = isForEachKey ? 0 : max(0, node.keys.count - 1) }
         for connection in connections { connection.startPhase() }
     }
 
