@@ -199,7 +199,7 @@ package struct Journal: Sendable {
         }
     }
 
-    /// In periodic mode, syncs what was written; at most once a second. Asks again for what the disk
+    /// In periodic mode, syncs what was written, after a second or when it is much. Asks again for what the disk
     /// had no room for. Asks for a spare segment once the journal has been open for a while: the next
     /// start begins a segment and would wait for it, and this one is no longer busy.
     package mutating func tick(now: Moment, into requests: inout [DiskRequest]) {
@@ -214,6 +214,8 @@ package struct Journal: Sendable {
         }
         guard settings.durability == .periodic, let active, syncRequestedFlush < lastFlush,
             now.boot.milliseconds(since: lastSync) >= JournalLimits.syncIntervalMilliseconds
+                || syncedFlush == syncRequestedFlush
+                    && active.tail - active.syncedThrough >= JournalLimits.unsyncedByteCount
         else { return }
         lastSync = now.boot
         syncRequestedFlush = lastFlush

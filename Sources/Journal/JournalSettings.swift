@@ -48,6 +48,8 @@ enum JournalLimits {
     static let liveFactor = 2
     /// How often unsynced writes are synced in periodic mode.
     static let syncIntervalMilliseconds = 1000
+    /// So many of them are synced earlier. Writes wait behind a sync, and a disk's cache takes about 1 ms to write each MiB.
+    static let unsyncedByteCount = 4 << 20
     /// How long after a start a spare segment is made.
     static let spareDelayMilliseconds = 10_000
     /// What is read of a segment at first, to see what it is.

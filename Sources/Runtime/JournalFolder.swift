@@ -228,8 +228,8 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
         lock.withLock { open.last.map { $0.unwritten.count >= Self.writebackByteCount } ?? false }
     }
 
-    /// Asks the system to begin writing to disk what is in the page cache. Otherwise the sync that comes
-    /// once a second, and the writes after it, would wait for all of it. Blocks while the disk's queue is
+    /// Asks the system to begin writing to disk what is in the page cache. Otherwise the next
+    /// sync, and the writes after it, would wait for all of it. Blocks while the disk's queue is
     /// full.
     package func startWriteback() {
         lock.withLock {

@@ -35,7 +35,7 @@ extension Setting {
             "durability", .choice(\.durabilityName, ["sync", "periodic"]),
             """
             When a write counts as on disk. "sync": once fdatasync has returned on a majority. \
-            "periodic": once it is written on a majority; each node syncs once a second, and a power \
+            "periodic": once it is written on a majority; each node syncs at least once a second, and a power \
             cut of a majority within that second can lose acknowledged writes (docs/guarantees.md).
             """)
     ]

@@ -8,10 +8,10 @@ struct FlushTests {
     private let now = Moment(boot: .zero, wallMilliseconds: 1_000_000)
 
     /// A journal that is open and has one group.
-    private func open(_ durability: Durability) throws -> Journal {
+    private func open(_ durability: Durability, segmentByteCount: Int = 8192) throws -> Journal {
         var journal = try Journal.recover(
             from: MemoryDisk(seed: 1),
-            settings: JournalSettings(segmentByteCount: 8192, durability: durability),
+            settings: JournalSettings(segmentByteCount: segmentByteCount, durability: durability),
             bootID: 1, seed: 2, now: now
         ).journal
         journal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
@@ -59,6 +59,25 @@ struct FlushTests {
         journal.tick(now: later, into: &requests)
         journal.tick(now: later, into: &requests)
         #expect(requests == [.sync(segment: 1)])
+    }
+
+    @Test("in periodic mode 4 MiB are synced before the second is over")
+    func periodicMuch() throws {
+        var journal = try open(.periodic, segmentByteCount: 64 << 20)
+        var requests: [DiskRequest] = []
+        var syncedAfter: [UInt64] = []
+        for index in 1...7 as ClosedRange<UInt64> {
+            journal.append(entry(index, .command, byteCount: 3 << 19))
+            _ = journal.flushMakingFiles(now: now, into: &requests)
+            journal.tick(now: now, into: &requests)
+            journal.tick(now: now, into: &requests)
+            while !requests.isEmpty {
+                let request = requests.removeFirst()
+                if request == .sync(segment: 1) { syncedAfter.append(index) }
+                journal.completed(into: &requests)
+            }
+        }
+        #expect(syncedAfter == [3, 6])
     }
 
     @Test("in periodic mode a promise is synced at once")
