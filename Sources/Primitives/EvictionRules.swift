@@ -92,6 +92,10 @@ package struct EvictionRules: Equatable, Sendable {
         guard let quota else { return Rule(policy: policy) }
         guard quota.first?.isNumber ?? false, let byteCount = UInt64(memoryText: String(quota))
         else { throw Failure(text: "'\(quota)' is no quota: take bytes, or a size like 512mb") }
+        // A forgotten unit would evict all keys at once.
+        guard byteCount == 0 || byteCount >= 1024 else {
+            throw Failure(text: "'\(quota)' is less than 1kb: give the quota a unit, as in 512mb")
+        }
         return Rule(policy: policy, quota: Int(min(byteCount, 1 << 48)))
     }
 }

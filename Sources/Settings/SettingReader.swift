@@ -27,7 +27,12 @@ extension Setting {
             settings[keyPath: path] = text
         case .databaseRules(let path):
             let text = try text(found)
-            guard (try? EvictionRules(except: text)) != nil else { throw refused(found) }
+            do {
+                _ = try EvictionRules(except: text)
+            } catch {
+                throw RefusedValue(
+                    found: found.description, expected: "rules for databases, but \(error.text)")
+            }
             settings[keyPath: path] = text
         case .secret(let path, let lengths):
             settings[keyPath: path] = try secret(found, lengths: lengths, files: files)

@@ -15,6 +15,7 @@ import Testing
         arguments: [
             ("1", "'1' is not DATABASE:POLICY"), ("16:noeviction", "'16' is no database"),
             ("1:lru", "'lru' is no policy"), ("1:noeviction:gb", "'gb' is no quota"),
+            ("1:allkeys-lfu:512", "'512' is less than 1kb"),
             ("1:noeviction:1.5gb", "'1.5gb' is no quota"), ("1:noeviction:", "'' is no quota"),
             ("1:noeviction 1:allkeys-lru", "database '1' is named twice"),
         ])

@@ -125,6 +125,12 @@ struct SettingsLoaderTests {
                 "node.toml: node.loops: found the integer 65, expected an integer from 1 to 64"
             ),
             (
+                "[limits]\ndatabases = \"1:lru\"",
+                "node.toml: limits.databases: found the text \"1:lru\", expected rules for databases, but 'lru' is no policy: "
+                    + "take one of volatile-lru, volatile-lfu, volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, "
+                    + "allkeys-random, noeviction"
+            ),
+            (
                 "durability = \"always\"",
                 "node.toml: durability: found the text \"always\", expected \"sync\" or \"periodic\""
             ),
