@@ -45,11 +45,11 @@ extension RaftGroup {
         }
     }
 
-    /// What is left of the memory of the fullest host, as far as this replica knows: each applies every write. A
+    /// What is left of the memory of the fullest follower's host, as it last said: each applies every write. A
     /// member that can't be heard doesn't count.
-    func leastMemoryLeft(now: Moment) -> Int {
-        guard role == .leader else { return memoryLeft }
-        return followers.reduce(memoryLeft) { least, follower in
+    func followersMemoryLeft(now: Moment) -> Int {
+        guard role == .leader else { return .max }
+        return followers.reduce(.max) { least, follower in
             follower.memoryLeft < least && isHeard(follower, now: now)
                 ? follower.memoryLeft : least
         }

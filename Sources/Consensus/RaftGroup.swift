@@ -322,8 +322,8 @@ package struct RaftGroup: Sendable {
         package var term: Term
         package var isTransferring: Bool
         package var lacksRoom: Bool
-        /// See ``RaftGroup/leastMemoryLeft(now:)``.
-        package var memoryLeft: Int
+        /// See ``RaftGroup/followersMemoryLeft(now:)``.
+        package var followersMemoryLeft: Int
         package var leaseEnd: Instant
         package var readFloor: LogIndex
         package var stamp: Int64
@@ -334,7 +334,7 @@ package struct RaftGroup: Sendable {
     package mutating func standing(now: Moment) -> Standing {
         Standing(
             isLeader: role == .leader, term: term, isTransferring: isTransferring,
-            lacksRoom: lacksRoom(now: now), memoryLeft: leastMemoryLeft(now: now),
+            lacksRoom: lacksRoom(now: now), followersMemoryLeft: followersMemoryLeft(now: now),
             leaseEnd: leaseEnd, readFloor: readFloor, stamp: stamp(now: now))
     }
 

@@ -185,6 +185,43 @@ private final class Cache {
         cache.expectEqualStates()
     }
 
+    @Test(
+        "clients that write without a pause take a smaller follower to its limit, and no write further"
+    )
+    func followerInBurst() throws {
+        let cache = try Cache(.allKeysLRU) { $0 == 2 ? Cache.limit : 0 }
+        let clients = (0..<8).map { _ in cache.rig.connect(0) }
+        var (isWaiting, count, most) = (clients.map { _ in false }, 0, 0)
+        for _ in 0..<200 {
+            for (number, client) in clients.enumerated() {
+                let set = ["SET", "k\(count).\(number)", String(repeating: "v", count: 2000)]
+                let reply =
+                    isWaiting[number] ? cache.rig.take(client) : cache.rig.run([set], on: client)
+                #expect(reply == "" || reply == "+OK\r\n")
+                isWaiting[number] = reply.isEmpty
+                if !reply.isEmpty { count += 1 }
+            }
+            cache.rig.advance(milliseconds: 10)
+            most = max(most, cache.used(on: 2))
+        }
+        #expect(count > 3 * Cache.limit / 2000)
+        // The last write that fits may take more than its request has.
+        #expect((Cache.limit * 9 / 10...Cache.limit + 500).contains(most))
+    }
+
+    @Test("a write that no room is made for is refused after four seconds") func patience() throws {
+        let cache = try Cache(.allKeysLRU) { $0 == 2 ? Cache.limit : 0 }
+        cache.write("k", 0..<500)
+        cache.rig.deliversBulk = { from, _ in from != 2 }
+        #expect(
+            cache.rig.run(
+                [["SET", "large", String(repeating: "v", count: 50_000)]], on: cache.client) == "")
+        cache.rig.advance(milliseconds: 3900)
+        #expect(cache.rig.take(cache.client) == "")
+        cache.rig.advance(milliseconds: 200)
+        #expect(cache.rig.take(cache.client) == Cache.refusal)
+    }
+
     @Test("a large write waits for room; one that can never fit costs no key") func large() throws {
         let cache = try Cache(.allKeysLRU)
         cache.write("k", 0..<500)
@@ -217,11 +254,11 @@ private final class Cache {
     {
         let cache = try Cache(.allKeysLFU)
         #expect(cache.run("SET", "{b}source", String(repeating: "v", count: 4000)) == "+OK\r\n")
+        cache.write("{b}hot", 0..<50)
         for number in 0..<200 {
             #expect(cache.run("COPY", "{b}source", "{b}\(number)") == ":1\r\n")
             #expect(cache.run("APPEND", "{b}source", "v").hasPrefix(":4"))
-            // Memory is full by now.
-            if number == 70 { cache.write("{b}hot", 0..<50) }
+
             if number % 10 == 0 { cache.read("{b}hot", 0..<50) }
         }
         #expect(cache.count("{b}hot", 0..<50) >= 40)
@@ -240,12 +277,42 @@ private final class Cache {
     {
         let rig = try ClusterRig { node, settings in
             settings.limits.memoryByteCount = 10_000
-            if node == 0 { settings.limits.evictionPolicy = "allkeys-lru" }
+            if node != 1 { settings.limits.evictionPolicy = "allkeys-lru" }
         }
         rig.link()
         _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
         rig.advance(milliseconds: 1000)
         #expect(rig.log(1).count { $0.contains("has evicted keys of the sharded keyspace") } == 1)
+    }
+
+    @Test(
+        "a leader evicts nothing that most nodes would keep, and says so",
+        arguments: ["noeviction", "volatile-lru"])
+    func outvoted(policy: String) throws {
+        let rig = try ClusterRig { node, settings in
+            settings.limits.memoryByteCount = 10_000
+            settings.limits.evictionPolicy = node == 0 ? "allkeys-lru" : policy
+        }
+        rig.link()
+        let client = rig.connect(0)
+        _ = rig.run([["SET", "{b}job", String(repeating: "v", count: 9800)]], on: client)
+        rig.advance(milliseconds: 3000)
+        #expect(rig.run([["EXISTS", "{b}job"]], on: client) == ":1\r\n")
+        #expect(rig.run([["SET", "{b}", Cache.value]], on: client) == Cache.refusal)
+        #expect(rig.log(0).count { $0.contains("allkeys-lru for the sharded keyspace, but") } == 1)
+        #expect(!rig.log(1).contains { $0.contains("the nodes differ") })
+    }
+
+    @Test("a full leader says so when only its own rules keep the keys") func keeping() throws {
+        let rig = try ClusterRig { node, settings in
+            settings.limits.memoryByteCount = 10_000
+            if node != 0 { settings.limits.evictionPolicy = "allkeys-lru" }
+        }
+        rig.link()
+        rig.advance(milliseconds: 1000)
+        _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
+        rig.advance(milliseconds: 1000)
+        #expect(rig.log(0).count { $0.contains("other nodes would evict keys") } == 1)
     }
 
     @Test("after a start nothing goes by the policy that the directory's snapshot had")
@@ -286,9 +353,37 @@ private final class Cache {
         #expect((55...65).contains(cache.write("k", 0..<100)))
         #expect(cache.run("SET", "k", Cache.value).contains("quota"))
         #expect(cache.rig.counters(0).memoryRefusals == 0)
+        let findings = cache.run("MEMORY", "DOCTOR")
+        #expect(findings.contains("keys of database 2 take") && !findings.contains("database 1"))
         #expect(cache.run("SELECT", "0") == "+OK\r\n")
         #expect(cache.run("INFO", "memory").contains("maxmemory_policy:noeviction\r\n"))
         #expect(cache.count("job", 0..<100) == 100)
+    }
+
+    @Test(
+        "nodes with equal rules never warn that they differ",
+        arguments: ["noeviction", "allkeys-lru"])
+    func equalRules(policy: String) throws {
+        let cache = try Cache(.none, databases: "sharded:\(policy):50000")
+        cache.write("k", 0..<10)
+        cache.rig.advance(milliseconds: 6000)
+        #expect(!(0..<3).flatMap(cache.rig.log).contains { $0.contains("the nodes differ") })
+    }
+
+    @Test("what only the leader's node has taken in delays a write for a moment, not for good")
+    func foreignRise() throws {
+        let cache = try Cache(.allKeysLRU) { $0 == 0 ? 0 : Cache.limit }
+        cache.rig.advance(milliseconds: 200)
+        cache.rig.delivers = { _, _, message in
+            guard case .append = message.body else { return true }
+            return message.group != GroupID(2)
+        }
+        let value = String(repeating: "v", count: Cache.limit * 6 / 10)
+        #expect(cache.rig.run([["SET", "{a}", value]], on: cache.rig.connect(0)) == "")
+        cache.rig.advance(milliseconds: 20)
+        #expect(cache.rig.run([["SET", "{b}", value]], on: cache.client) == "")
+        cache.rig.advance(milliseconds: 200)
+        #expect(cache.rig.take(cache.client) == "+OK\r\n")
     }
 
     @Test("WATCH notices an eviction") func watch() throws {
@@ -337,6 +432,7 @@ private final class Cache {
     {
         let contents: [MemoryNotice.Content] = [
             .ask(.whole(3), byteCount: 77, index: LogIndex(9)), .obtainable(5), .want(1 << 30),
+            .consent(EvictionConsent(EvictionRules(.allKeysLFU))),
             .uses(.sharded, turnaround: 800, endsRound: true, records: Array(1...24)),
         ]
         let eviction = Eviction(

@@ -99,7 +99,7 @@ import Topology
             var report = LoopReport()
             report.memoryLimit = 1 << 30
             change(&report)
-            let findings = MemoryReport(report, host: Self.host).findingsText
+            let findings = MemoryReport(report, host: Self.host).findingsText(by: EvictionRules())
                 .split(separator: "\n").dropFirst()
             #expect(findings.count == 1 && findings.first?.contains(phrase) == true, "\(findings)")
         }

@@ -11,6 +11,8 @@ struct MemoryNotice: Equatable, Sendable {
         case want(Int)
         /// From the leader: the ``RequestPace``, and the uses of some keys (``Keyspace/writeUses(from:keyCount:during:into:)``).
         case uses(DatabaseID, turnaround: Int, endsRound: Bool, records: [UInt8])
+        /// To all: what the sender's rules let go.
+        case consent(EvictionConsent)
     }
 
     var group: GroupID
@@ -39,6 +41,7 @@ struct MemoryNotice: Equatable, Sendable {
             begin(kind: 4, turnaround)
             bytes += [database.rawValue, endsRound ? 1 : 0]
             bytes.append(sized: records)
+        case .consent(let consent): begin(kind: 5, consent.rawValue)
         }
         return bytes
     }
@@ -61,6 +64,7 @@ struct MemoryNotice: Equatable, Sendable {
                 try Self.database(&reader), turnaround: number,
                 endsRound: try reader.read(UInt8.self, "end of a round") != 0,
                 records: try reader.readSized("uses"))
+        case 5: content = .consent(EvictionConsent(rawValue: number))
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

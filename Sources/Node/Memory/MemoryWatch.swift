@@ -1,3 +1,4 @@
+import DequeModule
 import Keyspace
 import Primitives
 
@@ -60,6 +61,17 @@ struct MemoryWatch: Sendable {
     /// About how much the writes will take that came since memory was last counted.
     var awaitedGrowth = 0
     var bursts = WriteBursts()
+    /// By how much the node's data has grown since followers may have counted theirs. Theirs is taken to have grown as much.
+    private(set) var rise = 0
+    /// How long ago that may be.
+    var riseMilliseconds = 0
+    /// What was applied at the last counts, as far as each is less than all later ones.
+    private var lows: Deque<(at: Instant, byteCount: Int)> = []
+    /// What other nodes have last said that they let go, and when this one says it next.
+    var consents = SortedMap<NodeID, (consent: EvictionConsent, at: Instant)>()
+    var consentDue = Instant.zero
+    /// The first database whose policy the others haven't agreed to.
+    var outvoted: (database: DatabaseID, isLogged: Bool)?
     /// Whether memory was counted in this turn: then writes that wait for room are tried again.
     var isJustCounted = false
     /// Whether an eviction was applied or asked for in this turn, and whether one was applied.
@@ -101,6 +113,17 @@ struct MemoryWatch: Sendable {
         obtainable = max(0, limit - max(0, node.used - node.garbage - node.evictable))
         left = allowance.left(
             used: node.used, margin: margin, canBeMet: node.evictable > 0 && obtainable > 0)
+    }
+
+    /// Works out ``rise``. `coming`: what ``node`` counts and is not applied yet.
+    mutating func measureRise(coming: Int, now: Instant) {
+        // Followers don't grow with a replica that catches up here.
+        guard rules.evicts, !node.isCatchingUp else { return (rise, lows) = (0, []) }
+        let used = node.used - node.garbage
+        while let last = lows.last, last.byteCount >= used - coming { lows.removeLast() }
+        lows.append((now, used - coming))
+        while now.milliseconds(since: lows[0].at) > riseMilliseconds { lows.removeFirst() }
+        rise = used - lows[0].byteCount
     }
 
     /// Whether writes have taken so much since the last count that the next tick would be too late.

@@ -35,10 +35,13 @@ extension Replicas {
         }
     }
 
-    private func watch(_ database: DatabaseID, at position: Int, of index: ShardIndex, now: Instant)
-    {
+    private mutating func watch(
+        _ database: DatabaseID, at position: Int, of index: ShardIndex, now: Instant
+    ) {
         let machine = shards[index].machine
-        let mayEvict = machine.level >= ApplyLevel.eviction && !shards[index].isHalted
+        let mayEvict =
+            machine.level >= ApplyLevel.eviction && !shards[index].isHalted
+            && !isOutvoted(on: database, at: position, of: index, now: now)
         let policy = mayEvict ? memory.rules[database].policy : .none
         let halfLife =
             isCache(database, of: index) ? machine.memory.pace.halfLife(of: policy) : .standard
@@ -50,7 +53,7 @@ extension Replicas {
         }
         let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
         machine.memory.databases[valueAt: position].age(
-            writtenByteCount: written,
+            written: written, used: used,
             of: evictable.byteCount / max(1, machine.keyCount(of: database)) * evictable.count,
             index: applied)
         machine.memory.databases[valueAt: position].coming.forget(

@@ -12,6 +12,7 @@ extension Replicas {
         guard memory.rules.evicts else { return }
         if memory.shortage > 0 { askForRoom(ofOtherNodes: true, now: now, using: &services) }
         sendNotices(now: now, using: &services)
+        sendConsent(now: now, using: &services)
         proposeEvictions(now: now, using: &services)
         // What can't be done now is asked for again, if it is still needed.
         for index in shards.indices where !shards[index].isEvicting {
@@ -192,7 +193,9 @@ extension Replicas {
         for (position, database) in machine.memory.databases.keys.enumerated() {
             var state = machine.memory.databases[valueAt: position]
             let byteCount = max(state.shortage, machine.memory.askedByteCount(of: database))
-            guard byteCount > 0, state.evictableByteCount > 0 else { continue }
+            guard byteCount > 0, state.evictableByteCount > 0,
+                hasConsent(for: database, of: index, now: now.boot)
+            else { continue }
             measure(database, of: index, now: now)
             state = machine.memory.databases[valueAt: position]
             var view = evictionView(of: state, in: index, now: now)

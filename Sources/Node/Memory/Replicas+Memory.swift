@@ -21,6 +21,7 @@ extension Replicas {
     mutating func adopt(memoryLimit limit: Int, _ rules: EvictionRules) {
         guard limit != memory.limit || rules != memory.rules else { return }
         (memory.allowance, memory.rules) = (Allowance(limit: limit), rules)
+        (memory.consentDue, memory.outvoted) = (.zero, nil)
         for index in shards.indices {
             let machine = shards[index].machine
             for database in machine.memory.databases.keys {
@@ -36,8 +37,9 @@ extension Replicas {
     mutating func watchMemory(now: Moment, using services: inout LoopServices) {
         let hasPresentRules = memory.own.hasPresentRules || isDirectoryPresent(services.cluster)
         memory.own = LoopMemory(hasPresentRules: hasPresentRules, spread: memory.own.spread)
+        var coming = 0
         for index in shards.indices where shards[index].machine.kind == .shard {
-            count(index, now: now)
+            coming += count(index, now: now)
         }
         services.executor.dataByteCount = memory.own.used
         if memory.rules.evicts {
@@ -46,6 +48,9 @@ extension Replicas {
                 now: now.boot)
         }
         memory.compareWithLimit()
+        // A follower counts, answers the next heartbeat, and that answer stands until the one after.
+        memory.riseMilliseconds = 3 * services.settings.raft.heartbeatMilliseconds
+        memory.measureRise(coming: coming, now: now.boot)
         for index in shards.indices {
             if shards[index].raft.memoryLeft != memory.left {
                 let isIgnored =
@@ -57,6 +62,10 @@ extension Replicas {
             if shards[index].machine.memory.wanted.since != nil {
                 countWanted(of: index, now: now, using: &services)
             }
+            if shards[index].machine.memory.doubted.since != nil {
+                let left = view(of: index, now: now).presentMemoryLeft
+                shards[index].machine.memory.doubted.end(ifLeft: left, now: now.boot)
+            }
         }
         let step = memory.limit > 0 ? memory.limit / 1024 : 1 << 20
         if memory.limit > 0 || memory.rules.evicts,
@@ -65,7 +74,8 @@ extension Replicas {
             memory.told = memory.own
             services.outbox.postToOtherLoops(.memory(memory.own))
         }
-        noteScarceMemory(using: &services)
+        noteScarceMemory(now: now.boot, using: &services)
+        warnOfBeingOutvoted(using: &services)
     }
 
     /// Whether this loop has the directory's replica, and goes by all that its leader has committed.
@@ -79,7 +89,8 @@ extension Replicas {
             && epoch >= shards[index].machine.directory.epoch
     }
 
-    private mutating func count(_ index: ShardIndex, now: Moment) {
+    /// - Returns: How much of the shard's part is not applied yet.
+    private mutating func count(_ index: ShardIndex, now: Moment) -> Int {
         let machine = shards[index].machine
         let garbage = machine.garbageByteCount
         // On its way to become data.
@@ -88,7 +99,9 @@ extension Replicas {
             + machine.requestInParts.byteCount
         memory.own.used += machine.memoryByteCount + garbage + coming
         memory.own.garbage += garbage
-        guard memory.rules.evicts || memory.rules.hasQuota, !shards[index].isRetired else { return }
+        guard memory.rules.evicts || memory.rules.hasQuota, !shards[index].isRetired else {
+            return coming
+        }
         let applied = shards[index].appliedIndex
         let isStarting =
             machine.isLoading
@@ -108,6 +121,7 @@ extension Replicas {
             memory.own.evictable += database.evictableByteCount
         }
         if memory.rules.evicts { memory.own.evictable += coming }
+        return coming
     }
 
     /// Writes that have room now must not count beside what they are about to bring, here or on a follower.
@@ -165,7 +179,14 @@ extension Replicas {
         for byteCount: Int, growth: Int, of index: ShardIndex, patience: Int, now: Moment
     ) -> Room {
         let (machine, left) = (shards[index].machine, shards[index].view.memoryLeft)
-        if byteCount < left - memory.awaitedGrowth { return .there }
+        if byteCount < left - memory.awaitedGrowth {
+            let present = shards[index].view.presentMemoryLeft
+            if byteCount < present - memory.awaitedGrowth { return .there }
+            if byteCount >= present { machine.memory.doubted.note(byteCount, now: now.boot) }
+            // If followers still say that they have room, what has grown here is not theirs.
+            let waited = machine.memory.doubted.waitedMilliseconds(now: now.boot)
+            return waited > memory.riseMilliseconds ? .there : .coming
+        }
         // The writes since the last count may have replaced as much as they have brought.
         if byteCount < left, growth == 0 || memory.rules.evicts { return .coming }
         var obtainable = memory.obtainable
@@ -223,19 +244,8 @@ extension Replicas {
             } ?? false, obtainableByteCount: min(memory.obtainable, memory.limit))
     }
 
-    /// Logs once that a leader has evicted keys which this node would keep.
-    mutating func warnOfEviction(in database: DatabaseID, using services: inout LoopServices) {
-        guard !memory.hasWarnedOfEviction else { return }
-        memory.hasWarnedOfEviction = true
-        let name = database.number.map { "database \($0)" } ?? "the sharded keyspace"
-        services.outbox.log(
-            .warning,
-            "a leader has evicted keys of \(name), which has noeviction on this node. Unless the policy has just been changed, "
-                + "the nodes differ in limits.eviction-policy or limits.databases")
-    }
-
     /// Logs when a tenth of the memory is left or can be evicted, in time to do something, and when there is more again.
-    private mutating func noteScarceMemory(using services: inout LoopServices) {
+    private mutating func noteScarceMemory(now: Instant, using services: inout LoopServices) {
         guard services.settings.loopIndex == 0 else { return }
         if !memory.isScarce, memory.obtainable <= memory.limit / 10 {
             memory.isScarce = true
@@ -245,6 +255,7 @@ extension Replicas {
                     + "\(memory.limit) bytes. When they are used, the shards that this node has a copy of refuse writes "
                     + "that need more"
             )
+            warnOfKeeping(now: now, using: &services)
         } else if memory.isScarce, memory.obtainable > memory.limit / 7 {
             memory.isScarce = false
             services.outbox.log(.info, "memory is no longer nearly full")

@@ -97,7 +97,7 @@ extension Replicas {
         }
     }
 
-    private func send(
+    func send(
         _ content: MemoryNotice.Content, of index: ShardIndex, to node: NodeID, over link: LinkKind,
         using services: inout LoopServices
     ) {
@@ -140,6 +140,7 @@ extension Replicas {
             machine.memory.pace.adopt(turnaroundMilliseconds: turnaround)
             try machine.readUses(records, of: database, now: shards[index].raft.stamp(now: now))
             if endsRound { machine.memory.toldRoundCount += 1 }
+        case .consent(let consent): memory.consents[node] = (consent, now.boot)
         }
     }
 }

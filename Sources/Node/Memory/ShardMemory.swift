@@ -15,6 +15,8 @@ struct ShardMemory {
     var pace = RequestPace()
     /// Writes that wait for room on a node: here, or on the leader.
     var wanted = WantedRoom()
+    /// Writes that fit into what followers have told, but not after ``MemoryWatch/rise``.
+    var doubted = WantedRoom()
     /// The least that the node of a follower has lately said it can free.
     var obtainable: (byteCount: Int, at: Instant)?
     /// Those that the leader has yet to act on.
@@ -92,9 +94,12 @@ struct DatabaseMemory {
     /// At most so much can be evicted.
     var evictableByteCount = 0
 
+    /// Since when most voters of the shard have not agreed to this node's policy.
+    var lacksConsentSince: Instant?
+
     /// Keys that were written after the first of these entries are young, and stay: they have had no time to be read.
     private var youth = (
-        since: LogIndex.zero, next: LogIndex.zero, writtenByteCount: 0, evictedByteCount: 0
+        since: LogIndex.zero, next: LogIndex.zero, writtenByteCount: 0, usedByteCount: 0
     )
     var hand = KeyHand()
     /// How far the hand has gone since it last found a key that may go.
@@ -112,17 +117,17 @@ struct DatabaseMemory {
     var youngSince: LogIndex { youth.since }
 
     /// Lets keys grow old as others are written: the young ones take 2.5 to 5 % of the bytes that may go.
-    mutating func age(writtenByteCount: Int, of byteCount: Int, index: LogIndex) {
-        // Small requests may make large values: then what is evicted for them tells more.
-        guard
-            max(writtenByteCount - youth.writtenByteCount, youth.evictedByteCount) > byteCount / 40
+    mutating func age(written: Int, used: Int, of byteCount: Int, index: LogIndex) {
+        youth.usedByteCount = min(youth.usedByteCount, used)
+        // Small requests may make large values: then the growth tells more, with what was evicted for it.
+        guard max(written - youth.writtenByteCount, used - youth.usedByteCount) > byteCount / 40
         else { return }
-        youth = (youth.next, index, writtenByteCount, 0)
+        youth = (youth.next, index, written, used)
     }
 
     mutating func noteEvicted(keyCount: Int, byteCount: Int) {
         spread.evictedCount += keyCount
-        youth.evictedByteCount += byteCount
+        youth.usedByteCount -= byteCount
         shortage -= byteCount
     }
 

@@ -96,7 +96,7 @@ extension LoopCore {
             memory.writeStatistics(into: &services.connections.writer)
         case (.memoryFindings, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
-            services.connections.writer.verbatim(memory.findingsText)
+            services.connections.writer.verbatim(memory.findingsText(by: replicas.memory.rules))
         case (.slowLog(let count), .slowEntries(let entries)): write(entries, count: count)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
         case (.histograms(let names), .calls(let calls)): writeHistograms(calls, of: names)

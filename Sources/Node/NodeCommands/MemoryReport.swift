@@ -1,3 +1,4 @@
+import Primitives
 import RESP
 
 /// What a node's memory is used for (`MEMORY STATS`), and what is wrong with it (`MEMORY DOCTOR`).
@@ -57,11 +58,11 @@ struct MemoryReport {
         }
     }
 
-    var findingsText: String {
+    func findingsText(by rules: EvictionRules) -> String {
         let limit = report.memoryLimit > 0 ? "of \(size(report.memoryLimit))" : "without a limit"
-        let findings = [fullness, missingLimit, freeMemory, clientBuffers, scripts].compactMap {
-            $0.map { "* \($0)\n" }
-        }
+        let quotas = DatabaseID.all.map { fullness(of: $0, by: rules[$0]) }
+        let findings = ([fullness] + quotas + [missingLimit, freeMemory, clientBuffers, scripts])
+            .compactMap { $0.map { "* \($0)\n" } }
         return "The data on this node takes \(size(report.memoryByteCount)) \(limit).\n\n"
             + (findings.isEmpty ? "No problem found.\n" : findings.joined(separator: "\n"))
     }
@@ -81,6 +82,17 @@ struct MemoryReport {
             + "need more are refused. Delete keys, raise maxmemory, or choose a maxmemory-policy "
             + "that evicts. No policy takes streams, locks, or keys of a database with noeviction; the volatile ones take only "
             + "keys with a time to live."
+    }
+
+    private func fullness(of database: DatabaseID, by rule: EvictionRules.Rule) -> String? {
+        let used = report.databaseByteCounts[Int(database.rawValue)]
+        guard rule.quota > 0, used > rule.quota / 10 * 9,
+            rule.policy == .none || rule.policy.needsDeadline
+        else { return nil }
+        return
+            "The keys of \(database.prose) take \(size(used)) of its quota of \(size(rule.quota)). With "
+            + "\(rule.policy.rawValue), writes beyond it \(rule.policy == .none ? "are" : "can be") refused. Delete keys, "
+            + "or change its rule in maxmemory-databases."
     }
 
     private var missingLimit: String? {

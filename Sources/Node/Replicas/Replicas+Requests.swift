@@ -14,11 +14,13 @@ extension Replicas {
             let standing = shards[shard].raft.standing(now: now)
             let isReadable =
                 shards[shard].machine.isReady && shards[shard].appliedIndex >= standing.readFloor
+            let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
+            let left = min(own, told - memory.rise)
             shards[shard].view = RaftView(
                 isLeader: standing.isLeader, term: standing.term,
                 isTransferring: standing.isTransferring, isHalted: shards[shard].isHalted,
-                lacksRoom: standing.lacksRoom, memoryLeft: standing.memoryLeft,
-                certainRoom: shards[shard].machine.memory.hasQuota ? 0 : standing.memoryLeft,
+                lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
+                certainRoom: shards[shard].machine.memory.hasQuota ? 0 : left,
                 hasLongRequest: shards[shard].longRequest != nil,
                 level: shards[shard].machine.level,
                 readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)

@@ -107,7 +107,9 @@ struct RaftView: Sendable {
     var lacksRoom = false
     /// Bytes that the fullest node with a replica may still keep in memory.
     var memoryLeft = Int.max
-    /// The same; 0 where a database has a quota, since each write has to be looked at then.
+    /// The same, less what followers have probably taken in since they told theirs (``MemoryWatch/rise``).
+    var presentMemoryLeft = Int.max
+    /// That again; 0 where a database has a quota, since each write has to be looked at then.
     var certainRoom = Int.max
     /// Whether ``Shard/longRequest`` is there.
     var hasLongRequest = false

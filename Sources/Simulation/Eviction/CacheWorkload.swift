@@ -183,9 +183,12 @@ final class CacheWorkload: FamilyWorkload {
     }
 
     private func take(error text: [UInt8], _ purpose: Purpose, _ client: Int) {
-        let isOutOfMemory = String(decoding: text, as: UTF8.self).split(separator: " ")
-            .contains("OOM")
-        if isOutOfMemory, isCalm {
+        let line = String(decoding: text, as: UTF8.self)
+        // A node may have joined and not have the directory yet. The request is sent again.
+        if case .configuration = purpose, line.hasSuffix("the cluster is not created yet") {
+            return
+        }
+        if line.split(separator: " ").contains("OOM"), isCalm {
             complain(client, "was answered \(Reply.error(text)) while keys may go")
         }
         guard let refusal = Refusal(error: text) else {

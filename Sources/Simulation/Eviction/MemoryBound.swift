@@ -1,4 +1,4 @@
-/// How much data a node may keep: a database's quota and one write more; its limit and one entry of the log more.
+/// How much data a node may keep: a database's quota and what an entry's writes take beyond their requests; its limit and one entry of the log more.
 ///
 /// A quota always holds, since one leader counts it. A node's limit holds while nothing is wrong: leaders go on without a
 /// node that they don't hear, and it applies their logs when it is back, in any order of the shards.
@@ -12,9 +12,11 @@ struct MemoryBound: Sendable {
 
     /// What the largest write of the clients takes in memory.
     static let writeByteCount = 2_560
-    /// The same for the entry that a client's longest pipeline makes. Leaders let several writes through before a follower has told
-    /// them what it has left.
+    /// The same for the entry that a client's longest pipeline makes. Leaders don't know what the others let in
+    /// at the same moment.
     static let entryByteCount = CacheWorkload.pipelineCount * writeByteCount
+    /// Writes are let in by the size of their requests. Those of an entry take at most so much more: a collection has its tables.
+    static let unforeseenByteCount = CacheWorkload.pipelineCount * 640
 
     /// By node.
     var limitByteCounts: [Int]
@@ -35,11 +37,14 @@ struct MemoryBound: Sendable {
     }
 
     var faults: [String] {
-        [(ofLimit, Self.entryByteCount, "its limit"), (ofQuota, Self.writeByteCount, "a quota")]
-            .filter { $0.0.byteCount > $0.1 }
-            .map { excess, _, what in
-                "at \(timeText(excess.time)) node \(excess.node + 1) keeps \(excess.byteCount) bytes more than \(what)"
-            }
+        [
+            (ofLimit, Self.entryByteCount, "its limit"),
+            (ofQuota, Self.unforeseenByteCount, "a quota"),
+        ]
+        .filter { $0.0.byteCount > $0.1 }
+        .map { excess, _, what in
+            "at \(timeText(excess.time)) node \(excess.node + 1) keeps \(excess.byteCount) bytes more than \(what)"
+        }
     }
 
     mutating func note(_ used: Use, on node: Int, isCalm: Bool, at time: UInt64) {
