@@ -63,11 +63,18 @@ package struct BackupSummary: Equatable, Sendable {
         guard piece.isFirst else { return }
         let type =
             PartitionKey.isOne(piece.key.span) ? "partition of a stream" : piece.type.name
-        if let place = rows.firstIndex(where: { $0.database == database && $0.type == type }) {
-            rows[place].keyCount += 1
+        rows.count(type, in: database)
+    }
+}
+
+extension [BackupSummary.Row] {
+    /// Counts one more key, and keeps the rows sorted.
+    mutating func count(_ type: String, in database: DatabaseID) {
+        if let place = firstIndex(where: { $0.database == database && $0.type == type }) {
+            self[place].keyCount += 1
         } else {
-            rows.append(Row(database: database, type: type, keyCount: 1))
-            rows.sort { ($0.database, $0.type) < ($1.database, $1.type) }
+            append(BackupSummary.Row(database: database, type: type, keyCount: 1))
+            sort { ($0.database, $0.type) < ($1.database, $1.type) }
         }
     }
 }
@@ -123,7 +130,7 @@ package enum BackupContents {
 }
 
 /// Reads the snapshot of one shard.
-private struct ShardReader {
+struct ShardReader {
     private let shard: BackupShard
     private var blocks: SnapshotBlocks
     private var databases = SortedMap<DatabaseID, SnapshotPieces>()

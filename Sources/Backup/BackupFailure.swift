@@ -1,4 +1,4 @@
-/// Why a backup could not be taken, read or restored.
+/// Why a backup could not be taken, read or restored, or a file not imported.
 package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible {
     /// No node can be reached, or none does what is asked for.
     case unavailable(String)
@@ -6,13 +6,27 @@ package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible 
     case file(String)
     /// The file isn't a whole backup.
     case damaged(String)
+    /// The file is no whole RDB file, or has what can't be passed over.
+    case badImport(String)
     /// It would do harm, or the command line is wrong.
     case refused(String)
 
     package var description: String {
         switch self {
-        case .unavailable(let text), .file(let text), .refused(let text): text
+        case .unavailable(let text), .file(let text), .badImport(let text), .refused(let text): text
         case .damaged(let text): "the backup can't be used: \(text)"
         }
+    }
+}
+
+/// Adds what follows from it to a failure of the cluster.
+func explaining<Result>(
+    _ consequence: String, _ body: () throws(BackupFailure) -> Result
+) throws(BackupFailure) -> Result {
+    do throws(BackupFailure) {
+        return try body()
+    } catch {
+        guard case .unavailable(let cause) = error else { throw error }
+        throw .unavailable("\(cause)\n\(consequence)")
     }
 }

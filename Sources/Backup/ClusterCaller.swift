@@ -37,8 +37,8 @@ final class ClusterCaller {
     /// How many requests may be unanswered when a wait for them ends.
     private var awaitedCount = 0
     private var failure: BackupFailure?
-    private let begin = ContinuousClock.now
-    private var pacedByteCount = 0
+    /// When the bytes so far are within the limit.
+    private var due = ContinuousClock.now
 
     init(_ access: ClusterAccess) throws(BackupFailure) {
         SignalWatcher.ignoreBrokenPipes()
@@ -137,8 +137,8 @@ final class ClusterCaller {
     /// Waits until so many bytes more are within the limit.
     func pace(_ byteCount: Int) {
         guard let limit = access.byteCountPerSecond else { return }
-        pacedByteCount += byteCount
-        let due = begin + .seconds(Double(pacedByteCount) / Double(limit))
+        // A long pause allows no long burst.
+        due = max(due, .now - .seconds(1)) + .seconds(Double(byteCount) / Double(limit))
         let wait = due - ContinuousClock.now
         if wait > .milliseconds(5) { Self.sleep(wait) }
     }
@@ -233,6 +233,44 @@ final class ClusterCaller {
         }
     }
 
+    /// How many keys all shards have, and the time of the one whose clock is the furthest behind.
+    func totals() throws(BackupFailure) -> (keyCount: Int, time: Int64) {
+        var totals = (keyCount: 0, time: Int64.max)
+        try forEachShard { slot throws(BackupFailure) in
+            let shard = try shardFacts(of: slot)
+            totals = (totals.keyCount + shard.keyCount, min(totals.time, shard.time))
+            return shard
+        }
+        return totals
+    }
+
+    /// How many keys each process that leads a shard has evicted, by its `run_id`.
+    func evictedKeyCounts() throws(BackupFailure) -> [Substring: Int] {
+        var counts: [Substring: Int] = [:]
+        try forEachShard { slot throws(BackupFailure) in
+            let shard = try shardFacts(of: slot)
+            let lines = try ask(words("INFO server stats"), slot: slot).text?.split(
+                separator: "\r\n")
+            func field(_ name: String) -> Substring? {
+                lines?.first { $0.hasPrefix(name) }?.dropFirst(name.count)
+            }
+            counts[field("run_id:") ?? ""] = field("evicted_keys:").flatMap { Int($0) }
+            return shard
+        }
+        return counts
+    }
+
+    /// Makes sure that the cluster takes lists, sets and sorted sets, by a write that changes nothing. `subject` begins the error.
+    func checkCollections(else subject: String) throws(BackupFailure) {
+        let key = Array("martlet restore".utf8)
+        try send(
+            [Array("LTRIM".utf8), key, Array("0".utf8), Array("-1".utf8)],
+            slot: SlotID(key: key.span), orDone: "WRONGTYPE",
+            about: "\(subject) has lists, sets or sorted sets, "
+                + "which need a cluster of level \(ApplyLevel.collections)")
+        try waitForAll()
+    }
+
     static func unexpected(_ reply: Reply, to command: String) -> BackupFailure {
         guard case .error(let error) = reply else {
             return .unavailable("\(command) was answered with what it must not")
@@ -241,6 +279,11 @@ final class ClusterCaller {
             return .refused(
                 "the cluster wants its password, and got none or another: --password-file or REDISCLI_AUTH"
             )
+        }
+        if error.hasSuffix("go through the cluster listener") {
+            return .unavailable(
+                "--connect names a plain listener. Give it the node's cluster listener (listen.cluster, usually port 7000): "
+                    + "that reaches all databases")
         }
         if error.hasPrefix("ERR unknown command") {
             return .unavailable("the server has no \(command): is it a Martlet of this version?")

@@ -3,39 +3,14 @@ import Keyspace
 import Primitives
 
 /// Restores a backup: writes every key to a cluster, as clients write.
-package final class Restorer {
-    /// Parts of large values, at most.
-    private static let partByteLimit = 256 << 10
-
-    private let caller: ClusterCaller
-    private let partByteCount: Int
-    private let report: (BackupProgress) -> Void
-    private var progress = BackupProgress()
-    /// The large value of each database whose pieces come. Small ones come between them.
-    private var large = SortedMap<DatabaseID, PartlySent>()
-    /// Keys that are left out.
-    private let tooLarge: [BackupSummary.Key]
-
-    private struct PartlySent {
-        var unsent: [UInt8] = []
-        var sentByteCount = 0
-    }
-
-    private init(
-        _ caller: ClusterCaller, writeByteLimit: Int, without tooLarge: [BackupSummary.Key],
-        report: @escaping (BackupProgress) -> Void
-    ) {
-        self.tooLarge = tooLarge
-        self.caller = caller
-        partByteCount = max(256, min(Self.partByteLimit, writeByteLimit / 2))
-        self.report = report
-    }
-
+package enum Restorer {
     /// What came of it.
     package struct Outcome: Sendable {
         package var summary: BackupSummary
         /// Parameters that the cluster has not taken over, with its reasons.
         package var refusedParameters: [String]
+        /// How many keys the cluster has evicted meanwhile, by rules that the backup doesn't replace.
+        package var evictedKeyCount: Int
     }
 
     /// Restores a backup. All of the file is checked before anything is written.
@@ -65,30 +40,31 @@ package final class Restorer {
             throw .refused(reason)
         }
         try check(caller, against: checked, replacesKeys: replacesKeys)
-        if hasCollections { try checkLevel(caller) }
+        if hasCollections { try caller.checkCollections(else: "nothing was restored: the backup") }
         willBegin(checked)
         try restoreScripts(of: checked, caller, replaces: replacesKeys)
-        let restorer = Restorer(
-            caller, writeByteLimit: facts.writeByteLimit, without: checked.tooLarge, report: report)
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in name.hasPrefix("maxmemory") }
-        var refused = try restorer.setParameters(checked.header.parameters) { !isLate($0) }
-        try restorer.suspendEviction(by: checked.header.parameters)
-        let summary: BackupSummary
-        do throws(BackupFailure) {
-            summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
-                try restorer.write(piece, to: database)
+        var refused = try setParameters(checked.header.parameters, caller) { !isLate($0) }
+        try suspendEviction(by: checked.header.parameters, caller)
+        let before = try caller.evictedKeyCounts()
+        let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
+        let summary = try explaining("The restore is not complete. \(KeyWriter.consequence)") {
+            () throws(BackupFailure) in
+            let summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
+                let key = BackupSummary.Key(database: database, name: piece.key)
+                guard !checked.tooLarge.contains(key) else { return }
+                try writer.write(piece, to: database)
+                if piece.isLast { report(writer.progress) }
             }
             try caller.waitForAll()
-        } catch {
-            guard case .unavailable(let cause) = error else { throw error }
-            throw .unavailable(
-                "\(cause)\nThe restore is not complete: keys are missing, and a large one may hold only "
-                    + "some of its bytes, as a string. Mend the cause, and run it again with --replace."
-            )
+            return summary
         }
-        refused += try restorer.setParameters(checked.header.parameters, where: isLate)
-        return Outcome(summary: summary, refusedParameters: refused)
+        let evicted = try caller.evictedKeyCounts().reduce(0) {
+            $0 + $1.value - before[$1.key, default: $1.value]
+        }
+        refused += try setParameters(checked.header.parameters, caller, where: isLate)
+        return Outcome(summary: summary, refusedParameters: refused, evictedKeyCount: evicted)
     }
 
     /// Before any key: a cluster of a lower level refuses them.
@@ -119,30 +95,12 @@ package final class Restorer {
         }
     }
 
-    /// Makes sure that the cluster takes lists, sets and sorted sets, by a write that changes nothing.
-    private static func checkLevel(_ caller: ClusterCaller) throws(BackupFailure) {
-        let key = Array("martlet restore".utf8)
-        try caller.send(
-            [Array("LTRIM".utf8), key, Array("0".utf8), Array("-1".utf8)],
-            slot: SlotID(key: key.span), orDone: "WRONGTYPE",
-            about: "nothing was restored: the backup has lists, sets or sorted sets, "
-                + "which need a cluster of level \(ApplyLevel.collections)")
-        try caller.waitForAll()
-    }
-
     /// Makes sure that nothing is overwritten unasked, and that the cluster's time is not behind the backup's: tokens of
     /// locks, and IDs in streams, must be greater than those that were given out before.
     private static func check(
         _ caller: ClusterCaller, against backup: BackupSummary, replacesKeys: Bool
     ) throws(BackupFailure) {
-        var keyCount = 0
-        var earliest = Int64.max
-        try caller.forEachShard { slot throws(BackupFailure) in
-            let shard = try caller.shardFacts(of: slot)
-            keyCount += shard.keyCount
-            earliest = min(earliest, shard.time)
-            return shard
-        }
+        let (keyCount, earliest) = try caller.totals()
         guard keyCount == 0 || replacesKeys else {
             throw .refused(
                 "the cluster has \(keyCount) keys already: with --replace those that the backup has "
@@ -156,8 +114,8 @@ package final class Restorer {
         }
     }
 
-    private func setParameters(
-        _ parameters: [String], where isWanted: (String) -> Bool
+    private static func setParameters(
+        _ parameters: [String], _ caller: ClusterCaller, where isWanted: (String) -> Bool
     ) throws(BackupFailure) -> [String] {
         var refused: [String] = []
         for position in stride(from: 0, to: parameters.count - 1, by: 2)
@@ -173,7 +131,9 @@ package final class Restorer {
     }
 
     /// Has nothing evicted by the cluster's own rules where those of the backup will take their place.
-    private func suspendEviction(by parameters: [String]) throws(BackupFailure) {
+    private static func suspendEviction(by parameters: [String], _ caller: ClusterCaller)
+        throws(BackupFailure)
+    {
         var suspended: [String] = []
         for position in stride(from: 0, to: parameters.count - 1, by: 2) {
             let (name, value) = (parameters[position], parameters[position + 1])
@@ -183,49 +143,6 @@ package final class Restorer {
             suspended += [name, rules.joined(separator: " ")]
         }
         // A cluster that refuses them evicts nothing, and refuses the backup's own too.
-        _ = try setParameters(suspended) { _ in true }
-    }
-
-    // MARK: Keys
-
-    private func write(
-        _ piece: SnapshotPieces.Piece, to database: DatabaseID
-    ) throws(BackupFailure) {
-        if !tooLarge.isEmpty,
-            tooLarge.contains(BackupSummary.Key(database: database, name: piece.key))
-        {
-            return
-        }
-        var value = piece.isFirst ? PartlySent() : large[database, default: PartlySent()]
-        // Each part has whole records.
-        if !value.unsent.isEmpty, value.unsent.count + piece.records.count > partByteCount {
-            try send(&value, piece.key, isLast: false, to: database)
-        }
-        value.unsent += piece.records
-        guard piece.isLast else { return large[database] = value }
-        try send(&value, piece.key, isLast: true, to: database)
-        progress.keyCount += 1
-        report(progress)
-    }
-
-    private func send(
-        _ value: inout PartlySent, _ key: [UInt8], isLast: Bool, to database: DatabaseID
-    ) throws(BackupFailure) {
-        // Parts of one value must arrive in their order.
-        let isPart = value.sentByteCount > 0
-        if isPart { try caller.waitForAll() }
-        var words = [
-            Array("BACKUP.WRITE".utf8), Array((database.number.map(String.init) ?? "sharded").utf8),
-            key, Array("\(value.sentByteCount)".utf8), value.unsent,
-        ]
-        if isLast { words.append(Array("LAST".utf8)) }
-        // Where the last part was done and its reply was lost, there are no parts any more.
-        try caller.send(
-            words, slot: database.slot ?? SlotID(key: key.span),
-            orDone: isPart && isLast ? "NOPARTS" : nil,
-            about: "key '\(String(decoding: key, as: UTF8.self))'")
-        value.sentByteCount += value.unsent.count
-        progress.byteCount += value.unsent.count
-        value.unsent = []
+        _ = try setParameters(suspended, caller) { _ in true }
     }
 }

@@ -41,10 +41,11 @@ private let crc16Tables: InlineArray<2048, UInt16> = InlineArray { index in
 }
 
 /// CRC-64 with Jones's polynomial, the checksum of Redis's `DUMP` and RDB files; eight bytes at a time, as ``crc16(_:)``.
-package func crc64(_ bytes: Span<UInt8>) -> UInt64 {
+/// `start` is the checksum of the bytes before these.
+package func crc64(_ bytes: Span<UInt8>, after start: UInt64 = 0) -> UInt64 {
     let owner = crc64Tables
     let tables = owner.span
-    var crc: UInt64 = 0
+    var crc = start
     var index = 0
     while index + 8 <= bytes.count {
         let word =

@@ -5,7 +5,7 @@ import Glibc
 import Primitives
 import Settings
 
-/// How `backup` and `restore` reach a cluster.
+/// How `backup`, `restore` and `import` reach a cluster.
 struct ClusterAccessOptions: ParsableArguments {
     @Option(help: ArgumentHelp("A node's cluster listener.", valueName: "host:port"))
     var connect = "127.0.0.1:7000"
@@ -51,7 +51,7 @@ struct ClusterAccessOptions: ParsableArguments {
     }
 
     /// Writes a line a second to standard error.
-    func reporter(_ text: @escaping (BackupProgress) -> String) -> (BackupProgress) -> Void {
+    func reporter<Progress>(_ text: @escaping (Progress) -> String) -> (Progress) -> Void {
         var last = Date()
         return { progress in
             guard !quiet, Date().timeIntervalSince(last) >= 1 else { return }
@@ -84,7 +84,7 @@ struct BackupCommand: ParsableCommand {
     func run() throws {
         try reportingFailures {
             let access = try options.access()
-            let report = options.reporter { progress in
+            let report = options.reporter { (progress: BackupProgress) in
                 "\(progress.shardCount) shards are copied, \(sizeText(progress.byteCount))"
             }
             guard out == "-" else {
@@ -162,6 +162,12 @@ struct RestoreCommand: ParsableCommand {
                 Console.error("martlet: not restored: parameter \(refusal)")
             }
             Console.print(text(of: outcome.summary))
+            guard outcome.evictedKeyCount == 0 else {
+                throw CommandFailure(
+                    .badData,
+                    "the cluster has evicted \(outcome.evictedKeyCount) keys meanwhile, by its own policy. Give it more memory, "
+                        + "or noeviction for what must stay, and restore again with --replace")
+            }
             let count = outcome.summary.tooLarge.count
             guard count == 0 else {
                 throw CommandFailure(.badData, "\(count) keys are too large and were not restored")
@@ -189,12 +195,6 @@ struct RestoreCommand: ParsableCommand {
     }
 
     private func text(of summary: BackupSummary) -> String {
-        var table = TextTable(["DATABASE", "TYPE", "KEYS"])
-        for row in summary.rows {
-            table.add([
-                row.database.number.map(String.init) ?? "sharded", row.type, "\(row.keyCount)",
-            ])
-        }
         let header = summary.header
         let scripts =
             summary.scripts.isEmpty && summary.libraryCount == 0
@@ -204,16 +204,24 @@ struct RestoreCommand: ParsableCommand {
         return """
             \(file): cluster '\(header.clusterName)', \(time.formatted(.iso8601)), by Martlet \(header.version)
             \(summary.shards.count) shards, \(summary.keyCount) keys\(scripts)
-            \(table.text)
+            \(tableText(summary.rows))
             """
     }
 }
 
-private func sizeText(_ byteCount: Int) -> String {
+func tableText(_ rows: [BackupSummary.Row]) -> String {
+    var table = TextTable(["DATABASE", "TYPE", "KEYS"])
+    for row in rows {
+        table.add([row.database.number.map(String.init) ?? "sharded", row.type, "\(row.keyCount)"])
+    }
+    return table.text
+}
+
+func sizeText(_ byteCount: Int) -> String {
     "\((Double(byteCount) / 1e5).rounded() / 10) MB"
 }
 
-private func backingUp<Result>(
+func backingUp<Result>(
     _ body: () throws(BackupFailure) -> Result
 ) throws -> Result {
     do throws(BackupFailure) {
@@ -222,7 +230,7 @@ private func backingUp<Result>(
         switch error {
         case .unavailable: throw CommandFailure(.unavailable, error.description)
         case .file: throw CommandFailure(.disk, error.description)
-        case .damaged: throw CommandFailure(.badData, error.description)
+        case .damaged, .badImport: throw CommandFailure(.badData, error.description)
         case .refused: throw CommandFailure(.usage, error.description)
         }
     }

@@ -18,6 +18,7 @@ struct Martlet: ParsableCommand {
             ClusterCommand.self,
             BackupCommand.self,
             RestoreCommand.self,
+            ImportCommand.self,
             HealthCommand.self,
             BenchCommand.self,
             SimulateCommand.self,

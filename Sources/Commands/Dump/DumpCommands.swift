@@ -109,6 +109,7 @@ enum DumpCommands {
         let version = try checkFooter(of: payload, verifiesChecksum: verifiesChecksum)
         var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
         try value.read(RDBType(reader.byte(), version: version), from: &reader)
+        guard !value.hasDistantDeadline else { throw .notRestorable(RDBValue.distantField) }
         guard reader.isAtEnd, !value.isEmpty else { throw .badFormat }
         return value
     }

@@ -4,6 +4,8 @@ import Primitives
 struct RDBReader: ~Escapable {
     let bytes: Span<UInt8>
     private(set) var offset = 0
+    /// Whether a read has failed that more bytes might have satisfied.
+    private(set) var hasRunOut = false
 
     @_lifetime(copy bytes)
     init(_ bytes: Span<UInt8>) { self.bytes = bytes }
@@ -12,10 +14,16 @@ struct RDBReader: ~Escapable {
 
     /// Passes bytes, and returns where they are.
     mutating func skip(_ byteCount: UInt64) throws(CommandError) -> Range<Int> {
-        guard byteCount <= UInt64(bytes.count - offset) else { throw .badFormat }
+        try require(byteCount)
         let start = offset
         offset += Int(byteCount)
         return start..<offset
+    }
+
+    private mutating func require(_ byteCount: UInt64) throws(CommandError) {
+        guard byteCount > UInt64(bytes.count - offset) else { return }
+        hasRunOut = true
+        throw .badFormat
     }
 
     /// Passes the next byte if it is this one.
@@ -67,7 +75,11 @@ struct RDBReader: ~Escapable {
     }
 
     /// How many things follow, of which each takes a byte at least.
-    mutating func count() throws(CommandError) -> Int { try length(in: 0...bytes.count - offset) }
+    mutating func count() throws(CommandError) -> Int {
+        let count = try length()
+        try require(count)
+        return Int(count)
+    }
 
     // MARK: Strings
 

@@ -25,14 +25,14 @@ enum RDBType: UInt8 {
     case streamWithProducers = 26
     case streamWithReturnedEntries = 27
 
-    private static let valkeyVersions: ClosedRange<UInt16> = 80...82
+    static func isValkeys(version: UInt16) -> Bool { 80...82 ~= version }
 
     /// Whether the meaning of type bytes is known in a version of the format.
-    static func knows(version: UInt16) -> Bool { version <= 17 || valkeyVersions ~= version }
+    static func knows(version: UInt16) -> Bool { version <= 17 || isValkeys(version: version) }
 
     /// Tools write any version, so it only tells Valkey's own types from Redis's with the same number.
     init(_ byte: UInt8, version: UInt16) throws(CommandError) {
-        if let type = RDBType(rawValue: byte), byte <= 22 || !(Self.valkeyVersions ~= version) {
+        if let type = RDBType(rawValue: byte), byte <= 22 || !Self.isValkeys(version: version) {
             self = type
             return
         }

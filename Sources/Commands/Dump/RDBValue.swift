@@ -21,12 +21,18 @@ struct RDBValue {
     private var scores: [Double] = []
     /// Of each field of a hash, or empty.
     private var deadlines: [Int64] = []
+    /// Whether it has ``distantField``. It must not be stored then.
+    private(set) var hasDistantDeadline = false
+    static let distantField = "a field that expires later than \(FieldExpiration.limit) ms"
 
     /// `byteLimit` bounds the memory and the time that reading takes.
     init(byteLimit: Int) { strings = RDBStrings(byteLimit: byteLimit) }
 
     /// Bytes that were read, after decompression; also where reading has failed.
     var byteCount: Int { strings.byteCount }
+
+    /// Of its longest string.
+    var longestByteCount: Int { (0..<strings.count).reduce(0) { max($0, strings[$1].count) } }
 
     /// Whether it is a collection or a hash without elements, which no key can hold.
     var isEmpty: Bool {
@@ -169,9 +175,7 @@ struct RDBValue {
     private mutating func append(deadline: Int64?) throws(CommandError) {
         guard let deadline else { return deadlines.append(Keyspace.noDeadline) }
         guard deadline >= 0 else { throw .badFormat }
-        guard deadline <= FieldExpiration.limit else {
-            throw .notRestorable("a field that expires later than \(FieldExpiration.limit) ms")
-        }
+        if deadline > FieldExpiration.limit { hasDistantDeadline = true }
         deadlines.append(deadline)
     }
 

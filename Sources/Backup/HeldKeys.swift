@@ -1,0 +1,60 @@
+import Keyspace
+import Primitives
+
+/// The keys of a cluster, each as its fingerprint and that of its name. They are read as for a backup.
+struct HeldKeys {
+    /// Sorted.
+    private var fingerprints: [UInt64] = []
+    /// No shard's clock was further when it was read.
+    private(set) var time = Int64.min
+
+    /// Reads all shards; `report` is told how many bytes have come.
+    init(_ caller: ClusterCaller, report: (Int) -> Void) throws(BackupFailure) {
+        var byteCount = 0
+        let secret = UInt64.random(in: 0...UInt64.max)
+        try caller.forEachShard { slot throws(BackupFailure) in
+            let countBefore = fingerprints.count
+            var reader: ShardReader?
+            // Of each database, the records of the large value whose pieces come.
+            var large = SortedMap<DatabaseID, [UInt8]>()
+            return try ShardCopier(caller: caller, slot: slot).run { part throws(BackupFailure) in
+                if case .shard(let shard) = part {
+                    fingerprints.removeLast(fingerprints.count - countBefore)
+                    (reader, large, time) = (ShardReader(shard), SortedMap(), max(time, shard.time))
+                }
+                guard case .snapshot(let bytes) = part else { return }
+                try reader?.take(bytes) { piece, database in
+                    guard piece.isLast else {
+                        return large[database, default: []].append(contentsOf: piece.records)
+                    }
+                    let before = piece.isFirst ? [] : large[database] ?? []
+                    if !piece.isFirst { large[database] = nil }
+                    add(before + piece.records, of: piece.key, in: database, secret: secret)
+                }
+                byteCount += bytes.count
+                report(byteCount)
+            }
+        }
+        fingerprints.sort()
+    }
+
+    func contains(_ fingerprint: UInt64) -> Bool {
+        var (low, high) = (0, fingerprints.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if fingerprints[middle] < fingerprint { low = middle + 1 } else { high = middle }
+        }
+        return low < fingerprints.count && fingerprints[low] == fingerprint
+    }
+
+    private mutating func add(
+        _ records: [UInt8], of key: [UInt8], in database: DatabaseID, secret: UInt64
+    ) {
+        var keyspace = Keyspace(hashSecret: secret, isWhole: true)
+        var place = keyspace.locate(key.span, now: .min)
+        // A key that can't be read counts as missing.
+        guard (try? keyspace.restore(records, of: key.span, at: &place)) == true else { return }
+        fingerprints.append(keyspace.fingerprint(of: key, in: database))
+        fingerprints.append(Keyspace.fingerprint(ofName: key, in: database))
+    }
+}

@@ -1,0 +1,210 @@
+import Commands
+import EventLoop
+import Glibc
+import Keyspace
+import Primitives
+
+/// What an RDB file holds, and what Martlet can't take of it.
+package struct ImportSummary: Equatable, Sendable {
+    /// Keys with one fault in common.
+    package struct KeyGroup: Equatable, Sendable {
+        package let reason: String
+        package fileprivate(set) var count = 0
+        /// The first few, each with the number of its database in the file.
+        package fileprivate(set) var examples: [String] = []
+
+        init(reason: String) { self.reason = reason }
+
+        mutating func add(_ name: [UInt8], in database: UInt64) {
+            count += 1
+            if examples.count < 5 {
+                examples.append("\(quoted(key: name)) in database \(database)")
+            }
+        }
+    }
+
+    /// How many keys there are of each type, by the databases that they go to.
+    package fileprivate(set) var rows: [BackupSummary.Row] = []
+    /// Keys that have expired, or are empty.
+    package fileprivate(set) var endedCount = 0
+    package fileprivate(set) var leftOut: [KeyGroup] = []
+    package fileprivate(set) var libraries: [[UInt8]] = []
+    /// Modules that have saved data which belongs to no key.
+    package fileprivate(set) var modules: [String] = []
+
+    package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
+
+    fileprivate mutating func leaveOut(_ name: [UInt8], in database: UInt64, _ reason: String) {
+        let place = leftOut.firstIndex { $0.reason == reason } ?? leftOut.count
+        if place == leftOut.count { leftOut.append(KeyGroup(reason: reason)) }
+        leftOut[place].add(name, in: database)
+    }
+}
+
+/// A key of an RDB file, made into a value of Martlet.
+struct ImportedKey {
+    let name: [UInt8]
+    /// Its number in the file.
+    let number: UInt64
+    let database: DatabaseID
+    /// What a snapshot holds of it.
+    let pieces: [SnapshotPieces.Piece]
+    /// See ``Keyspace/fingerprint(of:in:)``.
+    let fingerprint: UInt64
+    /// From then on the key may change by itself: it or a part of it expires.
+    let changesAt: Int64
+    /// When all of it has expired.
+    let endsAt: Int64
+}
+
+/// An RDB file, which is read once for each step of an import. Only one key is in memory at a time.
+final class ImportedFile {
+    private let file: File
+    private let byteCount: Int
+    private let chunkByteCount: Int
+
+    init(_ path: String, chunkByteCount: Int = 4 << 20) throws(BackupFailure) {
+        // A named pipe would wait for its writer.
+        let file = try onDisk { () throws(SystemError) in try File(path, O_RDONLY | O_NONBLOCK) }
+        let beginning: [UInt8]
+        let byteCount: Int
+        do throws(SystemError) {
+            beginning = try file.read(BackupWriter.beginning.count, at: 0)
+            byteCount = try file.byteCount()
+        } catch {
+            guard error.code == ESPIPE else { throw .file(error.description) }
+            throw .refused("\(path) is a pipe. An import reads its file three times: save it first")
+        }
+        guard beginning != BackupWriter.beginning else {
+            throw .badImport("\(path) is a backup of Martlet: 'martlet restore' takes it")
+        }
+        self.file = file
+        self.byteCount = byteCount
+        self.chunkByteCount = chunkByteCount
+    }
+
+    /// Reads the whole file and checks it.
+    ///
+    /// - Parameters:
+    ///   - zero: Where database 0 goes.
+    ///   - now: What has expired by then is left out.
+    ///   - visit: Is given each key that Martlet takes, and how many percent of the file are read.
+    /// - Returns: What the file holds.
+    /// - Throws: ``BackupFailure/badImport(_:)``, or whatever `visit` throws.
+    func read(
+        zero: DatabaseID, now: Int64, _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
+    ) throws(BackupFailure) -> ImportSummary {
+        var summary = ImportSummary()
+        var reader = try reading { () throws(RDBFile.Failure) in
+            try RDBFile(chunkByteCount: chunkByteCount, source: bytes)
+        }
+        let secret = UInt64.random(in: 0...UInt64.max)
+        while true {
+            var keyspace = Keyspace(hashSecret: secret, isWhole: true)
+            let item = try reading { () throws(RDBFile.Failure) in
+                try reader.next(into: &keyspace, now: now)
+            }
+            switch item {
+            case nil: return summary
+            case .library(let text): summary.libraries.append(text)
+            case .moduleData(let name):
+                if !summary.modules.contains(name) { summary.modules.append(name) }
+            case .otherKey(let name, let number, let what):
+                summary.leaveOut(name, in: number, "each holds \(what)")
+            case .key(let name, let number):
+                if let key = Self.take(name, in: number, zero: zero, &keyspace, &summary) {
+                    try visit(key, reader.offset * 100 / max(byteCount, reader.offset))
+                }
+            }
+        }
+    }
+
+    /// The same after a first reading, which has found `summary`.
+    func readAgain(
+        _ summary: ImportSummary, zero: DatabaseID, now: Int64,
+        _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
+    ) throws(BackupFailure) {
+        do throws(BackupFailure) {
+            if try read(zero: zero, now: now, visit) == summary { return }
+        } catch {
+            guard case .badImport = error else { throw error }
+        }
+        throw .badImport(
+            "\(file.path) no longer reads as it did when it was checked, and keys of it were written. "
+                + "Remove them, and import a copy that nothing writes to")
+    }
+
+    private func bytes(_ count: Int, at offset: Int) throws(RDBFile.Failure) -> [UInt8] {
+        do throws(SystemError) {
+            return try file.read(count, at: offset)
+        } catch {
+            throw RDBFile.Failure("can't be read: \(error.description)")
+        }
+    }
+
+    /// Counts the key that `keyspace` has been given; `nil` if it is left out.
+    private static func take(
+        _ name: [UInt8], in number: UInt64, zero: DatabaseID, _ keyspace: inout Keyspace,
+        _ summary: inout ImportSummary
+    ) -> ImportedKey? {
+        guard keyspace.keyCount > 0 else {
+            summary.endedCount += 1
+            return nil
+        }
+        let pieces = keyspace.snapshotPieces()
+        let reason: String? =
+            if number >= DatabaseID.wholeCount {
+                "Martlet has only the databases 0 to \(DatabaseID.wholeCount - 1)"
+            } else if PartitionKey.isOne(name.span) {
+                "Martlet keeps such names for the partitions of its streams"
+            } else if pieces.reduce(0, { $0 + $1.records.count }) > Keyspace.restoredByteLimit {
+                "each holds \(RDBFile.tooLarge)"
+            } else { nil }
+        if let reason {
+            summary.leaveOut(name, in: number, reason)
+            return nil
+        }
+        let database = number == 0 ? zero : .whole(Int(number))
+        summary.rows.count(pieces[0].type.name, in: database)
+        return ImportedKey(
+            name: name, number: number, database: database, pieces: pieces,
+            fingerprint: keyspace.fingerprint(of: name, in: database),
+            changesAt: keyspace.earliestDeadlineBound ?? .max,
+            endsAt: keyspace.locate(name.span, now: .min).end)
+    }
+
+    private func reading<Result>(
+        _ body: () throws(RDBFile.Failure) -> Result
+    ) throws(BackupFailure) -> Result {
+        do throws(RDBFile.Failure) {
+            return try body()
+        } catch {
+            throw .badImport("\(file.path) \(error.text)")
+        }
+    }
+}
+
+extension Keyspace {
+    /// A hash of the name, the value and the deadlines of the only key, and of its database.
+    func fingerprint(of key: [UInt8], in database: DatabaseID) -> UInt64 {
+        // Unless it is told another, the hash leaves out the key without a name.
+        stateHash(without: key + [0]) ^ Self.fingerprint(ofName: key, in: database)
+    }
+
+    /// The same whatever the key holds.
+    static func fingerprint(ofName key: [UInt8], in database: DatabaseID) -> UInt64 {
+        hash(of: key.span) ^ SplitMix64.mix(UInt64(database.rawValue))
+    }
+
+    fileprivate mutating func snapshotPieces() -> [SnapshotPieces.Piece] {
+        beginSnapshot()
+        while !continueSnapshot(byteBudget: 1 << 30) {}
+        let records = takeSnapshotOutput()
+        var cutter = SnapshotPieces()
+        do {
+            return try cutter.take(records, in: records.indices)
+        } catch {
+            preconditionFailure("a snapshot that was just written has no readable \(error.what)")
+        }
+    }
+}

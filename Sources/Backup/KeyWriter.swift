@@ -1,0 +1,73 @@
+import Keyspace
+import Primitives
+
+/// Writes what a snapshot holds of keys to a cluster, by `BACKUP.WRITE`.
+final class KeyWriter {
+    /// What a user must know when writing has failed.
+    static let consequence =
+        "Keys are missing, and a large one may hold only some of its bytes, as a string. Mend the cause, and run it "
+        + "again with --replace."
+
+    /// Parts of large values, at most.
+    private static let partByteLimit = 256 << 10
+
+    private let caller: ClusterCaller
+    private let partByteCount: Int
+    private(set) var progress = BackupProgress()
+    /// The large value of each database whose pieces come. Small ones come between them.
+    private var large = SortedMap<DatabaseID, PartlySent>()
+
+    private struct PartlySent {
+        var unsent: [UInt8] = []
+        var sentByteCount = 0
+    }
+
+    init(_ caller: ClusterCaller, writeByteLimit: Int) {
+        self.caller = caller
+        partByteCount = max(256, min(Self.partByteLimit, writeByteLimit / 2))
+    }
+
+    func write(
+        _ piece: SnapshotPieces.Piece, to database: DatabaseID
+    ) throws(BackupFailure) {
+        var value = piece.isFirst ? PartlySent() : large[database, default: PartlySent()]
+        // Each part has whole records.
+        if !value.unsent.isEmpty, value.unsent.count + piece.records.count > partByteCount {
+            try send(&value, piece.key, isLast: false, to: database)
+        }
+        value.unsent += piece.records
+        guard piece.isLast else { return large[database] = value }
+        try send(&value, piece.key, isLast: true, to: database)
+        progress.keyCount += 1
+    }
+
+    private func send(
+        _ value: inout PartlySent, _ key: [UInt8], isLast: Bool, to database: DatabaseID
+    ) throws(BackupFailure) {
+        // Parts of one value must arrive in their order.
+        let isPart = value.sentByteCount > 0
+        if isPart { try caller.waitForAll() }
+        var words = [
+            Array("BACKUP.WRITE".utf8), Array((database.number.map(String.init) ?? "sharded").utf8),
+            key, Array("\(value.sentByteCount)".utf8), value.unsent,
+        ]
+        if isLast { words.append(Array("LAST".utf8)) }
+        // Where the last part was done and its reply was lost, there are no parts any more.
+        try caller.send(
+            words, slot: database.slot ?? SlotID(key: key.span),
+            orDone: isPart && isLast ? "NOPARTS" : nil,
+            about: "key \(quoted(key: key))")
+        value.sentByteCount += value.unsent.count
+        progress.byteCount += value.unsent.count
+        value.unsent = []
+    }
+}
+
+/// A key's name for a terminal: in quotes, shortened, and with other bytes than printable ASCII as `\xNN`.
+func quoted(key: [UInt8]) -> String {
+    let letters = key.prefix(100).map { byte in
+        guard !(0x20..<0x7F).contains(byte) else { return String(UnicodeScalar(byte)) }
+        return (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
+    }
+    return "'" + letters.joined() + (key.count > 100 ? "…'" : "'")
+}

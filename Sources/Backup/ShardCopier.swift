@@ -1,0 +1,102 @@
+import Node
+import Primitives
+import RESP
+
+/// Fetches a snapshot of a slot's shard that has every write which was acknowledged before.
+struct ShardCopier {
+    /// How often a shard is begun again when its node is lost or its snapshot is gone.
+    private static let attemptLimit = 20
+    /// After so long without any progress, more attempts are in vain: no majority of the shard's servers is there.
+    private static let patience = Duration.seconds(50)
+    /// How often it asks for a snapshot that is being taken, every 50 ms: for ten minutes.
+    private static let waitLimit = 12_000
+
+    let caller: ClusterCaller
+    let slot: SlotID
+
+    /// Gives `write` a ``BackupPart/shard(_:)``, and then the snapshot's bytes. Where another such part comes, the copy has
+    /// begun again, and all before it is void.
+    func run(
+        _ write: (BackupPart) throws(BackupFailure) -> Void
+    ) throws(BackupFailure) -> ClusterCaller.ShardFacts {
+        var attempt = 1
+        while true {
+            let begin = ContinuousClock.now
+            var hasProgress = false
+            do throws(BackupFailure) {
+                let shard = try caller.shardFacts(of: slot)
+                let isWhole = try copy(shard) { part throws(BackupFailure) in
+                    if case .snapshot = part { hasProgress = true }
+                    try write(part)
+                }
+                if isWhole { return shard }
+            } catch {
+                let isInVain = !hasProgress && ContinuousClock.now - begin > Self.patience
+                guard case .unavailable = error, attempt < Self.attemptLimit, !isInVain else {
+                    throw error
+                }
+            }
+            guard attempt < Self.attemptLimit else {
+                throw .unavailable("the shard of slot \(slot) lost its snapshot time and again")
+            }
+            attempt += 1
+            ClusterCaller.sleep(.milliseconds(200))
+        }
+    }
+
+    /// - Returns: `false` when the snapshot is gone: its node is lost, or another one leads the shard.
+    private func copy(
+        _ shard: ClusterCaller.ShardFacts, _ write: (BackupPart) throws(BackupFailure) -> Void
+    ) throws(BackupFailure) -> Bool {
+        var index = shard.index
+        var offset = 0
+        var total = 1
+        var waitCount = 0
+        var blocks: SnapshotBlocks?
+        while offset < total {
+            let reply = try caller.ask(
+                [
+                    Array("BACKUP.READ".utf8), Array("\(slot)".utf8), Array("\(index)".utf8),
+                    Array("\(offset)".utf8),
+                ], slot: slot)
+            if case .null = reply {
+                waitCount += 1
+                guard waitCount < Self.waitLimit else { return false }
+                ClusterCaller.sleep(.milliseconds(50))
+                continue
+            }
+            if case .error(let error) = reply, error.hasPrefix("NOSNAPSHOT") { return false }
+            guard let parts = reply.elements, parts.count == 3, let found = parts[0].number,
+                let byteCount = parts[1].number, case .bulk(let bytes) = parts[2], !bytes.isEmpty
+            else { throw ClusterCaller.unexpected(reply, to: "BACKUP.READ") }
+            if offset == 0 {
+                (index, total) = (found, Int(byteCount))
+                blocks = SnapshotBlocks(index: LogIndex(UInt64(found)))
+                // The snapshot may have been taken long after the shard was asked first.
+                let present = try caller.shardFacts(of: slot)
+                guard present.group == shard.group else { return false }
+                try write(
+                    .shard(
+                        BackupShard(
+                            group: shard.group, index: LogIndex(UInt64(found)),
+                            time: max(shard.time, present.time), byteCount: total)))
+            }
+            // Whatever the network did to it is found now, while there is another copy.
+            guard found == index, Self.isIntact(bytes, &blocks) else { return false }
+            try write(.snapshot(bytes))
+            offset += bytes.count
+            caller.pace(bytes.count)
+        }
+        return blocks?.isComplete ?? false
+    }
+
+    private static func isIntact(_ bytes: [UInt8], _ blocks: inout SnapshotBlocks?) -> Bool {
+        do throws(DecodingFailure) {
+            blocks?.append(bytes[...])
+            while let block = try blocks?.next(), !block.isEmpty {}
+            return true
+        } catch {
+            return false
+        }
+    }
+}

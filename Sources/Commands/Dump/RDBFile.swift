@@ -1,0 +1,270 @@
+package import Keyspace
+import Primitives
+
+/// Goes through a file that Redis or Valkey has saved, one key at a time. It holds as much of the file as its largest key needs.
+///
+/// ```
+/// file   "REDIS" and 4 digits or "VALKEY" and 3, records, 0xFF, CRC-64 of all before (0: none was made)
+/// key    [deadline], [idle time or frequency], an RDBType, the name, the value
+/// ```
+package struct RDBFile {
+    package enum Item: Equatable, Sendable {
+        /// The keyspace has it now, unless it has expired or is empty.
+        case key(name: [UInt8], database: UInt64)
+        /// A key whose value was passed over; `what` says what it holds.
+        case otherKey(name: [UInt8], database: UInt64, what: String)
+        /// The text of a library of functions.
+        case library([UInt8])
+        /// Data of a module that belongs to no key was passed over.
+        case moduleData(name: String)
+    }
+
+    /// Why nothing more can be read. The text goes on a sentence that begins with the file's name.
+    package struct Failure: Error, Equatable, Sendable {
+        package let text: String
+
+        package init(_ text: String) { self.text = text }
+    }
+
+    /// The byte that begins a record which is no key.
+    private enum Opcode: UInt8 {
+        case keyMetadata = 0xF3
+        case slotSizes = 0xF4
+        case library = 0xF5
+        case moduleData = 0xF7
+        case idleSeconds = 0xF8
+        case frequency = 0xF9
+        case information = 0xFA
+        case tableSizes = 0xFB
+        case deadlineMilliseconds = 0xFC
+        case deadlineSeconds = 0xFD
+        case database = 0xFE
+        case end = 0xFF
+    }
+
+    private static let headerByteCount = 9
+    private static let firstVersionWithChecksum: UInt16 = 5
+    private static let moduleType: UInt8 = 7
+    private static let arrayType: UInt8 = 28
+    /// Of ``RDBValue/byteCount``, which counts 16 bytes more for each number and string. No restore takes what has more.
+    private static let valueByteLimit = 8 << 30
+    /// What ends a file that a server has sent without its length. `redis-cli --rdb -` leaves it there.
+    private static let endMarkByteCount = 40
+
+    /// Answers so many bytes of the file from an offset on; fewer only at its end.
+    package typealias Source = (_ byteCount: Int, _ offset: Int) throws(Failure) -> [UInt8]
+
+    private let source: Source
+    private let chunkByteCount: Int
+    private let version: UInt16
+    /// The part of the file that is here, where that begins, and the checksum of all before it.
+    private var window: (bytes: [UInt8], offset: Int, checksum: UInt64)
+    /// Where the next record begins.
+    package private(set) var offset = headerByteCount
+    private var database: UInt64 = 0
+    /// That of the next key.
+    private var deadline = Keyspace.noDeadline
+
+    /// Reads the header. The rest will be read `chunkByteCount` bytes at a time, or more.
+    package init(chunkByteCount: Int, source: @escaping Source) throws(Failure) {
+        let header = try source(Self.headerByteCount, 0)
+        guard header.count == Self.headerByteCount,
+            let name = ["REDIS", "VALKEY"].first(where: { header.starts(with: $0.utf8) }),
+            let version = UInt16(String(decoding: header.dropFirst(name.count), as: UTF8.self))
+        else { throw Failure("is no RDB file" + Self.guess(header)) }
+        guard RDBType.knows(version: version) else {
+            throw Failure("has RDB version \(version), which this Martlet doesn't know")
+        }
+        (self.source, self.chunkByteCount, self.version) = (source, chunkByteCount, version)
+        window = (header, 0, 0)
+    }
+
+    /// Reads up to the next item.
+    ///
+    /// - Parameters:
+    ///   - keyspace: Gets the key, if the item is one.
+    ///   - now: Keys and fields whose deadlines aren't later are left out.
+    /// - Returns: `nil` at the end, when the checksum is right. It must not be called again then.
+    /// - Throws: What is wrong with the file.
+    package mutating func next(into keyspace: inout Keyspace, now: Int64) throws(Failure) -> Item? {
+        while true {
+            let bytes = window.bytes
+            var reader = RDBReader(bytes.span.extracting(droppingFirst: offset - window.offset))
+            if reader.skip(if: Opcode.end.rawValue) {
+                try checkEnd()
+                return nil
+            }
+            do throws(CommandError) {
+                let item = try readRecord(&reader, into: &keyspace, now: now)
+                offset += reader.offset
+                if let item { return item }
+            } catch {
+                if reader.hasRunOut, try readMore() { continue }
+                throw Failure(
+                    error == .badFormat
+                        ? "is damaged or cut off: the record at byte \(offset) can't be read"
+                        : "can't be read beyond byte \(offset): "
+                            + error.text.dropFirst("ERR ".count))
+            }
+        }
+    }
+
+    /// Moves the window to the next record, and at least doubles what is here of it.
+    ///
+    /// - Returns: Whether the file had more.
+    private mutating func readMore() throws(Failure) -> Bool {
+        let (bytes, doneCount) = (window.bytes, offset - window.offset)
+        let more = try source(
+            max(chunkByteCount, bytes.count - doneCount), window.offset + bytes.count)
+        let checksum = crc64(bytes.span.extracting(first: doneCount), after: window.checksum)
+        window = (bytes.dropFirst(doneCount) + more, offset, checksum)
+        return !more.isEmpty
+    }
+
+    private mutating func readRecord(
+        _ reader: inout RDBReader, into keyspace: inout Keyspace, now: Int64
+    ) throws(CommandError) -> Item? {
+        let byte = try reader.byte()
+        switch Opcode(rawValue: byte) {
+        case nil:
+            let item = try readKey(ofType: byte, &reader, into: &keyspace, now: now)
+            deadline = Keyspace.noDeadline
+            return item
+        case .library: return .library(try reader.string())
+        case .moduleData:
+            let name = try reader.moduleName()
+            try reader.skipModuleValue()
+            return .moduleData(name: name)
+        case .keyMetadata:
+            guard !RDBType.isValkeys(version: version) else {
+                throw CommandError("ERR it was saved while a slot was moving; save it again")
+            }
+            for _ in 0..<(try reader.count()) {
+                _ = try reader.skip(4)
+                try reader.skipModuleValue()
+            }
+        case .deadlineMilliseconds: deadline = try reader.signed(8)
+        case .deadlineSeconds: deadline = try reader.signed(4) * 1000
+        case .database: database = try reader.length()
+        case .slotSizes: for _ in 0..<3 { _ = try reader.length() }
+        case .tableSizes: for _ in 0..<2 { _ = try reader.length() }
+        case .idleSeconds: _ = try reader.length()
+        case .frequency: _ = try reader.byte()
+        case .information: for _ in 0..<2 { _ = try reader.string() }
+        case .end: preconditionFailure("the end is no record")
+        }
+        return nil
+    }
+
+    private func readKey(
+        ofType byte: UInt8, _ reader: inout RDBReader, into keyspace: inout Keyspace, now: Int64
+    ) throws(CommandError) -> Item {
+        let name = try reader.string()
+        let what: String
+        if byte == Self.moduleType {
+            what = "a value of the module type \(try reader.moduleName())"
+            try reader.skipModuleValue()
+        } else if byte == Self.arrayType, !RDBType.isValkeys(version: version) {
+            what = "an array"
+            try reader.skipArray()
+        } else {
+            var value = RDBValue(byteLimit: RDBReader.noByteLimit)
+            try value.read(RDBType(byte, version: version), from: &reader)
+            if value.hasDistantDeadline {
+                what = RDBValue.distantField
+            } else if value.byteCount > Self.valueByteLimit
+                || max(name.count, value.longestByteCount) > Keyspace.restoredByteLimit
+            {
+                what = Self.tooLarge
+            } else {
+                var place = keyspace.locate(name.span, now: now)
+                // An old bug of Redis has left empty lists and the like in files.
+                if !value.isEmpty {
+                    try value.store(as: name.span, at: &place, deadline: deadline, in: &keyspace)
+                }
+                return .key(name: name, database: database)
+            }
+        }
+        // Nobody misses one that has expired.
+        return deadline > now
+            ? .otherKey(name: name, database: database, what: what)
+            : .key(name: name, database: database)
+    }
+
+    /// What a key holds that no restore can write.
+    package static let tooLarge = "more than \(Keyspace.restoredByteLimit >> 20) MB"
+
+    /// Checks what follows the end's opcode.
+    private func checkEnd() throws(Failure) {
+        var rest = try source(64, offset + 1)
+        if version >= Self.firstVersionWithChecksum {
+            var reader = ByteReader(rest)
+            guard let told = try? reader.read(UInt64.self, "checksum") else {
+                throw Failure("is cut off: its checksum is missing")
+            }
+            let bytes = window.bytes
+            let found = crc64(
+                bytes.span.extracting(first: offset + 1 - window.offset), after: window.checksum)
+            guard told == 0 || told == found else {
+                throw Failure("is damaged: its checksum is wrong")
+            }
+            rest.removeFirst(reader.offset)
+        }
+        let isEndMark =
+            rest.count == Self.endMarkByteCount && rest.allSatisfy("0123456789abcdef".utf8.contains)
+        guard rest.isEmpty || isEndMark else {
+            throw Failure(
+                "has more behind its end, as an AOF file has. Have the server SAVE an RDB file")
+        }
+    }
+
+    private static func guess(_ header: [UInt8]) -> String {
+        if header.isEmpty { return ": it is empty" }
+        if header.starts(with: [0x1F, 0x8B]) { return ": unpack it with gunzip first" }
+        if header.starts(with: "*".utf8) {
+            return ", but perhaps an AOF file. Have the server SAVE one"
+        }
+        return ": it begins with neither REDIS nor VALKEY and a version"
+    }
+}
+
+extension RDBReader {
+    /// A file's strings take at most 88 times its bytes.
+    fileprivate static let noByteLimit = Int.max / 2
+
+    fileprivate mutating func string() throws(CommandError) -> [UInt8] {
+        var strings = RDBStrings(byteLimit: Self.noByteLimit)
+        let index = try string(into: &strings)
+        return [UInt8](copying: strings[index])
+    }
+
+    /// Nine letters of 6 bits, and a version of 10.
+    fileprivate mutating func moduleName() throws(CommandError) -> String {
+        let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
+        let id = try length()
+        return String((0..<9).map { letters[Int(id >> (58 - 6 * UInt64($0)) & 63)] })
+    }
+
+    /// Each part says what it is, so no module is needed to find the end.
+    fileprivate mutating func skipModuleValue() throws(CommandError) {
+        while true {
+            switch try length(in: 0...5) {
+            case 0: return
+            case 1, 2: _ = try length()
+            case 3: _ = try skip(4)
+            case 4: _ = try skip(8)
+            default: _ = try string()
+            }
+        }
+    }
+
+    /// The count, perhaps where to insert, and for each element its index, a tag, and a number or a string.
+    fileprivate mutating func skipArray() throws(CommandError) {
+        let count = try count()
+        if try length(in: 0...1) == 1 { _ = try length() }
+        for _ in 0..<count {
+            _ = try length()
+            if 1...2 ~= (try length(in: 0...3)) { _ = try skip(8) } else { _ = try string() }
+        }
+    }
+}

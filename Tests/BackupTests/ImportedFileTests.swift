@@ -1,0 +1,157 @@
+import Foundation
+import Keyspace
+import Primitives
+import Testing
+
+@testable import Backup
+
+@Suite("RDB files") struct ImportedFileTests {
+    private static let now: Int64 = 1_700_000_000_000
+
+    private static func text(_ string: String) -> [UInt8] {
+        [UInt8(string.utf8.count)] + string.utf8
+    }
+
+    private static func deadline(_ time: Int64) -> [UInt8] {
+        var bytes: [UInt8] = [0xFC]
+        bytes.append(littleEndian: time)
+        return bytes
+    }
+
+    /// The ID of the module type `BAAAAAAAC`, and a value with a part of each kind.
+    private static let module: [[UInt8]] = [
+        [0x81, 4, 0, 0, 0, 0, 0, 8, 1], [2, 7], [3, 0, 0, 0, 0], [4, 0, 0, 0, 0, 0, 0, 0, 0], [5],
+        text("x"), [0],
+    ]
+
+    private static let records: [[[UInt8]]] = [
+        [[0xFA], text("redis-ver"), text("8.6.0")], [[0xF7]] + module, [[0xF5], text("#!lua")],
+        [[0xFE, 0], [0xFB, 9, 2], [0xF4, 1, 1, 0]],
+        [deadline(now + 5), [0xF9, 3], [0], text("timed"), [0xC0, 7]],
+        [
+            [0xF3, 1, 0, 0, 0, 0, 2, 1, 0], [0xF8, 9], [1], text("list"), [2], text("a"), text("b"),
+        ],
+        [deadline(now), [0], text("expired"), text("v")],
+        [[0xFD, 1, 0, 0, 0], [7], text("expired module")] + module,
+        [[2], text("empty"), [0]], [[7], text("mod\n")] + module,
+        [[28], text("array"), [2, 1, 5], [0, 0], text("a"), [9, 1, 0, 0, 0, 0, 0, 0, 0, 0]],
+        [[0], text("packed"), [0xC3, 9, 40, 1, 0x61, 0x61, 0xE0, 0x1B, 0, 1, 0x61, 0x61]],
+        [[0xFE, 3], [4], text("hash"), [1], text("f"), text("v")],
+        [[3], text("zset"), [1], text("m"), text("1.5")],
+        [[0xFE, 16], [0], text("far"), text("v")],
+    ]
+
+    /// A whole file; one that isn't sealed has no checksum.
+    private static func file(isSealed: Bool) -> [UInt8] {
+        var bytes = Array("REDIS0013".utf8) + records.joined().joined() + [0xFF]
+        bytes.append(littleEndian: isSealed ? crc64(bytes.span) : 0)
+        return bytes
+    }
+
+    private func read(_ bytes: [UInt8], chunkByteCount: Int = 16) throws -> (
+        summary: ImportSummary, keys: [ImportedKey]
+    ) {
+        let url = URL.temporaryDirectory.appending(path: "martlet-\(UUID()).rdb")
+        try Data(bytes).write(to: url)
+        defer { try? FileManager.default.removeItem(at: url) }
+        var keys: [ImportedKey] = []
+        let summary = try ImportedFile(url.path, chunkByteCount: chunkByteCount).read(
+            zero: .sharded, now: Self.now
+        ) { key, _ in
+            keys.append(key)
+        }
+        return (summary, keys)
+    }
+
+    private func failure(of bytes: [UInt8]) -> String {
+        do {
+            _ = try read(bytes)
+            return ""
+        } catch {
+            return "\(error)"
+        }
+    }
+
+    @Test(
+        "each kind of record is taken, named or passed over, wherever chunks end",
+        arguments: [true, false], [1, 2, 3, 7, 1000])
+    func contents(isSealed: Bool, chunkByteCount: Int) throws {
+        let (summary, keys) = try read(
+            Self.file(isSealed: isSealed), chunkByteCount: chunkByteCount)
+        #expect(
+            keys.map { String(decoding: $0.name, as: UTF8.self) }
+                == ["timed", "list", "packed", "hash", "zset"])
+        #expect(keys.map(\.database) == [.sharded, .sharded, .sharded, .whole(3), .whole(3)])
+        #expect(keys.map(\.changesAt) == [Self.now + 5, .max, .max, .max, .max])
+        #expect(summary.keyCount == 5 && summary.endedCount == 3)
+        #expect(summary.libraries == [Array("#!lua".utf8)] && summary.modules == ["BAAAAAAAC"])
+        #expect(
+            summary.leftOut.map { "\($0.examples[0]): \($0.reason)" } == [
+                "'mod\\x0a' in database 0: each holds a value of the module type BAAAAAAAC",
+                "'array' in database 0: each holds an array",
+                "'far' in database 16: Martlet has only the databases 0 to 15",
+            ])
+    }
+
+    @Test(
+        "a hash with a field that expires too late is named; a fingerprint has the value of the key without a name"
+    )
+    func oddKeys() throws {
+        var bytes = Array("VALKEY080".utf8) + [22, 1, 0x68, 1, 1, 0x66, 1, 0x76]
+        bytes.append(littleEndian: Int64(1) << 60)
+        bytes += [0, 0, 1, 0x61, 0, 0, 1, 0x62, 0xFF, 0, 0, 0, 0, 0, 0, 0, 0]
+        let (summary, keys) = try read(bytes)
+        #expect(summary.leftOut.map(\.examples) == [["'h' in database 0"]])
+        #expect(keys.map(\.name) == [[], []] && keys[0].fingerprint != keys[1].fingerprint)
+    }
+
+    @Test("a file that is cut off anywhere, or has any byte changed, is refused") func damaged() {
+        let bytes = Self.file(isSealed: true)
+        for place in bytes.indices {
+            #expect(failure(of: Array(bytes[..<place])) != "", "cut at \(place)")
+            var changed = bytes
+            changed[place] ^= 0x10
+            #expect(failure(of: changed) != "", "changed at \(place)")
+        }
+    }
+
+    @Test("the error names what a file is instead") func others() {
+        let cases: [([UInt8], String)] = [
+            ([], "it is empty"), ([0x1F, 0x8B, 8], "gunzip"),
+            (Array("*2\r\n$6\r\nSELECT".utf8), "AOF"),
+            (Self.file(isSealed: true) + "*1\r\n".utf8, "as an AOF file has"),
+            (Array("REDIS0018".utf8), "version 18"), (BackupWriter.beginning, "martlet restore"),
+            (Array("VALKEY080".utf8) + [0xF3], "a slot was moving"),
+            (Array("REDIS0017".utf8) + [30, 1, 0x6B], "RDB type 30 in version 17"),
+        ]
+        for (bytes, text) in cases { #expect(failure(of: bytes).contains(text), "\(text)") }
+    }
+
+    @Test(
+        "what damage leaves readable makes keys that a restore takes, unchanged", arguments: 0..<4)
+    func fuzzed(seed: Int) throws {
+        var generator = SeededGenerator(seed: UInt64(seed))
+        var readCount = 0
+        for _ in 0..<1000 {
+            var bytes = Self.file(isSealed: false)
+            for _ in 0...generator.below(3) {
+                let place = generator.below(bytes.count)
+                switch generator.below(4) {
+                case 0: bytes[place] = UInt8(generator.below(256))
+                case 1: bytes[place] = bytes[generator.below(bytes.count)]
+                case 2: bytes.insert(contentsOf: bytes[place...].prefix(8), at: place)
+                default: bytes.remove(at: place)
+                }
+            }
+            for key in (try? read(bytes))?.keys ?? [] {
+                var keyspace = Keyspace(hashSecret: 1, isWhole: true)
+                var place = keyspace.locate(key.name.span, now: .min)
+                try keyspace.restore(key.pieces.flatMap(\.records), of: key.name.span, at: &place)
+                let fingerprint = keyspace.fingerprint(of: key.name, in: key.database)
+                #expect(fingerprint == key.fingerprint, "\(bytes)")
+                readCount += 1
+            }
+        }
+        #expect(readCount > 200)
+    }
+}
