@@ -234,8 +234,12 @@ def only_protected_keys(nodes):
     with connect(nodes) as client, connect(nodes, OTHER) as cache:
         assert client.run("LOCK.ACQUIRE", "lock", "me", "PX", HOUR_MS)
         cached = write(cache, names("cached", FULL / 2))
-        count = fill(client, lambda _: ["XADD", "stream", "*", "field", 10 * VALUE])
-        assert not present(cache, cached), "a write was refused though keys could go"
+        add = ["XADD", "stream", "*", "field", 10 * VALUE]
+        count = fill(client, lambda _: add)
+        # The last few keys are too small to make room for it, so the refusal doesn't wait for them.
+        assert len(present(cache, cached)) < 10, "a write was refused though keys could go"
+        wait_until(lambda: not present(cache, cached), 10, "the last keys go")
+        assert refusal(client, *add).startswith("OOM "), "a write was refused that had room without them"
         assert client.run("XLEN", "stream") == count > 0.08 * FULL, count
         assert refusal(client, "SET", "key", 20 * VALUE).startswith("OOM ")
         assert client.run("LOCK.RELEASE", "lock", "me") == 1
@@ -557,6 +561,24 @@ def backup():
         with cluster(1, SETTINGS) as nodes:
             run(nodes, "restore", place / "backup")
             assert contents(nodes) == expected and evicted(nodes) == 0
+
+
+@by_itself.test
+def restore_that_evicts():
+    """a restore fails when the cluster's own policy evicts keys meanwhile"""
+    def run(nodes, *words):
+        return subprocess.run([MARTLET, *words, "--connect", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}"],
+                              capture_output=True, text=True, timeout=120)
+
+    with folder() as place:
+        with cluster(1, SETTINGS) as nodes, connect(nodes) as client:
+            write(client, names("job", FULL))
+            assert run(nodes, "backup", "--out", place / "backup").returncode == 0
+        with cluster(3, [*SETTINGS, f"limits.max-memory={LIMIT // 2}", f"limits.eviction-policy={LFU}"]) as nodes:
+            nodes.wait_ready()
+            nodes.wait_balanced()
+            done = run(nodes, "restore", place / "backup")
+            assert done.returncode == 65 and "has evicted" in done.stderr, done.stderr
 
 
 @by_itself.test
