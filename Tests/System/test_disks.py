@@ -179,6 +179,8 @@ def one_full_disk(durability):
 def all_disks_full(durability):
     """on full disks everywhere, writes are refused and reads go on, until there is room"""
     with loaded_cluster(durability) as (nodes, made, workers):
+        # The disks may be full after a few large values, and then there must be something to read.
+        wait_until(lambda: sum(done > 0 for done, _ in getattr(workers[2], "registers", {}).values()) > 32, 60, "keys are there")
         for _ in range(ROUNDS):
             with starved(*made):
                 # Once two are full no write is taken any more, so that the third may keep its room.
