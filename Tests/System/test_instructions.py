@@ -21,12 +21,12 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 6620,
-    "GET": 3665,
-    "INCR": 6750,
+    "SET": 6640,
+    "GET": 3685,
+    "INCR": 6775,
     "HSET": 7170,
     "XADD": 10580,
-    "MULTI": 6475,
+    "MULTI": 6500,
     "forwarded SET": 5710,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.

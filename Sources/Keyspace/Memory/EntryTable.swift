@@ -2,9 +2,9 @@ import Primitives
 
 /// A hash table of entries: open addressing, linear probing, grown and shrunk in steps.
 ///
-/// A bucket's index is the top bits of the hash, so the table is in the order of the hashes but for
-/// short runs; ``scan(from:limit:secret:visit:)`` relies on it. While the table changes its size each
-/// change of it moves some buckets from the older block; small tables move at once.
+/// The top bits of a hash decide its home, so ``scan(from:limit:secret:visit:)`` can go in the order of
+/// the hashes. While the table changes its size each change of it moves some buckets from the older
+/// block; small tables move at once.
 ///
 /// It doesn't own its entries: whoever removes one frees it.
 struct EntryTable {
@@ -218,6 +218,7 @@ struct EntryTable {
         _ visit: (Entry) -> Void
     ) -> Int {
         let mask = block.capacity - 1
+        // An older block has at most four times as many homes, and these lie together.
         let firstHome = block.home(hashes.lowerBound)
         let lastHome = block.home(hashes.upperBound)
         var visited = 0

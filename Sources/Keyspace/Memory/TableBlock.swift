@@ -103,7 +103,17 @@ import Glibc
         }
     }
 
-    func home(_ hash: UInt64) -> Int { Int(truncatingIfNeeded: hash &>> shift) }
+    /// Where the search for a hash begins. Its top bits number the home; eight homes in a row lie together, and the next eight
+    /// about 0.618 of the block further on (Knuth, TAOCP 3, 6.4, Fibonacci hashing).
+    ///
+    /// Snapshots, backups and `SCAN` have the keys in the order of their hashes. If all homes were in that order, a table that is
+    /// filled or emptied so would have its keys in one run, and take quadratic time.
+    func home(_ hash: UInt64) -> Int {
+        let number = hash &>> shift
+        // It is even. So the groups of eight are multiplied by an odd number, and no two get the same place.
+        let stride = (0x9E37_79B9_7F4A_7C15 >> 3) &>> shift & ~1
+        return Int(truncatingIfNeeded: number &+ (number & ~7) &* stride) & (capacity &- 1)
+    }
 
     func find(_ key: Span<UInt8>, hash: UInt64) -> Entry? {
         first(near: hash) { $0.hasKey(key) }
