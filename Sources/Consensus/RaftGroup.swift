@@ -162,11 +162,14 @@ package struct RaftGroup: Sendable {
     /// The log is on disk up to here.
     package var durableIndex: LogIndex { durability.durableIndex }
     package var lastIndex: LogIndex { log.lastIndex }
+    package var lastTerm: Term { log.lastTerm }
     /// The first entry that is still held in memory.
     package var firstIndex: LogIndex { log.firstIndex }
     package var isTransferring: Bool { transfer != nil }
     package var isAmnesiac: Bool { amnesia != nil }
     package var hasCommittedOwnTerm: Bool { role == .leader && commitIndex >= readFloor }
+    /// An election timeout after a leader was last heard.
+    package var leaderMissedAt: Instant { refusalDeadline }
     /// Whether a configuration is not committed yet, or joint.
     package var isChangingConfiguration: Bool {
         configuration.isJoint || configurations.latestIndex > commitIndex

@@ -92,6 +92,9 @@ struct GroupState: Equatable, Sendable {
         }
     }
 
+    /// The index of the snapshot whose file is kept.
+    var keptSnapshotIndex: LogIndex? { quarantine == .movedAway ? nil : snapshot?.index }
+
     /// Stops trusting the replica; the first reason stays.
     mutating func quarantine(_ reason: Quarantine) -> LogChange {
         guard quarantine == nil else { return .none }

@@ -19,7 +19,7 @@ extension Journal {
         let recordByteCount = openRecordByteCount
 
         var bytes: [UInt8] = []
-        var mustSync = settings.durability == .sync
+        var mustSync = settings.durability == .sync || mustSyncOpenBatch
         var front: [StoredRecord] = []
         var segment: Segment
         var isBeginning = false
@@ -37,6 +37,7 @@ extension Journal {
             isBeginning = true
         }
         let records = takeOpenRecords()
+        mustSyncOpenBatch = false
         let start = segment.tail - bytes.count
         append(
             front, records, recordByteCount: recordByteCount, to: &segment, now: now,
@@ -126,8 +127,8 @@ extension Journal {
             }
             groups[group] = nil
             mayReclaim = true
-            if let snapshot = removed.state.snapshot {
-                supersededFiles.append(.snapshot(group, snapshot.index))
+            if let index = removed.state.keptSnapshotIndex {
+                supersededFiles.append(.snapshot(group, index))
             }
             return false
         case .hardState, .entry, .truncation, .snapshot, .caughtUp, .cleanStop, .quarantined,
@@ -156,6 +157,11 @@ extension Journal {
         case .append(let entry):
             if entry.index <= before.lastIndex { (mustSync, mayReclaim) = (true, true) }
         case .cut, .compact, .replace: mayReclaim = true
+        }
+        if let index = before.keptSnapshotIndex,
+            groups[valueAt: place].state.keptSnapshotIndex == nil
+        {
+            supersededFiles.append(.snapshot(group, index))
         }
         groups[valueAt: place].log.apply(change, segment: segment)
         return keepsLog

@@ -165,7 +165,7 @@ private struct Findings {
         let orphans = names.filter { name in
             switch name {
             case .segment, .head: false
-            case .snapshot(let group, let index): live[group]?.state.snapshot?.index != index
+            case .snapshot(let group, let index): live[group]?.state.keptSnapshotIndex != index
             case .partialSnapshot, .suspect: true
             }
         }

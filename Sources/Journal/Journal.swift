@@ -96,6 +96,8 @@ package struct Journal: Sendable {
 
     var openRecords: [JournalRecord] = []
     private(set) var openRecordByteCount = 0
+    /// See ``syncOpenBatch()``.
+    var mustSyncOpenBatch = false
 
     var outstanding: Deque<Outstanding> = []
     /// Flushes are numbered from 1 on.
@@ -120,6 +122,9 @@ package struct Journal: Sendable {
         openRecords.append(record)
         openRecordByteCount += byteCount
     }
+
+    /// Has the open batch synced before it counts, in periodic mode too.
+    package mutating func syncOpenBatch() { mustSyncOpenBatch = true }
 
     /// Whether ``flush(now:into:)`` has something to write. True from the start: what recovery found is
     /// made durable by the first flush.
@@ -189,7 +194,7 @@ package struct Journal: Sendable {
         return supersededFiles.filter { file in
             switch file {
             case .snapshot(let group, let index):
-                !unrecordedFiles.contains(file) && groups[group]?.state.snapshot?.index != index
+                !unrecordedFiles.contains(file) && groups[group]?.state.keptSnapshotIndex != index
             case .partialSnapshot(let group, let index):
                 !unrecordedFiles.contains(.snapshot(group, index))
             // It is no longer needed: the amnesia that follows from it is on record.

@@ -12,6 +12,9 @@ package struct Quarantine: Equatable, Sendable {
     /// What is wrong, for the log; cut at 512 bytes.
     package let what: String
 
+    /// For a replica with which nothing was wrong. Its snapshot is removed; that of another one stays until it is replaced.
+    package static let movedAway = Quarantine(what: "another replica has taken its place")
+
     package init(
         file: JournalFile? = nil, offset: Int = 0, byteCount: Int = 0, what: String
     ) {

@@ -135,6 +135,8 @@ package enum HomeEffect: Sendable {
     case post(CoreMessage, to: CoreID)
     case log(LogLevel, String)
     case stop(StopReason)
+    /// The node has left the cluster in good order: log this, answer what clients have sent, and end. May come several times.
+    case end(String)
 }
 
 /// A node to keep links to.
@@ -172,11 +174,14 @@ package enum CoreMessage: Sendable {
     case changeDirectoryMembers(voters: [Member], learners: [Member])
     /// Hand the group's leadership to the node, if led here.
     case transferLeadership(GroupID, to: NodeID)
-    /// An operator has given up these nodes. Groups without a leader go on without them and the replicas that can't be used.
-    case goOn(without: [NodeID], unusable: [QuarantinedReplica])
+    /// An operator has given up these nodes. Groups without a leader go on without them and the replicas that can't be used;
+    /// not those whose replicas here are `outdated`.
+    case goOn(without: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID])
     /// The leader of group 0 says which replica of the group this node has, or should have. It is sent when
     /// the node can't know that itself: the journal's first record of the group is lost, or the group is 0.
     case currentReplica(GroupID, ReplicaID, Configuration)
+    /// Neither the directory nor the shard's leader has this replica any more. Repeated until it is dropped.
+    case dropReplica(GroupID, ReplicaID)
     /// What gossip knows of leaders elsewhere.
     case leaderHints([LeaderHint])
     /// All nodes of the directory that don't answer, whenever that changes.
@@ -202,6 +207,8 @@ package enum CoreMessage: Sendable {
     /// All replicas that this loop has and must not use, once a second while there are any, and when
     /// they change.
     case quarantines([QuarantinedReplica])
+    /// The loop has dropped a replica, because another one has taken its place.
+    case replicaDropped(GroupID, ReplicaID)
     /// The addresses of the cluster's nodes when this node stopped, as far as its log tells; sent once, when
     /// the loop starts. Without them, the nodes of a cluster whose seeds were all replaced could not find
     /// each other after a power cut.
@@ -255,6 +262,14 @@ package struct GroupStatus: Equatable, Sendable {
     /// How far each other member's log is known to agree, and when it was last heard; empty unless this
     /// replica leads.
     package var followers: [FollowerStatus]
+    /// What the replica's data takes in memory, and the requests that it has served since its process started. These and
+    /// ``copiedPercent`` are 0 from releases before ``ApplyLevel/growth``.
+    package var byteCount = 0
+    package var requestCount = 0
+    /// How much of the shard its first learner has.
+    package var copiedPercent = 0
+    /// That of the log's last entry; not told to other nodes.
+    package var lastTerm = Term.zero
 
     package init(
         group: GroupID, replica: ReplicaID, term: Term, leader: Member?, isLeader: Bool,

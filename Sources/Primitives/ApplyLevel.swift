@@ -21,6 +21,8 @@ package enum ApplyLevel {
     package static let messages: UInt16 = 5
     /// Evictions in the log, and what replicas tell each other of memory and of the use of keys.
     package static let eviction: UInt16 = 6
+    /// The directory has zones and weights, and plans for nodes that join, leave or stay away. Leaders report bytes and requests.
+    package static let growth: UInt16 = 7
     /// The highest that this build knows.
-    package static let newest: UInt16 = 6
+    package static let newest: UInt16 = 7
 }

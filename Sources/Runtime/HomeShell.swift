@@ -127,6 +127,10 @@ final class HomeShell {
 
     var isDrained: Bool { core.isDrained }
 
+    func beginLeaving(now: Moment) { core.beginLeaving(now: now, into: &effects) }
+
+    var isLeaving: Bool { core.isLeaving }
+
     private func identityWritten(_ outcome: DiskOutcome) {
         switch outcome {
         case .done:
@@ -198,6 +202,7 @@ final class HomeShell {
             core.received(message, from: .home, now: now, into: &effects)
         case .log(let level, let text): shell.context.log(level, text)
         case .stop(let reason): shell.abandon(.stopped(reason))
+        case .end(let text): shell.end(asRemoved: text, now: now)
         }
     }
 }

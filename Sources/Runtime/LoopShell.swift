@@ -54,6 +54,8 @@ final class LoopShell {
     private var tickCount = 0
     /// Since when this node hands over its leaderships, in order to stop; on loop 0.
     private var drainingSince: Instant?
+    /// Whether the node has asked to be removed from the cluster, and is to end in any case.
+    private var isLeaving = false
     /// Since when this loop disconnects its clients, in order to stop; and whether it has.
     private var disconnectingSince: Instant?
     private var hasDisconnected = false
@@ -193,6 +195,9 @@ final class LoopShell {
             case .outdated(let node, let level): home?.noteOldRelease(of: node, applyLevel: level)
             case .disconnect(let node): disconnect(node)
             case .drain: drain(now: now)
+            case .leave:
+                isLeaving = true
+                home?.beginLeaving(now: now)
             case .disconnectClients: disconnectClients(now: now)
             case .clientsDisconnected: loopDisconnected(now: now)
             case .stop: stop(now: now)
@@ -358,10 +363,25 @@ final class LoopShell {
     }
 
     private func continueDraining(now: Moment) {
-        guard let drainingSince, let home, disconnectingSince == nil,
+        guard let home, disconnectingSince == nil else { return }
+        if isLeaving, !home.isLeaving, drainingSince == nil { return drain(now: now) }
+        guard let drainingSince,
             home.isDrained
                 || now.boot.milliseconds(since: drainingSince) >= Self.drainMilliseconds
         else { return }
+        closeForClients(now: now)
+    }
+
+    /// The node is no member any more. It says no goodbye: the others would drop their links to it while they still answer
+    /// what it has forwarded.
+    func end(asRemoved text: String, now: Moment) {
+        guard disconnectingSince == nil else { return }
+        context.log(.info, text)
+        context.state.end(.requested)
+        closeForClients(now: now)
+    }
+
+    private func closeForClients(now: Moment) {
         listeners?.close()
         for mailbox in mailboxes.dropFirst() { mailbox.post(.disconnectClients) }
         disconnectClients(now: now)

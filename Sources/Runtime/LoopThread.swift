@@ -57,7 +57,8 @@ struct LoopThread: Sendable {
                 // A second signal means: don't wait.
                 if context.state.exitReason == nil {
                     context.state.end(.signal(signal))
-                    mailboxes[0].post(.drain)
+                    let leaves = signal == SIGTERM && context.configuration.leavesOnStop
+                    mailboxes[0].post(leaves ? .leave : .drain)
                 } else {
                     for mailbox in mailboxes { mailbox.post(.abandon) }
                 }
@@ -120,6 +121,8 @@ struct LoopThread: Sendable {
         settings.dataDirectory = context.folder.path
         settings.shardCount = configuration.shardCount
         settings.replicationFactor = configuration.replicaCount
+        settings.labels = configuration.labels
+        settings.growth = configuration.growth
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
         do throws(IdentityError) {
@@ -155,6 +158,7 @@ struct LoopThread: Sendable {
         settings.durability = configuration.durability
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.raft = configuration.raft
+        settings.growth = configuration.growth
         settings.limits = configuration.limits
         // The loops share it equally.
         settings.limits.snapshotTransferByteCount /= context.loopCount

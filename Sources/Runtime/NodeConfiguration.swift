@@ -22,6 +22,10 @@ package struct NodeConfiguration: Sendable {
     package var foundsAlone = true
     package var shardCount = 16
     package var replicaCount = 3
+    package var labels = NodeLabels()
+    package var growth = GrowthSettings()
+    /// Whether the node leaves the cluster for good on SIGTERM.
+    package var leavesOnStop = false
 
     /// How many loops, and so journals, a new folder gets; an old one keeps what it has.
     package var loopCount = 1

@@ -27,6 +27,8 @@ enum ShellMail: Sendable {
     case disconnect(NodeID)
     /// To loop 0: hand over what this node leads, then end cleanly.
     case drain
+    /// To loop 0: leave the cluster for good, if that is possible, then end cleanly.
+    case leave
     /// Answer what clients have sent, then disconnect them.
     case disconnectClients
     /// To loop 0: the sending loop has disconnected its clients.

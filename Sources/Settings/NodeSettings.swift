@@ -20,6 +20,8 @@ package struct NodeSettings: Equatable, Sendable {
     package var dataDirectory = "./martlet-data"
     package var loopCount = 1
     package var nodeName = ""
+    package var labels = NodeLabels()
+    package var stopName = "restart"
 
     package var clusterListen = Address(host: "127.0.0.1", port: 7000)
     package var plainListen: Address? = Address(host: "127.0.0.1", port: 6379)
@@ -43,6 +45,7 @@ package struct NodeSettings: Equatable, Sendable {
     package var isStandalone = false
     package var shardCount = 16
     package var replicaCount = 3
+    package var growth = GrowthSettings()
 
     package var password: String?
     package var isInsecure = false
@@ -68,6 +71,7 @@ package struct NodeSettings: Equatable, Sendable {
 
     package var durability: Durability { durabilityName == "periodic" ? .periodic : .sync }
     package var isPlainDatabaseZeroSharded: Bool { plainDatabaseZeroName == "sharded" }
+    package var leavesOnStop: Bool { stopName == "leave" }
     package var logFormat: LogFormat { LogFormat(rawValue: logFormatName) ?? .text }
     package var logLevel: LogThreshold { LogThreshold(rawValue: logLevelName) ?? .info }
 

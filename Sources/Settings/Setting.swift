@@ -18,7 +18,7 @@ package struct Setting: Sendable {
         case byteCount(Path<Int>, ClosedRange<Int>)
         /// The same, or `"auto"`.
         case optionalByteCount(Path<Int?>, ClosedRange<Int>)
-        /// A text with `ms` or `s` (`"300ms"`).
+        /// A text with `ms`, `s`, `m` or `h` (`"300ms"`).
         case milliseconds(Path<Int>, ClosedRange<Int>)
         case flag(Path<Bool>)
         case choice(Path<String>, [String])
@@ -84,7 +84,7 @@ package struct Setting: Sendable {
     package var unit: String? {
         switch kind {
         case .byteCount, .optionalByteCount: "bytes, or with kb, mb, gb (1024s)"
-        case .milliseconds: "ms or s"
+        case .milliseconds: "ms, s, m or h"
         case .text, .secret, .path, .optionalPath, .integer, .flag, .choice, .databaseRules,
             .listener,
             .optionalListener, .optionalAddress, .optionalHost, .addresses:

@@ -60,6 +60,25 @@ extension Setting {
             """
             Number of worker threads. It can't be changed once the data folder exists.
             """),
+        Setting(
+            "node.zone",
+            .text(\.labels.zone, lengths: 0...64, characters: "letters, digits, '.', '_' and '-'"),
+            """
+            The rack or data centre of this node. The copies of a shard lie in different zones, as far as there are \
+            enough. It can be changed at any start.
+            """),
+        Setting(
+            "node.weight", .integer(\.labels.weight, 0...1000),
+            """
+            This node's share of copies and leaderships: with 2 it gets twice as much as a node with 1. With 0 it is a \
+            spare, and gets only copies that no other node can take. It can be changed at any start.
+            """),
+        Setting(
+            "node.stop", .choice(\.stopName, ["restart", "leave"]),
+            """
+            What SIGTERM means. "restart": the node ends within seconds, and stays a member. "leave": it leaves for \
+            good, as with `martlet cluster remove`, which takes minutes; where it can't, it only ends.
+            """),
     ]
 
     private static let listen: [Setting] = [
@@ -83,7 +102,7 @@ extension Setting {
         Setting(
             "listen.admin", .listener(\.adminListen),
             """
-            HTTP for operators: /livez, /readyz, /topology, /metrics (Prometheus); POST /departures replaces or forgets a node, and \
+            HTTP for operators: /livez, /readyz, /topology, /metrics (Prometheus); POST /removals removes a node, POST /departures replaces one, and \
             POST /recoveries gives up lost ones, as `martlet cluster` does. It has no password: keep it on loopback or behind a firewall.
             """),
         Setting(
@@ -171,8 +190,39 @@ extension Setting {
         Setting(
             "cluster.replicas", .integer(\.replicaCount, 1...7),
             """
-            Nodes that hold each shard, at most as many as there are founders. Of no effect once the \
-            cluster exists.
+            Nodes that hold each shard. A cluster with fewer founders makes the other copies when nodes join. Of no \
+            effect once the cluster exists.
+            """),
+        Setting(
+            "cluster.balance", .flag(\.growth.isBalancing),
+            """
+            Whether copies and leaderships move by themselves: to nodes that join, and from nodes that stay away. \
+            `martlet cluster remove` and `replace` work without it. See docs/growing.md.
+            """),
+        Setting(
+            "cluster.move-rate", .byteCount(\.growth.moveByteCount, (1 << 20)...(1 << 30)),
+            """
+            Bytes that this node sends a second for copies that move. Only journal.snapshot-bandwidth limits a copy that \
+            takes the place of a lost one, or that would fall behind its shard's writes.
+            """),
+        Setting(
+            "cluster.replace-after",
+            .milliseconds(\.growth.absenceMilliseconds, 1000...2_592_000_000),
+            """
+            How long a node may be away, or have a full or hung disk, before other nodes get its copies. It stays a member.
+            """),
+        Setting(
+            "cluster.join-delay", .milliseconds(\.growth.joinMilliseconds, 0...86_400_000),
+            "How long a node must have answered without a break before it gets copies."),
+        Setting(
+            "cluster.leave-delay", .milliseconds(\.growth.leaveMilliseconds, 0...86_400_000),
+            """
+            How long a node that is removed goes on after its last leadership, to send clients to the new leaders.
+            """),
+        Setting(
+            "cluster.balance-period", .milliseconds(\.growth.periodMilliseconds, 1000...86_400_000),
+            """
+            The time over which requests are counted to spread leaderships, and for which a copy that has moved stays.
             """),
     ]
 

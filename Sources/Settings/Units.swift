@@ -9,8 +9,11 @@ package func byteText(_ count: Int) -> String {
 
 /// Milliseconds as a duration with its unit.
 package func durationText(_ milliseconds: Int) -> String {
-    milliseconds > 0 && milliseconds % 1000 == 0
-        ? "\(milliseconds / 1000)s" : "\(milliseconds)ms"
+    for (factor, unit) in [(3_600_000, "h"), (60_000, "m"), (1000, "s")]
+    where milliseconds > 0 && milliseconds % factor == 0 && (unit == "s" || milliseconds > factor) {
+        return "\(milliseconds / factor)\(unit)"
+    }
+    return "\(milliseconds)ms"
 }
 
 /// Reads a number of bytes with one of redis.conf's units: k, m, g are powers of 1000; kb, mb, gb
@@ -26,7 +29,7 @@ package func parseByteCount(_ text: String) -> Int? {
 
 /// Reads a duration with its unit.
 package func parseMilliseconds(_ text: String) -> Int? {
-    parse(text, units: [("ms", 1), ("s", 1000)])
+    parse(text, units: [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)])
 }
 
 private func parse(_ text: String, units: [(suffix: String, factor: Int)]) -> Int? {

@@ -50,6 +50,7 @@ package enum Simulation {
         report.counts += world.cache?.counts ?? OperationCounts()
         report.evictionMarks = world.cache?.marks
         report.messageMarks = world.messages?.marks
+        report.growthMarks = plan.growth == nil ? nil : world.growthMarks
         report.marks = world.marks
         report.digest = world.trace.digest
         report.eventCount = world.trace.count
@@ -93,6 +94,7 @@ package enum Simulation {
             return
         }
         world.run(until: world.now + healingBound)
+        if world.plan.growth != nil { world.awaitBalance() }
         let limit = world.now + movingBound
         while world.isMoving, world.violations.isEmpty {
             guard world.now < limit else {
@@ -200,6 +202,7 @@ extension World {
             schedule(.fault(number), after: fault.time)
         }
         scheduleUpgrades()
+        scheduleGrowth()
         if family == nil { changeScriptWorkLimit() }
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)

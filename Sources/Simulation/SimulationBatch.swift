@@ -6,6 +6,8 @@ package struct SimulationBatch: Sendable {
     package static let representativeMessageCount = 40
     /// The same for those about eviction.
     package static let representativeEvictionCount = 12
+    /// The same for those about growth.
+    package static let representativeGrowthCount = 24
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
@@ -17,6 +19,9 @@ package struct SimulationBatch: Sendable {
     /// The same for eviction.
     package private(set) var evictionSeedCount = 0
     package private(set) var evictionMarks = EvictionMarks()
+    /// The same for growth.
+    package private(set) var growthSeedCount = 0
+    package private(set) var growthMarks = GrowthMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -47,6 +52,10 @@ package struct SimulationBatch: Sendable {
             evictionSeedCount += 1
             evictionMarks += reached
         }
+        if let reached = report.growthMarks {
+            growthSeedCount += 1
+            growthMarks += reached
+        }
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -70,6 +79,8 @@ package struct SimulationBatch: Sendable {
         messageMarks += other.messageMarks
         evictionSeedCount += other.evictionSeedCount
         evictionMarks += other.evictionMarks
+        growthSeedCount += other.growthSeedCount
+        growthMarks += other.growthMarks
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -82,6 +93,7 @@ package struct SimulationBatch: Sendable {
         let share = counts.total == 0 ? 0 : counts.done * 100 / counts.total
         let ofMessages = messageSeedCount == 0 ? [] : ["judged: " + messageMarks.summary]
         let ofEviction = evictionSeedCount == 0 ? [] : ["judged: " + evictionMarks.summary]
+        let ofGrowth = growthSeedCount == 0 ? [] : ["judged: " + growthMarks.summary]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
@@ -89,7 +101,7 @@ package struct SimulationBatch: Sendable {
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ] + ofMessages + ofEviction
+        ] + ofMessages + ofEviction + ofGrowth
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -108,7 +120,10 @@ package struct SimulationBatch: Sendable {
         if evictionSeedCount >= Self.representativeEvictionCount {
             faults += evictionMarks.missing.map { "no seed reached: \($0)" }
         }
-        let ordinaryCount = seedCount - messageSeedCount - evictionSeedCount
+        if growthSeedCount >= Self.representativeGrowthCount {
+            faults += growthMarks.missing.map { "no seed reached: \($0)" }
+        }
+        let ordinaryCount = seedCount - messageSeedCount - evictionSeedCount - growthSeedCount
         guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
@@ -144,6 +159,8 @@ package struct SeedReport: Equatable, Sendable {
     package var messageMarks: MessageMarks?
     /// Only of a seed that is about eviction.
     package var evictionMarks: EvictionMarks?
+    /// Only of a seed that is about growth.
+    package var growthMarks: GrowthMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
     package var eventCount = 0

@@ -30,12 +30,32 @@ package enum DirectoryCommand: Equatable, Sendable {
     /// Nodes run another release than before. Proposed only while every node knows ``ApplyLevel/negotiated``: the first release
     /// would skip it.
     case setLevels([NodeLevel])
+    // These are proposed only at the level ``ApplyLevel/growth``.
+
+    case describeNode(NodeID, NodeLabels)
+    /// The node is emptied, and removed at the end. Its successor gets the replicas of those shards that it has none of.
+    case leaveNode(NodeID, successor: NodeID?)
+    /// Takes back a ``leaveNode(_:successor:)`` without a successor.
+    case keepNode(NodeID)
+    /// Takes back the plan for a replica that isn't confirmed yet. The one that was to leave for it stays.
+    case cancelMove(GroupID, coming: ReplicaID)
+    /// Plans one replica more for a shard that has fewer than the replication factor.
+    case addReplica(GroupID, to: NodeID)
 
     /// The ``ApplyLevel`` that brought the command.
     package var level: UInt16 {
         switch self {
         case .setLevels, .giveUpNode: ApplyLevel.negotiated
+        case .describeNode, .leaveNode, .keepNode, .cancelMove, .addReplica: ApplyLevel.growth
         default: ApplyLevel.first
+        }
+    }
+
+    /// Whether replicas are made or dropped because of it. That can't be undone, so no power cut may undo the command.
+    package var changesReplicas: Bool {
+        switch self {
+        case .moveReplica, .confirmReplicas, .cancelMove, .addReplica: true
+        default: false
         }
     }
 
@@ -55,6 +75,11 @@ package enum DirectoryCommand: Equatable, Sendable {
         case setParameters = 12
         case setLevels = 13
         case giveUpNode = 14
+        case describeNode = 15
+        case leaveNode = 16
+        case keepNode = 17
+        case cancelMove = 18
+        case addReplica = 19
     }
 
     package func encode() -> [UInt8] {
@@ -116,6 +141,25 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .giveUpNode(let node):
             bytes.append(Kind.giveUpNode.rawValue)
             bytes.append(littleEndian: node.rawValue)
+        case .describeNode(let node, let labels):
+            bytes.append(Kind.describeNode.rawValue)
+            bytes.append(littleEndian: node.rawValue)
+            labels.encode(into: &bytes)
+        case .leaveNode(let node, let successor):
+            bytes.append(Kind.leaveNode.rawValue)
+            bytes.append(littleEndian: node.rawValue)
+            NodeDeparture(successor: successor).encode(into: &bytes)
+        case .keepNode(let node):
+            bytes.append(Kind.keepNode.rawValue)
+            bytes.append(littleEndian: node.rawValue)
+        case .cancelMove(let shard, let coming):
+            bytes.append(Kind.cancelMove.rawValue)
+            bytes.append(littleEndian: shard.rawValue)
+            bytes.append(littleEndian: coming.rawValue)
+        case .addReplica(let shard, let node):
+            bytes.append(Kind.addReplica.rawValue)
+            bytes.append(littleEndian: shard.rawValue)
+            bytes.append(littleEndian: node.rawValue)
         }
         return bytes
     }
@@ -176,6 +220,19 @@ package enum DirectoryCommand: Equatable, Sendable {
             }
             self = .setLevels(levels)
         case .giveUpNode: self = .giveUpNode(NodeID(try reader.read(UInt64.self, "node")))
+        case .describeNode:
+            let node = NodeID(try reader.read(UInt64.self, "node"))
+            self = .describeNode(node, try NodeLabels(reading: &reader))
+        case .leaveNode:
+            let node = NodeID(try reader.read(UInt64.self, "node"))
+            self = .leaveNode(node, successor: try NodeDeparture(reading: &reader).successor)
+        case .keepNode: self = .keepNode(NodeID(try reader.read(UInt64.self, "node")))
+        case .cancelMove:
+            let shard = GroupID(try reader.read(UInt32.self, "shard"))
+            self = .cancelMove(shard, coming: ReplicaID(try reader.read(UInt64.self, "replica")))
+        case .addReplica:
+            let shard = GroupID(try reader.read(UInt32.self, "shard"))
+            self = .addReplica(shard, to: NodeID(try reader.read(UInt64.self, "node")))
         }
         try reader.expectEnd("end of directory command")
     }

@@ -54,20 +54,26 @@ extension DirectoryState {
 
     // MARK: Nodes that leave
 
+    /// Why `node` can't leave, or `successor` can't take its place, whatever replicas they have.
+    func objection(toLeaving node: NodeID, for successor: NodeID?) -> String? {
+        guard nodes[node] != nil else { return "node \(node) is not registered" }
+        if let successor {
+            guard nodes[successor] != nil else {
+                return removedNodes.contains(successor)
+                    ? "node \(successor) was removed" : "node \(successor) is not registered"
+            }
+            guard node != successor else { return "node \(node) can't replace itself" }
+            guard departures[successor] == nil else {
+                return "node \(successor) is about to leave itself"
+            }
+        }
+        return departures.first { $0.0 != node && $0.1.successor == node }.map {
+            "node \(node) is taking the place of node \($0.0)"
+        }
+    }
+
     mutating func replace(_ node: NodeID, by successor: NodeID) -> DirectoryOutcome {
-        guard nodes[node] != nil else { return .refused("node \(node) is not registered") }
-        guard nodes[successor] != nil else {
-            return .refused(
-                removedNodes.contains(successor)
-                    ? "node \(successor) was removed" : "node \(successor) is not registered")
-        }
-        guard node != successor else { return .refused("node \(node) can't replace itself") }
-        guard departures[successor] == nil else {
-            return .refused("node \(successor) is about to leave itself")
-        }
-        if let other = departures.first(where: { $0.0 != node && $0.1.successor == node })?.0 {
-            return .refused("node \(node) is taking the place of node \(other)")
-        }
+        if let reason = objection(toLeaving: node, for: successor) { return .refused(reason) }
         if departures[node]?.successor == successor { return .unchanged }
         let shared = shards.values.filter { shard in
             shard.target.contains { $0.node == node }

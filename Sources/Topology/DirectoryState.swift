@@ -40,6 +40,7 @@ package struct DirectoryState: Equatable, Sendable {
     package var foundingVoterCount: Int { founders.count }
     /// The ``ApplyLevel`` of a release that can read this state.
     package var formatLevel: UInt16 {
+        if hasGrowth { return max(level, ApplyLevel.growth) }
         let hasLevels = nodes.values.contains { $0.level != ApplyLevel.first }
         return max(level, hasLevels ? ApplyLevel.negotiated : ApplyLevel.first)
     }
@@ -91,6 +92,11 @@ package struct DirectoryState: Equatable, Sendable {
         case .setParameters(let change): return set(change)
         case .setLevels(let levels): return set(levels)
         case .giveUpNode(let node): return giveUp(node)
+        case .describeNode(let node, let labels): return describe(node, labels)
+        case .leaveNode(let node, let successor): return leave(node, successor: successor)
+        case .keepNode(let node): return keep(node)
+        case .cancelMove(let shard, let coming): return cancelMove(of: shard, coming: coming)
+        case .addReplica(let shard, let node): return addReplica(of: shard, to: node)
         }
     }
 
@@ -231,18 +237,21 @@ package struct DirectoryState: Equatable, Sendable {
 
     // MARK: Snapshots
 
-    /// The version of ``encode()``'s bytes, and those before: of a directory without levels, and of one without parameters
-    /// either. Each directory has the oldest that can hold it.
-    private static let formatVersion: UInt8 = 4
+    /// The version of ``encode()``'s bytes, and those before: of a directory without labels and orderly departures, of one without
+    /// levels either, and of one without parameters. Each directory has the oldest that can hold it.
+    private static let formatVersion: UInt8 = 5
+    private static let formatWithoutGrowth: UInt8 = 4
     private static let formatWithoutLevels: UInt8 = 3
     private static let formatWithoutParameters: UInt8 = 2
 
     /// The whole state, for a snapshot of group 0. Equal states have equal bytes.
     package func encode() -> [UInt8] {
         let version =
-            formatLevel != ApplyLevel.first
+            hasGrowth
             ? Self.formatVersion
-            : hasParameters ? Self.formatWithoutLevels : Self.formatWithoutParameters
+            : formatLevel != ApplyLevel.first
+                ? Self.formatWithoutGrowth
+                : hasParameters ? Self.formatWithoutLevels : Self.formatWithoutParameters
         var bytes = [version]
         bytes.append(littleEndian: clusterID.rawValue)
         bytes.append(sized: name)
@@ -264,10 +273,11 @@ package struct DirectoryState: Equatable, Sendable {
             departure.encode(into: &bytes)
         }
         if version >= Self.formatWithoutLevels { encodeParameters(into: &bytes) }
-        if version == Self.formatVersion {
+        if version >= Self.formatWithoutGrowth {
             bytes.append(littleEndian: level)
             for node in nodes.values { bytes.append(littleEndian: node.level) }
         }
+        if version == Self.formatVersion { encodeGrowth(into: &bytes) }
         return bytes
     }
 
@@ -303,12 +313,13 @@ package struct DirectoryState: Equatable, Sendable {
             departures[node] = try NodeDeparture(reading: &reader)
         }
         if version >= Self.formatWithoutLevels { try decodeParameters(&reader) }
-        if version == Self.formatVersion {
+        if version >= Self.formatWithoutGrowth {
             level = try reader.read(UInt16.self, "the cluster's apply level")
             for node in nodes.keys {
                 nodes[node]?.level = try reader.read(UInt16.self, "apply level")
             }
         }
+        if version == Self.formatVersion { try decodeGrowth(&reader) }
         try reader.expectEnd("end of directory")
     }
 }

@@ -10,6 +10,7 @@ package struct NodeRecord: Equatable, Sendable {
     package var joinedEpoch: UInt64
     /// The highest ``ApplyLevel`` that the node is known to have.
     package var level = ApplyLevel.first
+    package var labels = NodeLabels()
 
     package init(
         id: NodeID, addresses: AdvertisedAddresses, directoryReplica: ReplicaID,
@@ -29,7 +30,7 @@ package struct NodeRecord: Equatable, Sendable {
     /// The node's member of group 0.
     package var directoryMember: Member { Member(replica: directoryReplica, node: id) }
 
-    /// Without the level, which the first release doesn't know.
+    /// Without the level and the labels, which the first release doesn't know.
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: id.rawValue)
         addresses.encode(into: &bytes)
@@ -68,11 +69,18 @@ package struct NodeLevel: Equatable, Sendable {
 
 /// How a node leaves the cluster for good.
 package struct NodeDeparture: Equatable, Sendable {
-    /// Who takes its place in every group; `nil` for a node that has no shards and is only forgotten.
+    /// Who takes its place in every group; `nil` where any other nodes do.
     package var successor: NodeID?
+    /// Whether an operator has it emptied (`martlet cluster remove`). Such a node may be told to stay after all; one that was
+    /// given up must not come back.
+    package var isOrderly = false
 
-    package init(successor: NodeID?) { self.successor = successor }
+    package init(successor: NodeID?, isOrderly: Bool = false) {
+        self.successor = successor
+        self.isOrderly = isOrderly
+    }
 
+    /// Without ``isOrderly``, which the first release doesn't know.
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: successor?.rawValue ?? 0)
     }

@@ -26,10 +26,11 @@ package enum Placement {
         let homes = placeReplicas(
             nodeCount: nodes.count, shardCount: shardCount,
             replicaCount: min(replicationFactor, nodes.count))
-        var leaders = homes.map { $0[0] }
-        let isAlive = [Bool](repeating: true, count: nodes.count)
-        let first = leaders
-        while improve(&leaders, homes: homes, isAlive: isAlive, preferred: first) {}
+        var balance = LeaderBalance(
+            weights: nodes.map { _ in 1 },
+            shards: homes.map { LeaderBalance.Shard(leader: $0[0], homes: $0, preferred: $0[0]) })
+        while balance.improve() {}
+        let leaders = balance.shards.map(\.leader)
         return (0..<shardCount).map { shard in
             let first = UInt16(SlotID.count * shard / shardCount)
             let last = UInt16(SlotID.count * (shard + 1) / shardCount - 1)
@@ -39,46 +40,57 @@ package enum Placement {
         }
     }
 
-    /// Leadership transfers that spread the leaders evenly over the live nodes. None unless they bring two
-    /// nodes closer that differ by two or more, so that a balanced cluster stays as it is.
+    /// Leadership transfers that spread the leaders over the live nodes by their weights. None unless they bring two
+    /// nodes closer, so that a balanced cluster stays as it is. A shard that is being copied keeps its leader.
     ///
     /// - Parameters:
     ///   - directory: Says which nodes have a replica of each shard.
     ///   - leaders: Who leads each shard now. A shard that is missing here, or led by a node that is
     ///     not alive, is left alone.
     ///   - aliveNodes: Nodes that can take a leadership.
+    ///   - loads: What it costs to lead each shard.
     ///   - limit: The most transfers to return.
     /// - Returns: The transfers, those from the busiest nodes first.
     package static func leaderMoves(
         directory: DirectoryState, leaders: SortedMap<GroupID, NodeID>, aliveNodes: [NodeID],
-        limit: Int
+        loads: ShardLoads = ShardLoads(), limit: Int
     ) -> [LeaderMove] {
         let nodes = directory.nodes.keys
         let isAlive = nodes.map { aliveNodes.contains($0) }
-        var shards: [ShardRecord] = []
-        var homes: [[Int]] = []
-        var current: [Int] = []
-        var preferred: [Int] = []
+        var ids: [GroupID] = []
+        var shards: [LeaderBalance.Shard] = []
         for shard in directory.shards.values {
             guard let leader = leaders[shard.id],
                 let node = directory.nodes.index(of: leader), isAlive[node]
             else { continue }
-            shards.append(shard)
-            homes.append(shard.replicas.compactMap { directory.nodes.index(of: $0.node) })
-            current.append(node)
-            preferred.append(directory.nodes.index(of: shard.preferredLeader) ?? node)
+            let homes = shard.replicas.compactMap { directory.nodes.index(of: $0.node) }
+            ids.append(shard.id)
+            shards.append(
+                LeaderBalance.Shard(
+                    leader: node, homes: shard.isMoving ? [] : homes.filter { isAlive[$0] },
+                    preferred: directory.nodes.index(of: shard.preferredLeader) ?? node,
+                    cost: loads.cost(of: shard.id)))
         }
+        let current = LeaderBalance(
+            weights: directory.nodes.values.map(\.labels.weight), shards: shards)
         var planned = current
-        while improve(&planned, homes: homes, isAlive: isAlive, preferred: preferred) {}
-        let load = loads(current, nodeCount: nodes.count)
-        let moving = shards.indices.filter { planned[$0] != current[$0] }.sorted { left, right in
-            (load[current[right]], left) < (load[current[left]], right)
+        for _ in 0..<max(limit, improvementLimit) {
+            guard planned.improve() else { break }
         }
+        let moving = shards.indices.filter { planned.shards[$0].leader != shards[$0].leader }
+            .sorted { left, right in
+                (current.fullness(shards[right].leader), left)
+                    < (current.fullness(shards[left].leader), right)
+            }
         return moving.prefix(limit).map { shard in
             LeaderMove(
-                shard: shards[shard].id, from: nodes[current[shard]], to: nodes[planned[shard]])
+                shard: ids[shard], from: nodes[shards[shard].leader],
+                to: nodes[planned.shards[shard].leader])
         }
     }
+
+    /// How far the transfers are thought through: it takes time on a loop that serves clients.
+    private static let improvementLimit = 32
 
     /// For each shard, the places of the nodes that hold its replicas. Each shard takes the nodes
     /// with the fewest replicas, which keeps any two nodes within one of each other.
@@ -110,74 +122,6 @@ package enum Placement {
             }
             return chosen
         }
-    }
-
-    /// Applies the shortest chain of transfers that takes a leadership from a busy node, by way of
-    /// others if need be, to one with at least two fewer.
-    ///
-    /// - Returns: Whether there was one. Each lowers the sum of the squared loads.
-    private static func improve(
-        _ leaders: inout [Int], homes: [[Int]], isAlive: [Bool], preferred: [Int]
-    ) -> Bool {
-        let load = loads(leaders, nodeCount: isAlive.count)
-        let sources = isAlive.indices.filter { load[$0] >= 2 }
-            .sorted { load[$0] == load[$1] ? $0 < $1 : load[$0] > load[$1] }
-        for source in sources {
-            let steps = chains(
-                from: source, leaders: leaders, homes: homes, isAlive: isAlive,
-                preferred: preferred)
-            let ends = isAlive.indices.filter { steps[$0] != nil && load[$0] + 2 <= load[source] }
-            let best = ends.min {
-                (steps[$0]?.length ?? 0, load[$0], $0) < (steps[$1]?.length ?? 0, load[$1], $1)
-            }
-            guard var node = best else { continue }
-            while let step = steps[node] {
-                leaders[step.shard] = node
-                node = step.from
-            }
-            return true
-        }
-        return false
-    }
-
-    /// The last step of a shortest chain.
-    private struct Step {
-        var shard: Int
-        var from: Int
-        var length: Int
-    }
-
-    /// For each node that leadership can reach from `source`, how.
-    private static func chains(
-        from source: Int, leaders: [Int], homes: [[Int]], isAlive: [Bool], preferred: [Int]
-    ) -> [Step?] {
-        var steps = [Step?](repeating: nil, count: isAlive.count)
-        var queue = [source]
-        var next = 0
-        while next < queue.count {
-            let from = queue[next]
-            next += 1
-            let length = (steps[from]?.length ?? 0) + 1
-            for node in isAlive.indices where isAlive[node] && node != source {
-                guard steps[node] == nil else { continue }
-                let movable = leaders.indices.filter {
-                    leaders[$0] == from && homes[$0].contains(node)
-                }
-                let shard =
-                    movable.first { preferred[$0] == node }
-                    ?? movable.first { preferred[$0] != from } ?? movable.first
-                guard let shard else { continue }
-                steps[node] = Step(shard: shard, from: from, length: length)
-                queue.append(node)
-            }
-        }
-        return steps
-    }
-
-    private static func loads(_ leaders: [Int], nodeCount: Int) -> [Int] {
-        var loads = [Int](repeating: 0, count: nodeCount)
-        for leader in leaders { loads[leader] += 1 }
-        return loads
     }
 }
 

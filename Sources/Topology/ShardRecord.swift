@@ -32,6 +32,14 @@ package struct ShardRecord: Equatable, Sendable {
     /// Whether the shard is moving to other nodes.
     package var isMoving: Bool { replicas != target }
 
+    /// The replicas that are planned and not confirmed yet.
+    package var coming: [Member] { isMoving ? target.filter { !replicas.contains($0) } : [] }
+
+    /// Whether a coming replica takes the place of one on the same node.
+    package func isRebuilt(_ coming: Member) -> Bool {
+        replicas.contains { $0.node == coming.node }
+    }
+
     /// The replica that is planned for `node`, or else the one that it still has.
     package func replica(on node: NodeID) -> ReplicaID? {
         (target.first { $0.node == node } ?? replicas.first { $0.node == node })?.replica

@@ -16,7 +16,8 @@ struct SimulateCommand: ParsableCommand {
             status is 0 when nothing was violated; with --bug it is 0 when the planted bug was found, \
             by a seed that is clean without it, and the batch ends there. Seeds from \
             \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking, those \
-            from \(SimulationPlan.firstEvictionSeed) on about eviction.
+            from \(SimulationPlan.firstEvictionSeed) on about eviction, and in those from \
+            \(SimulationPlan.firstGrowthSeed) on nodes join and leave.
             """)
 
     @Option(
@@ -40,12 +41,24 @@ struct SimulateCommand: ParsableCommand {
     @Flag(help: "List the bugs that can be planted.")
     var listBugs = false
 
+    @Option(
+        help:
+            "Instead of seeds: found a cluster of so many nodes, measure it idle, and let one more join."
+    )
+    var nodes: Int?
+
+    @Option(help: "The shards of that cluster.")
+    var shards = 1024
+
     @Option(help: "How many threads run seeds.")
     var jobs: Int = ProcessInfo.processInfo.activeProcessorCount
 
     func validate() throws {
         guard !digests || bug == nil else { throw ValidationError("--digests goes without --bug") }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); at least 1 is needed") }
+        guard 3...250 ~= nodes ?? 3, 1...1024 ~= shards else {
+            throw ValidationError("--nodes takes 3 to 250, and --shards 1 to 1024")
+        }
     }
 
     func run() throws {
@@ -57,6 +70,7 @@ struct SimulateCommand: ParsableCommand {
             return
         }
         if let replay { return try show(replay) }
+        if let nodes { return try grow(LargeCluster(nodeCount: nodes, shardCount: shards)) }
         let first = bug?.firstSeed ?? 1
         let runner = SeedRunner(
             seeds: seeds ?? SeedRange(first: first, last: first + 199), bug: bug)
@@ -80,6 +94,31 @@ struct SimulateCommand: ParsableCommand {
         for fault in batch.faults { Console.print("FAILED \(fault)") }
         if !batch.faults.isEmpty { throw ExitCode.failure }
         Console.print("nothing was violated")
+    }
+
+    private func grow(_ cluster: LargeCluster) throws {
+        func show(_ title: String) throws {
+            for violation in cluster.violations { Console.print("violated: \(violation)") }
+            guard cluster.violations.isEmpty else { throw ExitCode.failure }
+            let parts = [("copies", cluster.copies), ("leaderships", cluster.leaderships)].map {
+                "\($1.least) to \($1.most) \($0) (within \(Int($1.percent.rounded(.up))) % of the mean)"
+            }
+            Console.print("\(title): each node has " + parts.joined(separator: " and "))
+        }
+        cluster.found()
+        try show("founded")
+        let (start, seconds) = (clock(), 10)
+        cluster.idle(seconds: seconds)
+        let share =
+            Double(clock() - start) / Double(CLOCKS_PER_SEC) / Double(seconds * (nodes ?? 1))
+        Console.print(
+            "idle: a node takes \((share * 10_000).rounded() / 100) % of a core, with the simulator's work and without system calls"
+        )
+        let before = cluster.seconds
+        cluster.addNode()
+        try show(
+            "one node more, \(cluster.moveCount) copies moved, at rest after \(cluster.seconds - before) s"
+        )
     }
 
     private func show(_ seed: UInt64) throws {

@@ -60,7 +60,7 @@ enum HomeFuzz {
                     let identity = try? NodeIdentity(decoding: file, clusterName: "fuzz")
                     try expect(identity != nil, "an identity file that can't be read: \(file)")
                     home.identityPersisted(now: now, into: &effects)
-                case .links, .post, .log, .stop: break
+                case .links, .post, .log, .stop, .end: break
                 }
             }
         }

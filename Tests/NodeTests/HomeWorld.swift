@@ -57,6 +57,11 @@ final class HomeWorld {
         /// Whose links it was told to close.
         var disconnected: [NodeID] = []
         var stop: StopReason?
+        /// What it said when it ended after its removal.
+        var end: String?
+        var labels = NodeLabels()
+        /// The replicas that its loops were told to drop.
+        var dropped: [ReplicaID] = []
         var warnings: [String] = []
         /// What the home has answered to changes of parameters, by ticket.
         var parameterAnswers = SortedMap<UInt64, String>()
@@ -93,6 +98,7 @@ final class HomeWorld {
     /// Of the cluster that the machines found.
     var shardCount = 16
     var replicationFactor = 3
+    var growth = GrowthSettings()
     /// How long frames and datagrams are on their way at most.
     var delayMilliseconds = 30
     var generator: SeededGenerator
@@ -137,6 +143,8 @@ final class HomeWorld {
             addresses: AdvertisedAddresses(peer: peer, cluster: other, plain: other, admin: other))
         settings.shardCount = shardCount
         settings.replicationFactor = replicationFactor
+        settings.growth = growth
+        settings.labels = machines[index].labels
         let home = HomeBox(
             try HomeCore(
                 settings: settings, identity: machines[index].file,
@@ -292,6 +300,9 @@ final class HomeWorld {
         case .stop(let reason):
             machines[index].stop = reason
             kill(index)
+        case .end(let text):
+            machines[index].end = text
+            kill(index)
         }
     }
 
@@ -345,7 +356,9 @@ final class HomeWorld {
         case .parametersChanged(let ticket, _): machines[index].parameterAnswers[ticket] = "OK"
         case .parametersRefused(let ticket, let text):
             machines[index].parameterAnswers[ticket] = text
-        case .directory, .groupStatus, .quarantines, .continueApplying, .continueInBackground,
+        case .dropReplica(_, let replica): machines[index].dropped.append(replica)
+        case .directory, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
+            .continueInBackground,
             .relayed, .changeParameters, .formerPeers, .formerDirectory, .contradiction, .condition,
             .activity,
             .goOn:

@@ -111,7 +111,47 @@ import Topology
         rig.propose(.confirmReplicas(GroupID(1), target.map(\.replica)))
         // Until the node has heard that the directory says so.
         rig.advance(milliseconds: 500)
+        check(second)
+        rig.tell(node, .dropReplica(GroupID(1), try #require(rig.inspect(node)?.replica)))
         #expect(rig.inspect(node) == nil)
         check(second)
+    }
+
+    @Test("a replica that a leader talks to is not dropped")
+    func heardReplica() throws {
+        let rig = try ClusterRig()
+        rig.advance(milliseconds: 5000)
+        for node in 0..<3 {
+            rig.tell(node, .dropReplica(GroupID(1), try #require(rig.inspect(node)?.replica)))
+            #expect(rig.inspect(node) != nil)
+        }
+    }
+
+    @Test(
+        "a move that is taken back when the shard has done it is undone, and no replica is lost for it"
+    )
+    func lateCancellation() throws {
+        let rig = try ClusterRig(count: 4, spareCount: 1)
+        let before = try #require(rig.inspect(0)?.configuration)
+        try Self.move(from: 2, in: rig, to: 3)
+        rig.advance(milliseconds: 2000)
+        let coming = try #require(rig.inspect(3)?.replica)
+        #expect(rig.inspect(0)?.configuration.hasVote(coming) == true)
+        rig.propose(.cancelMove(GroupID(1), coming: coming))
+        rig.advance(milliseconds: 2000)
+        #expect(rig.inspect(0)?.configuration == before && rig.inspect(3)?.replica == coming)
+    }
+
+    @Test("a leader whose directory is older than its shard's members takes no move back")
+    func staleLeader() throws {
+        let rig = try ClusterRig(count: 4, spareCount: 1)
+        rig.delivers = { _, to, message in to != 1 || message.group != .directory }
+        try Self.move(from: 2, in: rig, to: 3)
+        rig.advance(milliseconds: 2000)
+        let moved = try #require(rig.inspect(0)?.configuration)
+        #expect(moved.voters.contains { $0.node == ClusterRig.nodeID(3) })
+        rig.lead(1)
+        rig.advance(milliseconds: 2000)
+        #expect(rig.leader(of: 1) == 1 && rig.inspect(1)?.configuration == moved)
     }
 }

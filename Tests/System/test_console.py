@@ -6,11 +6,12 @@ MARTLET_TEST_PICTURES=1 writes the pictures in docs/console-*.png again.
 import contextlib
 import itertools
 import shutil
+import subprocess
 import threading
 import time
 
 from disks import disks, obstacle
-from harness import OPTIONS, ROOT, Closed, LocalCluster, RawClient, Suite, client_of, folder, wait_until
+from harness import MARTLET, OPTIONS, ROOT, Closed, LocalCluster, RawClient, Suite, client_of, cluster, folder, wait_until
 
 CHROMIUM = shutil.which("chromium")
 PICTURES = bool(OPTIONS.get("MARTLET_TEST_PICTURES"))
@@ -230,6 +231,26 @@ def lost_nodes(nodes, browser, _disk):
     console.wait(lambda: console.health == WELL, "it is back")
     assert not console.faults, console.faults
     console.page.close()
+
+
+@suite.test
+def moves(_nodes, browser, _disk):
+    """a copy that moves is shown with how far it is, and the cluster is well meanwhile"""
+    settings = ("cluster.shards=1", "cluster.join-delay=0s", "cluster.move-rate=1mb", "limits.entry-cache=1mb")
+    with cluster(3, settings) as nodes:
+        nodes.wait_ready()
+        with client_of(nodes, 1) as client:
+            for number in range(150):
+                client.set(f"key:{number}", "x" * 200_000)
+        nodes.local("add")
+        subprocess.run([MARTLET, "cluster", "remove", "node-3", "--detach", "--connect", f"127.0.0.1:{nodes.nodes[0]['admin_port']}"],
+                       check=True)
+        console = Console(browser, nodes.nodes[0])
+        wait_until(lambda: [row[:3] for row in rows(console, "moves") if row[-1].strip() != "0 %"] == [["1", "node-3", "node-4"]], 20,
+                   lambda: f"the move is shown: {console.page.inner_text('body')}")
+        assert "done in about" in console.page.inner_text("#problems") and console.health == WELL
+        assert not console.faults, console.faults
+        console.page.close()
 
 
 def main():

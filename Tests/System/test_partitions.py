@@ -244,7 +244,7 @@ def same_schedule():
     def told(seed):
         return [(entry.name, entry.fault.target, entry.begin, entry.end) for entry in schedule.plan(seed, 300, NODES)]
     assert told(1) == told(1) != told(2)
-    assert {name for name, *_ in told(1)} == set(FAULTS)
+    assert {name for name, *_ in told(1)} == set(FAULTS) - {"remove"}
 
 
 def long_run():
@@ -270,6 +270,13 @@ def lose_power():
     return outcome
 
 
+def move_copies():
+    """Which nodes have left a cluster and joined again while others were killed and cut off, and the verdict."""
+    made, outcome, _ = world.run(NODES, 30, 1, "martlet", "sync", ["remove", "kill", "isolate"], KINDS, tell=lambda line: None,
+                                 lengths=(3, 8), pauses=(2, 4))
+    return made.renewed, made.ends, outcome
+
+
 def live():
     """A cluster on which each fault strikes once, under load."""
     with folder() as path, world.world(path, NODES, "martlet", "sync") as made:
@@ -293,14 +300,21 @@ def main():
         whole.test(long_run)
     else:
         # Each in a network of its own, which a process moves into.
-        with concurrent.futures.ProcessPoolExecutor(1) as other:
+        with concurrent.futures.ProcessPoolExecutor(1) as other, concurrent.futures.ProcessPoolExecutor(1) as third:
             powerless = other.submit(lose_power)
+            moved = third.submit(move_copies)
             outcome = live()
 
         @whole.test
         def every_answer():
             """every answer was right, whatever was broken"""
             assert outcome["done"] > 100 and not outcome["violations"], outcome
+
+        @whole.test
+        def remove():
+            """remove: nodes leave and join again while others are killed and cut off, and every answer is right"""
+            renewed, ends, verdict = moved.result()
+            assert renewed and not ends and verdict["done"] > 100 and not verdict["violations"], moved.result()
 
         @whole.test
         def periodic():

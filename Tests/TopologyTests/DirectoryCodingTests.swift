@@ -67,6 +67,15 @@ import Topology
         (.replaceNode(NodeID(3), by: NodeID(4)), "0903000000000000000400000000000000"),
         (.forgetNode(NodeID(3)), "0a0300000000000000"),
         (
+            .describeNode(NodeID(3), NodeLabels(zone: "a", weight: 2)),
+            "0f030000000000000001000000610200"
+        ),
+        (.leaveNode(NodeID(3), successor: nil), "1003000000000000000000000000000000"),
+        (.leaveNode(NodeID(3), successor: NodeID(4)), "1003000000000000000400000000000000"),
+        (.keepNode(NodeID(3)), "110300000000000000"),
+        (.cancelMove(GroupID(5), coming: ReplicaID(9)), "12050000000900000000000000"),
+        (.addReplica(GroupID(5), to: NodeID(3)), "13050000000300000000000000"),
+        (
             .replaceDirectoryReplica(NodeID(3), leaving: ReplicaID(9)),
             "0b03000000000000000900000000000000"
         ),

@@ -192,6 +192,21 @@ package enum ParameterTable {
                 "Whether the cluster stays at its level once all nodes run a newer release, so that they can go back to the "
                 + "earlier one. Redis has no such parameter."),
         Parameter(
+            "cluster-balance", .yesNo, "yes", .works,
+            note:
+                "Whether copies and leaderships move by themselves, instead of `cluster.balance`. Redis has no such parameter."
+        ),
+        Parameter(
+            "cluster-move-rate", .memory(1 << 20...UInt64(1 << 30)), "33554432", .works,
+            note:
+                "Bytes that each node sends a second for copies that move, instead of `cluster.move-rate`. Redis has no such "
+                + "parameter."),
+        Parameter(
+            "cluster-replace-after", .integer(1...2_592_000), "900", .works,
+            note:
+                "Seconds after which a node that is away loses its copies, instead of `cluster.replace-after`. Redis has no "
+                + "such parameter."),
+        Parameter(
             "failover-errors", .choice(["reply", "close"]), "reply", .works,
             note:
                 "With `close` the plain listener closes a connection instead of answering `UNCERTAIN`, `TRYAGAIN`, "

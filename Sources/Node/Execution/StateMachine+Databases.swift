@@ -14,14 +14,14 @@ extension StateMachine {
 
     /// What the data takes in memory: keys, values, their tables and deadlines, and scripts.
     var memoryByteCount: Int {
-        numberedDatabases.reduce(keyspace.memoryByteCount + scripts.byteCount) {
+        heldDatabases.reduce(keyspace.memoryByteCount + scripts.byteCount) {
             $0 + $1.keyspace.memoryByteCount
         }
     }
 
     /// What was removed and still takes memory.
     var garbageByteCount: Int {
-        numberedDatabases.reduce(keyspace.garbageByteCount) { $0 + $1.keyspace.garbageByteCount }
+        heldDatabases.reduce(keyspace.garbageByteCount) { $0 + $1.keyspace.garbageByteCount }
     }
 
     var garbageCount: Int {

@@ -20,7 +20,18 @@ final class StateMachine {
     /// The databases 0 to 15, by number; those that other shards hold are empty.
     let numberedDatabases: [NumberedDatabase]
     /// The slots that this shard serves, with their epochs; part of the replicated state.
-    var slots = ServedSlots()
+    var slots = ServedSlots() {
+        didSet {
+            // A replica that is given up serves none, and still has their memory to free.
+            guard !slots.ranges.isEmpty else { return }
+            heldDatabases = numberedDatabases.indices.filter {
+                DatabaseID.whole($0).slot.map(slots.serves) == true
+            }
+            .map { numberedDatabases[$0] }
+        }
+    }
+    /// Those of ``numberedDatabases`` that can have anything: memory is counted in each tick.
+    private(set) var heldDatabases: [NumberedDatabase]
     /// The highest ``ApplyLevel`` that an entry had; part of the replicated state.
     var level = ApplyLevel.first
     /// Takes over the level of an entry.
@@ -96,6 +107,7 @@ final class StateMachine {
         self.kind = kind
         keyspace = Keyspace(hashSecret: 0)
         numberedDatabases = kind == .directory ? [] : NumberedDatabase.all
+        heldDatabases = numberedDatabases
         isReady = kind == .directory
     }
 

@@ -46,6 +46,8 @@ package struct ActivityHistory: Sendable {
 
     /// By node, the oldest first; there is none for a period in which nothing was heard of the node.
     private var sums = SortedMap<NodeID, [Sum]>()
+    /// That of the last message.
+    private var lastPeriod = 0
     private var slow: [(node: NodeID, at: Instant, command: SlowCommand)] = []
 
     private static func period(at time: Instant) -> Int {
@@ -55,14 +57,19 @@ package struct ActivityHistory: Sendable {
     /// A node has said what it did in the last second.
     mutating func add(_ activity: NodeActivity, of node: NodeID, now: Instant) {
         let period = Self.period(at: now)
-        if sums[node]?.last?.period != period {
-            sums[node, default: []].append(Sum(period: period))
-            for known in sums.keys {
-                sums[known]?.removeAll { $0.period < period - Self.sampleCount }
+        if period != lastPeriod {
+            lastPeriod = period
+            for place in sums.keys.indices {
+                let count = sums[valueAt: place].prefix { $0.period < period - Self.sampleCount }
+                    .count
+                sums[valueAt: place].removeFirst(count)
             }
             sums.removeAll { $1.isEmpty }
         }
-        if let last = sums[node]?.indices.last { sums[node]?[last].add(activity) }
+        if sums[node]?.last?.period != period {
+            sums[node, default: []].append(Sum(period: period))
+        }
+        if let last = sums[node]?.indices.last { sums[node, default: []][last].add(activity) }
 
         let limit = Self.sampleCount * Self.sampleMilliseconds
         slow.removeAll { now.milliseconds(since: $0.at) > limit }

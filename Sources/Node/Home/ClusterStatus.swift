@@ -21,6 +21,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var remedy: String?
     /// What database 0 of the plain listener is.
     package var plainDatabaseZero: DatabaseID
+    /// Whether copies and leaderships move by themselves.
+    package var isBalancing: Bool
     /// What the data of each node may take in memory by `CONFIG SET maxmemory`; `nil` where the nodes go by their settings.
     package var maxMemory: Int?
     package var warnings: [String]
@@ -37,6 +39,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var halts: [HaltStatus]
     /// Nodes that leave; sorted by id.
     package var departures: [DepartureStatus]
+    /// `nil` while no copy moves or is to.
+    package var movement: Movement?
     /// Replicas of this node that have not caught up with their leaders; sorted by group.
     package var behind: [BehindStatus]
     /// Of all nodes that were heard lately.
@@ -69,6 +73,35 @@ package struct ClusterStatus: Equatable, Sendable {
         package var successor: NodeID?
         /// Replicas of shards that it still has, or is known to have.
         package var replicaCount: Int
+        /// Whether it is emptied by `martlet cluster remove`.
+        package var isOrderly: Bool
+        /// What keeps its copies from moving, if anything does.
+        package var obstacle: String?
+        /// Whether it still has a vote on the directory.
+        package var isVoter: Bool
+        /// For how long it stays to send clients to the new leaders.
+        package var lingeringSeconds: Int
+    }
+
+    package struct Movement: Equatable, Sendable {
+        /// Those that are on their way; sorted by shard.
+        package var moves: [MoveStatus]
+        /// How many will begin later; no more than ``Balance/moveLimit``.
+        package var waitingCount: Int
+        /// What is still to be copied of both, and about how long that takes.
+        package var byteCount: Int
+        package var seconds: Int
+        /// Why none is on its way.
+        package var delay: String?
+    }
+
+    package struct MoveStatus: Equatable, Sendable {
+        package var shard: GroupID
+        /// `nil` where the shard gets one copy more.
+        package var from: NodeID?
+        package var to: NodeID
+        package var byteCount: Int
+        package var percent: Int
     }
 
     package enum Health: String, Sendable {
@@ -99,6 +132,11 @@ package struct ClusterStatus: Equatable, Sendable {
         package var memory: MemoryUse?
         /// The highest ``ApplyLevel`` that it and the node that was asked know; `nil` while that is unknown.
         package var level: UInt16?
+        package var labels: NodeLabels
+        /// In how many seconds others get its copies, while it is away; `nil` also where nothing moves by itself.
+        package var secondsUntilLost: Int?
+        /// Why it keeps its copies though it is lost, or gets none.
+        package var obstacle: String?
         package var isSelf: Bool
     }
 
@@ -123,6 +161,8 @@ package struct ClusterStatus: Equatable, Sendable {
         package var commitIndex: LogIndex
         package var appliedIndex: LogIndex
         package var keyCount: Int
+        /// What one copy takes in memory; 0 where the leader runs an earlier release.
+        package var byteCount: Int
         package var level: UInt16
         package var replicas: [ReplicaStatus]
     }

@@ -3,7 +3,22 @@ import Primitives
 import Topology
 
 extension GroupStatus {
-    /// Without the level, which the first release doesn't know.
+    /// What ``ApplyLevel/growth`` has added.
+    func encodeLoad(into bytes: inout [UInt8]) {
+        bytes.append(littleEndian: UInt64(clamping: byteCount))
+        bytes.append(littleEndian: UInt64(clamping: requestCount))
+        bytes.append(UInt8(clamping: copiedPercent))
+    }
+
+    mutating func readLoad(_ reader: inout ByteReader) throws(DecodingFailure) {
+        // So that sums can't overflow.
+        let most: UInt64 = 1 << 48
+        byteCount = Int(min(most, try reader.read(UInt64.self, "bytes of a shard")))
+        requestCount = Int(min(most, try reader.read(UInt64.self, "requests of a shard")))
+        copiedPercent = Int(min(100, try reader.read(UInt8.self, "part that is copied")))
+    }
+
+    /// Without the level and the load, which the first release doesn't know.
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: group.rawValue)
         bytes.append(littleEndian: replica.rawValue)

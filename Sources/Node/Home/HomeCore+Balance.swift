@@ -45,7 +45,7 @@ extension HomeCore {
     /// Moves a few leaders, once nothing has changed for a while. Each move is a change, after which the wait
     /// begins again.
     mutating func balanceLeaders(now: Instant, into effects: inout [HomeEffect]) {
-        guard directory.isFormed, drain == nil else { return }
+        guard directory.isFormed, drain == nil, growthSettings.isBalancing else { return }
         let leaders = freshLeaders(now: now)
         let alive = nodesFitToLead(now: now)
         guard leaders == balance.leaders, alive == balance.aliveNodes,
@@ -59,11 +59,10 @@ extension HomeCore {
         }
         guard now.milliseconds(since: calmSince) >= settings.calmMilliseconds else { return }
         let moves = Placement.leaderMoves(
-            directory: directory, leaders: leaders, aliveNodes: alive,
-            limit: settings.maxMoveCount
+            directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
+            limit: max(settings.maxMoveCount, alive.count / 4)
         )
         .filter { !isHalted($0.shard, on: $0.to) }
-        guard !moves.isEmpty else { return }
         balance.calmSince = now
         for move in moves {
             effects.append(
@@ -93,17 +92,17 @@ extension HomeCore {
     /// Nodes that may become leaders: they are alive, not slow and stay in the cluster, follow closely, and their disks
     /// work.
     private func nodesFitToLead(now: Instant) -> [NodeID] {
-        directory.nodes.keys.filter { node in
-            guard node == nodeID || gossip.member(node)?.status == .alive,
-                hindrance(of: node, now: now) == .none, !slowNodes.contains(node),
-                directory.departures[node] == nil
-            else { return false }
-            return leaderReports.values.allSatisfy { report in
-                guard isFresh(report, now) else { return true }
-                return report.status.followers.allSatisfy { follower in
-                    follower.member.node != node || isClose(follower, to: report.status)
-                }
+        var lagging = SortedMap<NodeID, Bool>()
+        for report in leaderReports.values where isFresh(report, now) {
+            for follower in report.status.followers where !isClose(follower, to: report.status) {
+                lagging[follower.member.node] = true
             }
+        }
+        let hindrances = hindrances(now: now)
+        return directory.nodes.keys.filter { node in
+            (node == nodeID || gossip.member(node)?.status == .alive) && hindrances[node] == nil
+                && !slowNodes.contains(node) && directory.departures[node] == nil
+                && lagging[node] == nil
         }
     }
 
@@ -172,27 +171,29 @@ extension HomeCore {
         var news: [GossipEffect] = []
         gossip.leave(now: now.boot, into: &news)
         carryOut(news, into: &effects)
-        spreadLeaderships(into: &effects)
+        spreadLeaderships(among: nil, into: &effects)
     }
 
-    /// Offers each leadership to the node that leads least, of those that follow closely. What isn't taken is offered
-    /// to the one with the longest log later.
+    /// Offers each leadership to the node that leads least, of those that follow closely and are among `nodes`. What isn't
+    /// taken is offered again later.
     ///
     /// If one node got everything, it would be the only one that `CLUSTER SLOTS` names. redis-py forgets all others,
     /// and loses the cluster when that node is restarted in its turn.
-    private func spreadLeaderships(into effects: inout [HomeEffect]) {
+    func spreadLeaderships(among nodes: [NodeID]?, into effects: inout [HomeEffect]) {
         var ledCounts = SortedMap<NodeID, Int>()
         for (group, report) in leaderReports where group != .directory {
             ledCounts[report.leader, default: 0] += 1
         }
         for (group, report) in ownReports where report.status.isLeader {
             // One that is stopping too leads least of all.
-            let close = fittest(of: report.status, among: nil).filter {
+            let close = fittest(of: report.status, among: nodes).filter {
                 isClose($0, to: report.status)
                     && gossip.member($0.member.node)?.status == .alive
             }.map(\.member.node)
             let least = close.min { ledCounts[$0, default: 0] < ledCounts[$1, default: 0] }
-            guard let successor = least ?? successor(of: report.status) else { continue }
+            guard let successor = least ?? successor(of: report.status, among: nodes) else {
+                continue
+            }
             if group != .directory { ledCounts[successor, default: 0] += 1 }
             effects.append(
                 .post(.transferLeadership(group, to: successor), to: .loop(report.loop)))
@@ -208,8 +209,8 @@ extension HomeCore {
         handOver(into: &effects)
     }
 
-    /// The voter with the longest log among those heard lately; one that isn't slow and has room on its disk, if there
-    /// is any.
+    /// The voter with the longest log among those heard lately; one that isn't slow, has room on its disk and
+    /// stays in the cluster, if there is any.
     private func successor(of status: GroupStatus, among nodes: [NodeID]? = nil) -> NodeID? {
         fittest(of: status, among: nodes).max {
             ($0.matchIndex, $1.member.replica) < ($1.matchIndex, $0.member.replica)
@@ -228,6 +229,7 @@ extension HomeCore {
     }
 
     private func fitness(of follower: FollowerStatus) -> Int {
-        (follower.hindrance == .none ? 2 : 0) + (slowNodes.contains(follower.member.node) ? 0 : 1)
+        (follower.hindrance == .none ? 4 : 0) + (slowNodes.contains(follower.member.node) ? 0 : 2)
+            + (directory.departures[follower.member.node] == nil ? 1 : 0)
     }
 }

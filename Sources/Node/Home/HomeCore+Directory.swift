@@ -16,6 +16,7 @@ struct DirectoryProposals: Sendable {
     var membersAt: Instant?
     var movesAt: Instant?
     var levelsAt: Instant?
+    var plannedAt: Instant?
 }
 
 /// Since when this node leads group 0.
@@ -59,6 +60,7 @@ extension HomeCore {
         noteLevels(now: now, into: &effects)
         formShards(now: now, into: &effects)
         continueMoves(status, now: now, into: &effects)
+        balanceCopies(now: now, into: &effects)
         adjustMembers(status, now: now, into: &effects)
         balanceLeaders(now: now, into: &effects)
     }
@@ -131,8 +133,10 @@ extension HomeCore {
         guard !directory.isFormed, isDue(proposals.formedAt, now: now) else { return }
         let founders = directory.founders.map(\.node)
         let registered = directory.nodes.keys
-        let areAllRegistered = founders.allSatisfy { directory.nodes[$0] != nil }
-        guard areAllRegistered || registered.count >= founders.count else { return }
+        let areAllRegistered =
+            settings.firstNodeCount == 0 && founders.allSatisfy { directory.nodes[$0] != nil }
+        guard areAllRegistered || registered.count >= max(founders.count, settings.firstNodeCount)
+        else { return }
         proposals.formedAt = now
         let plans = Placement.initialShards(
             on: areAllRegistered ? founders : registered, shardCount: settings.shardCount,

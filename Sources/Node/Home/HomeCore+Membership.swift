@@ -35,7 +35,9 @@ extension HomeCore {
     var foundingWarning: String? {
         guard let membership = founding.membership else { return nil }
         let count = membership.founders.count
-        guard count < 3 else { return nil }
+        // It may have grown since.
+        let voterCount = leaderReports[.directory]?.status.configuration.voters.count ?? 0
+        guard count < 3, voterCount < 3 else { return nil }
         return
             "this cluster was founded by \(count == 1 ? "one seed" : "two seeds"), and survives no "
             + "failure of a node: it needs at least three"
@@ -83,6 +85,7 @@ extension HomeCore {
     }
 
     private func logChange(of member: GossipMember, into effects: inout [HomeEffect]) {
+        guard !directory.removedNodes.contains(member.id) || member.status == .alive else { return }
         let name = "node \(label(member.id)) at \(member.addresses.peer)"
         switch member.status {
         case .alive: effects.append(.log(.info, "\(name) is alive"))

@@ -50,13 +50,10 @@ extension HomeCore {
                     : "UNCERTAIN the parameters may or may not have been set"
                 refuse(first, text, into: &effects)
             } else {
-                guard let leader = directoryLeader, isDue(first.sentAt, now: now) else { return }
-                parameterChanges[0].sentAt = now
-                let command = DirectoryCommand.setParameters(first.change)
-                if leader == nodeID {
-                    propose(command, into: &effects)
-                } else {
-                    send(.propose(command), to: leader, into: &effects)
+                if isDue(first.sentAt, now: now),
+                    submit(.setParameters(first.change), into: &effects)
+                {
+                    parameterChanges[0].sentAt = now
                 }
                 return
             }

@@ -13,7 +13,7 @@ extension HomeCore {
         for link in links where !lost.contains(link.node) {
             send(.goOn(without: lost), to: link.node, into: &effects)
         }
-        goOn(without: lost, into: &effects)
+        goOn(without: lost, now: now, into: &effects)
         return nil
     }
 
@@ -68,17 +68,49 @@ extension HomeCore {
         quarantineReports.values.flatMap(\.replicas) + quarantines.flatMap { $0 }
     }
 
-    /// Has all loops let their shards go on, where these have no leader.
-    mutating func goOn(without lost: [NodeID], into effects: inout [HomeEffect]) {
+    /// Begins to let the shards go on that have no leader: the nodes first tell each other how far their logs are.
+    mutating func goOn(without lost: [NodeID], now: Instant, into effects: inout [HomeEffect]) {
         givenUp = lost
+        recoveryBeganAt = now
+        let ends = ownReports.values.map { LogEnd($0.status) }
+        for node in recoveringPeers { send(.logEnds(ends), to: node, into: &effects) }
+        continueRecovery(now: now, into: &effects)
+    }
+
+    /// The other nodes that go on, and whose release tells how far their logs are.
+    private var recoveringPeers: [NodeID] {
+        links.map(\.node).filter {
+            !givenUp.contains($0) && !isSilent($0)
+                && peerLevels[$0] ?? ApplyLevel.first >= ApplyLevel.growth
+        }
+    }
+
+    /// Has all loops let their shards go on, once all have told. A node that was away may have a replica that has been replaced
+    /// since: by its own log it would be the only one left, and lead beside another leader.
+    mutating func continueRecovery(now: Instant, into effects: inout [HomeEffect]) {
+        let limit = settings.wishMilliseconds
+        logEnds.removeAll { _, told in now.milliseconds(since: told.at) >= limit }
+        let peers = recoveringPeers
+        guard let beganAt = recoveryBeganAt, now.milliseconds(since: beganAt) < limit,
+            peers.allSatisfy({ logEnds[$0] != nil })
+        else { return }
+        recoveryBeganAt = nil
+        var latest = SortedMap<GroupID, LogEnd>()
+        for end in peers.flatMap({ logEnds[$0]?.ends ?? [] })
+        where latest[end.group].map({ ($0.term, $0.index) < (end.term, end.index) }) ?? true {
+            latest[end.group] = end
+        }
+        let outdated = ownReports.values.map { LogEnd($0.status) }.filter { own in
+            latest[own.group].map { own.isOutdated(by: $0) } ?? false
+        }
+        let names = givenUp.map { label($0) }.joined(separator: ", ")
         effects.append(
             .log(
                 .warning,
                 "an operator lets shards without a leader go on with the copies that are left"
-                    + (lost.isEmpty
-                        ? "" : ", without \(lost.map { label($0) }.joined(separator: ", "))")))
-        for loop in 0..<settings.loopCount where settings.fault != .lostNodesAwaited {
-            effects.append(.post(.goOn(without: lost, unusable: unusable), to: .loop(loop)))
-        }
+                    + (givenUp.isEmpty ? "" : ", without \(names)")))
+        let message = CoreMessage.goOn(
+            without: givenUp, unusable: unusable, outdated: outdated.map(\.group))
+        if settings.fault != .lostNodesAwaited { post(toEachLoop: message, into: &effects) }
     }
 }

@@ -1,6 +1,6 @@
 import Gossip
 import Journal
-package import Primitives
+import Primitives
 import Topology
 
 /// What a node said of the replicas that it must not use, and when.
@@ -9,8 +9,8 @@ struct QuarantineReport: Sendable {
     var at: Instant
 }
 
-/// Rebuilds replicas, and replaces nodes. The plans are in the directory, so that the next leader of group 0
-/// goes on with them.
+/// Rebuilds replicas, and confirms those that have moved. The plans are in the directory, so that the next leader of
+/// group 0 goes on with them.
 extension HomeCore {
     // MARK: Any node
 
@@ -18,51 +18,15 @@ extension HomeCore {
     mutating func reportQuarantines(now: Instant, into effects: inout [HomeEffect]) {
         guard now >= nextQuarantineReportAt else { return }
         nextQuarantineReportAt = now.advanced(milliseconds: settings.quarantineMilliseconds)
-        let replicas = quarantines.flatMap { $0 }
+        // Not those whose shards have moved to other nodes.
+        let replicas = quarantines.flatMap { $0 }.filter { lost in
+            directory.shards[lost.group].map { $0.replica(on: nodeID) != nil } ?? true
+                || lost.replica != .unknown && lost.replica.rawValue >= directory.nextReplica
+        }
         quarantineReports[nodeID] = nil
         guard !replicas.isEmpty else { return }
         take(replicas, from: nodeID, now: now, into: &effects)
         for link in links { send(.quarantined(replicas), to: link.node, into: &effects) }
-    }
-
-    func stopAsRemoved(into effects: inout [HomeEffect]) {
-        let text =
-            "node \(label(nodeID)) \(StopReason.removalPhrase); remove the data folder to start it as a "
-            + "new, empty node"
-        effects.append(.stop(.unusable(text)))
-    }
-
-    /// Takes an operator's wish; the directory decides again when it is applied.
-    ///
-    /// - Returns: Why it can't be done, as far as this node knows; `nil` when it is on its way to the leader.
-    package mutating func request(
-        _ wish: ClusterWish, now: Moment, into effects: inout [HomeEffect]
-    ) -> String? {
-        if case .recover(let lost) = wish {
-            return recover(without: lost, now: now.boot, into: &effects)
-        }
-        guard let command = wish.command else { return nil }
-        var copy = directory
-        if case .refused(let reason) = copy.apply(command) { return reason }
-        if let reason = silenceObjection(to: wish) ?? voteObjection(to: wish) { return reason }
-        guard let leader = directoryLeader else { return "no leader of the directory is known" }
-        if leader == nodeID {
-            propose(command, into: &effects)
-        } else {
-            send(.propose(command), to: leader, into: &effects)
-        }
-        return nil
-    }
-
-    /// Why a node can't take another's place: it is gone itself. Perhaps the two were given in the wrong order, and a node
-    /// that works would be removed.
-    private func silenceObjection(to wish: ClusterWish) -> String? {
-        guard case .replace(let node, let successor) = wish,
-            [.dead, .left].contains(healthByGossip(of: successor))
-        else { return nil }
-        return
-            "node \(label(successor)) doesn't answer, so it can't take the place of node \(label(node)). The node that "
-            + "goes is named first"
     }
 
     // MARK: The leader of group 0
@@ -125,8 +89,7 @@ extension HomeCore {
     ) {
         guard isDue(proposals.movesAt, now: now) else { return }
         let commands =
-            surrenders() + confirmations(now: now) + rebuilds(now: now) + moves()
-            + removals(status)
+            surrenders() + confirmations(now: now) + rebuilds(now: now) + removals(status, now: now)
         guard !commands.isEmpty else { return }
         proposals.movesAt = now
         for command in commands { propose(command, into: &effects) }
@@ -140,8 +103,7 @@ extension HomeCore {
                 report.status.isSettled
             else { return nil }
             let voters = report.status.configuration.voters
-            let coming = shard.target.filter { !shard.replicas.contains($0) }
-            guard coming.allSatisfy(voters.contains), voters.allSatisfy(shard.target.contains)
+            guard shard.coming.allSatisfy(voters.contains), voters.allSatisfy(shard.target.contains)
             else { return nil }
             return .confirmReplicas(shard.id, shard.target.map(\.replica))
         }
@@ -167,34 +129,5 @@ extension HomeCore {
             }
         }
         return commands
-    }
-
-    /// The next replicas to move from nodes that are being replaced.
-    private func moves() -> [DirectoryCommand] {
-        var commands: [DirectoryCommand] = []
-        for (node, departure) in directory.departures {
-            guard let successor = departure.successor,
-                successor == nodeID || gossip.member(successor)?.status == .alive
-            else { continue }
-            var coming = directory.shards.values.count { shard in
-                shard.isMoving && shard.target.contains { $0.node == successor }
-            }
-            for shard in directory.shards.values where coming < settings.maxComingCount {
-                guard let leaving = shard.target.first(where: { $0.node == node }) else { continue }
-                commands.append(
-                    .moveReplica(shard.id, leaving: leaving.replica, to: successor))
-                coming += 1
-            }
-        }
-        return commands
-    }
-
-    /// Nodes that leave the cluster and have no replica any more.
-    private func removals(_ status: GroupStatus) -> [DirectoryCommand] {
-        guard status.isSettled else { return [] }
-        return directory.departures.keys.filter { node in
-            !status.configuration.voters.contains { $0.node == node }
-                && directory.shards.values.allSatisfy { $0.replica(on: node) == nil }
-        }.map { .removeNode($0) }
     }
 }

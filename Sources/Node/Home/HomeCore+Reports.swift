@@ -29,8 +29,21 @@ extension HomeCore {
                 noteLead(of: status)
             }
             noteProgress(of: status.group, now: now)
+            if hasMovedAway(status, now: now) {
+                effects.append(.post(.dropReplica(status.group, status.replica), to: .loop(loop)))
+            }
         }
         if hasNews { nextReportAt = now }
+    }
+
+    /// Whether a replica of this node is no member of its shard any more. The directory's word isn't enough: a plan may be
+    /// taken back when the shard has carried it out already.
+    private func hasMovedAway(_ own: GroupStatus, now: Instant) -> Bool {
+        guard let record = directory.shards[own.group], !record.names(own.replica),
+            own.replica.rawValue < directory.nextReplica, let report = leaderReports[own.group],
+            isFresh(report, now)
+        else { return false }
+        return report.status.isSettled && report.status.configuration.member(own.replica) == nil
     }
 
     /// Remembers how far the directory's log went when this node was first seen to lead it in a term.
@@ -59,6 +72,12 @@ extension HomeCore {
 
     private mutating func adopt(_ status: GroupStatus, from node: NodeID, now: Instant) {
         if let known = leaderReports[status.group], known.status.term > status.term { return }
+        if let known = leaderReports[status.group]?.status, known.term == status.term,
+            status.requestCount > known.requestCount
+        {
+            growth.loads.add(
+                requestCount: status.requestCount - known.requestCount, of: status.group)
+        }
         leaderReports[status.group] = LeaderReport(status: status, leader: node, at: now)
     }
 
@@ -103,24 +122,22 @@ extension HomeCore {
 
     // MARK: Disks and leaders
 
-    /// What is wrong with a node's disk, as the node itself reports it, or the leaders that it follows.
-    func hindrance(of node: NodeID, now: Instant) -> Hindrance {
-        var worst = Hindrance.none
-        func consider(_ hindrance: Hindrance) {
-            guard hindrance != .halted else { return }
-            if hindrance.rawValue > worst.rawValue { worst = hindrance }
+    /// What is wrong with the disks of nodes, as each node itself reports it, or the leaders that it follows. Without the nodes
+    /// whose disks work.
+    func hindrances(now: Instant) -> SortedMap<NodeID, Hindrance> {
+        var worst = SortedMap<NodeID, Hindrance>()
+        func consider(_ hindrance: Hindrance, of node: NodeID) {
+            guard hindrance != .none, hindrance != .halted else { return }
+            if hindrance.rawValue > (worst[node] ?? .none).rawValue { worst[node] = hindrance }
         }
-        if node == nodeID {
-            for report in ownReports.values { consider(report.status.hindrance) }
-            return worst
-        }
-        for report in leaderReports.values
-        where now.milliseconds(since: report.at) < settings.staleReportMilliseconds {
-            if report.leader == node { consider(report.status.hindrance) }
-            for follower in report.status.followers where follower.member.node == node {
-                consider(follower.hindrance)
+        for report in leaderReports.values where isFresh(report, now) {
+            consider(report.status.hindrance, of: report.leader)
+            for follower in report.status.followers {
+                consider(follower.hindrance, of: follower.member.node)
             }
         }
+        worst[nodeID] = nil
+        for report in ownReports.values { consider(report.status.hindrance, of: nodeID) }
         return worst
     }
 

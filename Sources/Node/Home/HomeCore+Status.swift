@@ -14,6 +14,7 @@ extension HomeCore {
                     "Set the same cluster.secret on all servers, and restart those that were wrong."
             )
         }
+        let plan = balancePlan(now: now.boot)
         return ClusterStatus(
             node: nodeID, clusterID: clusterID, name: settings.clusterName,
             epoch: directory.epoch, level: directory.level, isFormed: directory.isFormed,
@@ -23,18 +24,20 @@ extension HomeCore {
             obstacle: obstacle?.text, remedy: obstacle?.remedy,
             plainDatabaseZero: directory.isCreated
                 ? directory.plainDatabaseZero : settings.plainDatabaseZero,
+            isBalancing: growthSettings.isBalancing,
             maxMemory: directory.parameters["maxmemory"].flatMap { UInt64($0) }
                 .map { Int(clamping: $0) },
             warnings: [foundingWarning, databaseZeroWarning, directoryWarning].compactMap { $0 }
                 + seedWarnings + refusalTexts(now: now.boot) + slowNodes.warnings
                 + memoryWarnings(now: now.boot),
-            nodes: nodeStatuses(directory: group.replicas, now: now.boot),
+            nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
             directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,
             shards: directory.shards.values.map {
                 shardStatus($0.id, desired: $0.replicas, now: now.boot)
             },
             quarantines: quarantineStatuses(now: now.boot), halts: haltStatuses(now: now.boot),
-            departures: departureStatuses, behind: behindStatuses(now: now.boot),
+            departures: departureStatuses(plan, voters: group.replicas, now: now.boot),
+            movement: movement(plan, now: now.boot), behind: behindStatuses(now: now.boot),
             busyKeys: BusyKeys(
                 ofCluster: activities.keys.compactMap {
                     // The others lead by now what a lost node has led.
@@ -69,7 +72,7 @@ extension HomeCore {
         }
     }
 
-    private func memory(of node: NodeID, now: Instant) -> MemoryUse? {
+    func memory(of node: NodeID, now: Instant) -> MemoryUse? {
         memories[node].flatMap {
             now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.use : nil
         }
@@ -112,38 +115,33 @@ extension HomeCore {
         }
     }
 
-    private var departureStatuses: [ClusterStatus.DepartureStatus] {
-        directory.departures.map { node, departure in
-            ClusterStatus.DepartureStatus(
-                node: node, successor: departure.successor,
-                replicaCount: directory.shards.values.count { shard in
-                    (shard.replicas + shard.target).contains { $0.node == node }
-                })
-        }
-    }
-
     private func nodeStatuses(
-        directory replicas: [ClusterStatus.ReplicaStatus], now: Instant
+        directory replicas: [ClusterStatus.ReplicaStatus], _ plan: BalancePlan, now: Instant
     ) -> [ClusterStatus.NodeStatus] {
         var nodes = SortedMap<NodeID, AdvertisedAddresses>()
-        for member in gossip.members where member.status <= .suspect {
+        for member in gossip.members
+        where member.status <= .suspect && !directory.removedNodes.contains(member.id) {
             nodes[member.id] = member.addresses
         }
         for (id, record) in knownDirectory.nodes { nodes[id] = record.addresses }
-        nodes[nodeID] = settings.addresses
+        if !directory.removedNodes.contains(nodeID) { nodes[nodeID] = settings.addresses }
+        let (hindrances, growthSettings) = (hindrances(now: now), growthSettings)
         return nodes.map { id, addresses in
             let replica = replicas.first { $0.member.node == id }
             return ClusterStatus.NodeStatus(
                 id: id, addresses: addresses, health: health(of: id),
                 role: replica.map { $0.isVoter ? .voter : .learner } ?? .joining,
-                disk: hindrance(of: id, now: now), activity: activity(of: id, now: now),
+                disk: hindrances[id] ?? .none, activity: activity(of: id, now: now),
                 memory: memory(of: id, now: now),
                 level: commonLevel(with: id) ?? directory.nodes[id]?.level,
-                isSelf: id == nodeID)
+                labels: directory.nodes[id]?.labels ?? NodeLabels(),
+                secondsUntilLost: secondsUntilLost(id, growthSettings),
+                obstacle: directory.departures[id] == nil
+                    ? plan.obstacles[id].map { sentence(of: $0) } : nil, isSelf: id == nodeID)
         }
     }
 
-    private func activity(of node: NodeID, now: Instant) -> NodeActivity? {
+    func activity(of node: NodeID, now: Instant) -> NodeActivity? {
         activities[node].flatMap {
             now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.activity : nil
         }
@@ -179,7 +177,7 @@ extension HomeCore {
             id: group, slots: directory.slots(of: group), term: shown?.term ?? .zero,
             leader: leader, commitIndex: shown?.commitIndex ?? .zero,
             appliedIndex: shown?.appliedIndex ?? .zero, keyCount: shown?.keyCount ?? 0,
-            level: shown?.level ?? ApplyLevel.first,
+            byteCount: shown?.byteCount ?? 0, level: shown?.level ?? ApplyLevel.first,
             replicas: configuration.members.map {
                 replicaStatus($0, configuration: configuration, leader: fresh)
             })

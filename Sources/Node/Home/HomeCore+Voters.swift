@@ -7,6 +7,8 @@ import Topology
 extension HomeCore {
     /// With fewer voters the directory survives no failure.
     private static let leastVoterCount = 3
+    /// So many vote in a cluster that has grown, unless more have founded it.
+    private static let usualVoterCount = 5
 
     /// Every registered node follows group 0: a node without a vote is a learner. A voter whose node leaves,
     /// or has another replica by now, gives its vote to the one that takes its place, once that one has
@@ -43,17 +45,61 @@ extension HomeCore {
             let others = voters.filter { $0 != voter }
             if let heir = heir(of: voter), !others.contains(heir) {
                 if isClose(heir, status) { return (others + [heir]).sorted() }
-            } else if let spare = spareVoter(status) {
+            } else if let spare = spareVoter(status, beside: others) {
                 return (others + [spare]).sorted()
             } else if voters.count != Self.leastVoterCount, !others.isEmpty {
                 return others
             }
         }
         // A node has left with its vote when there was nobody to take it.
-        guard voters.count < directory.foundingVoterCount, let spare = spareVoter(status) else {
-            return voters
+        if voters.count < directory.foundingVoterCount,
+            let spare = spareVoter(
+                status, beside: voters, where: { presence(of: $0, growthSettings) != .lost })
+        {
+            return (voters + [spare]).sorted()
         }
-        return (voters + [spare]).sorted()
+        return betterVoters(status) ?? voters
+    }
+
+    /// One step towards three voters, or five where there are as many nodes, that answer and lie in different zones.
+    private func betterVoters(_ status: GroupStatus) -> [Member]? {
+        let growthSettings = growthSettings
+        guard growthSettings.isBalancing, directory.level >= ApplyLevel.growth else { return nil }
+        let voters = status.configuration.voters
+        func isFit(_ node: NodeID) -> Bool {
+            presence(of: node, growthSettings) == .fit && directory.departures[node] == nil
+        }
+        if let lost = voters.first(where: { presence(of: $0.node, growthSettings) == .lost }) {
+            let others = voters.filter { $0 != lost }
+            if let spare = spareVoter(status, beside: others, where: isFit) {
+                return (others + [spare]).sorted()
+            }
+            // Three that answer survive a failure. With a fourth that doesn't, they survive none.
+            return others.count >= Self.leastVoterCount ? others : nil
+        }
+        guard voters.allSatisfy({ isFit($0.node) }) else { return nil }
+        let fitCount = directory.nodes.keys.count(where: isFit)
+        let wanted = [Self.usualVoterCount, Self.leastVoterCount].first { $0 <= fitCount } ?? 1
+        if voters.count < wanted {
+            return spareVoter(status, beside: voters, where: isFit).map { (voters + [$0]).sorted() }
+        }
+        guard
+            let crowded = voters.max(by: {
+                neighbourCount(of: $0, among: voters) < neighbourCount(of: $1, among: voters)
+            })
+        else { return nil }
+        let others = voters.filter { $0 != crowded }
+        let count = neighbourCount(of: crowded, among: others)
+        guard count > 0, let spare = spareVoter(status, beside: others, where: isFit),
+            neighbourCount(of: spare, among: others) < count
+        else { return nil }
+        return (others + [spare]).sorted()
+    }
+
+    /// How many of the voters lie in the member's zone.
+    private func neighbourCount(of member: Member, among voters: [Member]) -> Int {
+        guard let labels = directory.nodes[member.node]?.labels else { return 0 }
+        return voters.count { directory.nodes[$0.node]?.labels.sharesZone(with: labels) == true }
     }
 
     private func isToStay(_ voter: Member) -> Bool {
@@ -72,15 +118,20 @@ extension HomeCore {
         return departure.successor.flatMap { directory.nodes[$0]?.directoryMember }
     }
 
-    /// A replica that could vote, and isn't to take another's place.
-    private func spareVoter(_ status: GroupStatus) -> Member? {
-        directory.nodes.values.first { record in
+    /// A replica that could vote, and isn't to take another's place; in a zone with as few of the other voters as can be.
+    private func spareVoter(
+        _ status: GroupStatus, beside others: [Member],
+        where isFit: (NodeID) -> Bool = { _ in true }
+    ) -> Member? {
+        directory.nodes.values.filter { record in
             !status.configuration.voters.contains { $0.node == record.id }
                 && !directory.departures.contains {
                     $0.0 == record.id || $0.1.successor == record.id
                 }
-                && isClose(record.directoryMember, status)
-        }?.directoryMember
+                && isFit(record.id) && isClose(record.directoryMember, status)
+        }.map(\.directoryMember).min {
+            neighbourCount(of: $0, among: others) < neighbourCount(of: $1, among: others)
+        }
     }
 
     private func isClose(_ member: Member, _ status: GroupStatus) -> Bool {
@@ -88,14 +139,7 @@ extension HomeCore {
     }
 
     /// Why a node can't leave: the directory would keep too few votes.
-    func voteObjection(to wish: ClusterWish) -> String? {
-        let node: NodeID
-        var successor: NodeID?
-        switch wish {
-        case .replace(let old, let new): (node, successor) = (old, new)
-        case .forget(let old): node = old
-        case .recover: return nil
-        }
+    func voteObjection(toLeaving node: NodeID, for successor: NodeID?) -> String? {
         let report = leaderReports[.directory]?.status ?? ownReports[.directory]?.status
         let voters = report?.configuration.voters.map(\.node) ?? []
         guard voters.contains(node), voters.count >= Self.leastVoterCount else { return nil }

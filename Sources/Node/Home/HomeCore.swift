@@ -4,7 +4,7 @@ package import Topology
 
 /// The part of a node that exists once, whatever the number of loops: it finds or founds the cluster,
 /// gossips, follows the directory, and, while this node leads group 0, registers nodes, creates the shards
-/// and spreads the leaders.
+/// and spreads their copies and leaders.
 ///
 /// A pure core: events come with the time in them and append effects. It runs on loop 0's thread, and
 /// talks with the loops by ``CoreMessage``.
@@ -22,6 +22,9 @@ package struct HomeCore: ~Copyable {
     private(set) var formerDirectory = DirectoryState()
     /// Nodes that an operator has given up since this one started.
     var givenUp: [NodeID] = []
+    /// When an operator had shards go on without those, while this node waits to hear how far the others' logs are.
+    var recoveryBeganAt: Instant?
+    var logEnds = SortedMap<NodeID, (ends: [LogEnd], at: Instant)>()
     /// What this node's loops say of the groups that they host.
     var ownReports = SortedMap<GroupID, OwnReport>()
     /// What the leader of each group said last, on whichever node it is.
@@ -38,6 +41,9 @@ package struct HomeCore: ~Copyable {
     /// What was wrong with other nodes at the seeds when the node last looked.
     var seedWarnings: [String] = []
     var balance = BalanceWatch()
+    var growth: GrowthWatch
+    /// Set while this node leaves because its process is to end.
+    var ownDeparture: OwnDeparture?
     var slowNodes = SlowNodes()
     var slowLead = SlowLead()
     /// How long the disk takes, by loop, in milliseconds.
@@ -143,6 +149,7 @@ package struct HomeCore: ~Copyable {
         nextReportAt = now.boot
         nextMinuteAt = now.boot.advanced(milliseconds: settings.minuteMilliseconds)
         nextComparisonAt = now.boot
+        growth = GrowthWatch(now: now.boot)
         nextRegistrationAt = now.boot
         quarantines = Array(repeating: [], count: settings.loopCount)
         loopActivities = Array(repeating: LoopActivity(), count: settings.loopCount)
@@ -178,11 +185,13 @@ package struct HomeCore: ~Copyable {
         carryOut(news, into: &effects)
         sendReports(now: now.boot, into: &effects)
         watchDelays(now: now.boot, into: &effects)
+        watchGrowth(now: now.boot, into: &effects)
         registerSelf(now: now.boot, into: &effects)
         reportQuarantines(now: now.boot, into: &effects)
         leadDirectory(now: now.boot, into: &effects)
         continueParameterChanges(now: now.boot, into: &effects)
         continueDraining(now: now.boot, into: &effects)
+        continueLeaving(now: now.boot, into: &effects)
         tellAbsences(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
@@ -272,7 +281,10 @@ package struct HomeCore: ~Copyable {
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
             memories[node] = memory.map { (use: $0, at: now.boot) }
         case .activity(let activity): note(activity, of: node, now: now.boot)
-        case .goOn(let lost): goOn(without: lost, into: &effects)
+        case .goOn(let lost): goOn(without: lost, now: now.boot, into: &effects)
+        case .logEnds(let ends):
+            logEnds[node] = (ends, now.boot)
+            continueRecovery(now: now.boot, into: &effects)
         }
     }
 
@@ -284,6 +296,9 @@ package struct HomeCore: ~Copyable {
             guard state.replaces(directory, on: nodeID) else { return }
             let wasCreated = directory.isCreated
             directory = state
+            if state.nodes[nodeID] != nil {
+                growth.leavesInOrder = state.departures[nodeID]?.isOrderly == true
+            }
             if !wasCreated, let warning = databaseZeroWarning {
                 effects.append(.log(.warning, warning))
             }
@@ -321,7 +336,12 @@ package struct HomeCore: ~Copyable {
                 replicas.contains { $0.group == group && $0.replica == report.status.replica }
             }
             if ownReports[.directory] == nil { directoryLead = nil }
-        case .hostDirectory, .currentReplica, .proposeDirectory, .changeDirectoryMembers,
+        case .replicaDropped(let group, let replica):
+            guard ownReports[group]?.status.replica == replica else { return }
+            ownReports[group] = nil
+            progresses[group] = nil
+        case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory,
+            .changeDirectoryMembers,
             .transferLeadership, .goOn,
             .leaderHints, .absentNodes, .cluster, .standing, .continueApplying,
             .continueInBackground, .relayed,

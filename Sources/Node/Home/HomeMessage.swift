@@ -32,6 +32,8 @@ package enum HomeMessage: Equatable, Sendable {
     case activity(NodeActivity)
     /// An operator has given up these nodes: shards without a leader go on without them.
     case goOn(without: [NodeID])
+    /// The answer to that, for all nodes: how far the sender's replicas are. From ``ApplyLevel/growth`` on.
+    case logEnds([LogEnd])
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -49,6 +51,7 @@ package enum HomeMessage: Equatable, Sendable {
         case condition = 12
         case activity = 13
         case goOn = 14
+        case logEnds = 15
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -72,6 +75,9 @@ package enum HomeMessage: Equatable, Sendable {
             for report in reports { report.encode(into: &bytes) }
             if level >= ApplyLevel.negotiated {
                 for report in reports { bytes.append(littleEndian: report.level) }
+            }
+            if level >= ApplyLevel.growth {
+                for report in reports { report.encodeLoad(into: &bytes) }
             }
         case .quarantined(let replicas):
             bytes.append(Kind.quarantined.rawValue)
@@ -115,6 +121,10 @@ package enum HomeMessage: Equatable, Sendable {
             bytes.append(Kind.goOn.rawValue)
             bytes.append(littleEndian: UInt16(lost.count))
             for node in lost { bytes.append(littleEndian: node.rawValue) }
+        case .logEnds(let ends):
+            bytes.append(Kind.logEnds.rawValue)
+            bytes.append(littleEndian: UInt32(ends.count))
+            for end in ends { end.encode(into: &bytes) }
         }
         return bytes
     }
@@ -144,6 +154,9 @@ package enum HomeMessage: Equatable, Sendable {
                 for index in reports.indices {
                     reports[index].level = try reader.read(UInt16.self, "apply level")
                 }
+            }
+            if !reader.isAtEnd {
+                for index in reports.indices { try reports[index].readLoad(&reader) }
             }
             self = .reports(reports)
         case .quarantined:
@@ -186,6 +199,12 @@ package enum HomeMessage: Equatable, Sendable {
                 lost.append(NodeID(try reader.read(UInt64.self, "lost node")))
             }
             self = .goOn(without: lost)
+        case .logEnds:
+            var ends: [LogEnd] = []
+            for _ in 0..<(try reader.read(UInt32.self, "ends of logs")) {
+                ends.append(try LogEnd(reading: &reader))
+            }
+            self = .logEnds(ends)
         }
         // A later release may say more.
     }

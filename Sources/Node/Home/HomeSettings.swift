@@ -17,11 +17,16 @@ package struct HomeSettings: Sendable {
     package var shardCount = Placement.defaultShardCount
     /// How many replicas its shards have, nodes permitting.
     package var replicationFactor = Placement.defaultReplicationFactor
+    /// If it isn't 0, the shards are made once so many nodes have joined, and lie on all of them. So the simulator makes a
+    /// large cluster at once.
+    package var firstNodeCount = 0
     /// What database 0 of the plain listener is in a cluster that this node founds.
     package var plainDatabaseZero = DatabaseID.whole(0)
     /// How many loops this node has.
     package var loopCount = 1
     package var gossip = GossipSettings()
+    package var labels = NodeLabels()
+    package var growth = GrowthSettings()
 
     /// How often the leader of group 0 repeats a proposal that shows no effect, and a node its wish
     /// to be registered.
@@ -38,15 +43,17 @@ package struct HomeSettings: Sendable {
     package var behindMilliseconds = 5_000
     /// How long leaders and live nodes must have stayed the same before leaders are moved.
     package var calmMilliseconds = 2_000
-    /// How many leaders are moved at a time.
+    /// How many leaders are moved at a time; in a large cluster, one for each four nodes.
     package var maxMoveCount = 2
     /// A follower that is this many entries behind its leader doesn't take over.
     package var maxMoveLag = 1_024
     /// Nor does one that its leader hasn't heard for this long.
     package var maxMoveSilenceMilliseconds = 1_000
 
-    /// How many replicas of shards are on their way to a node at a time, when it takes another's place.
-    package var maxComingCount = 2
+    /// See ``BalanceFacts/leastByteCount``.
+    package var leastShardByteCount = BalanceFacts().leastByteCount
+    /// A node that the leader of group 0 hasn't heard for this long is away.
+    package var awayMilliseconds = 5_000
     /// How often a node says which replicas it must not use, and how long that counts, in such periods.
     package var quarantineMilliseconds = 1_000
 

@@ -169,6 +169,8 @@ extension LoopCore {
                 replica: replica, configuration: configuration, now: now, using: &services)
         case .currentReplica(let group, let replica, let configuration):
             replicas.learnReplica(group, replica, configuration, now: now, using: &services)
+        case .dropReplica(let group, let replica):
+            replicas.drop(group, replica, now: now, using: &services)
         case .proposeDirectory(let command):
             replicas.propose(command, now: now, using: &services)
         case .changeDirectoryMembers(let voters, let learners):
@@ -176,8 +178,8 @@ extension LoopCore {
                 voters: voters, learners: learners, now: now, using: &services)
         case .transferLeadership(let group, let node):
             replicas.transfer(group, to: node, now: now, using: &services)
-        case .goOn(let lost, let unusable):
-            replicas.goOn(without: lost, unusable: unusable, now: now)
+        case .goOn(let lost, let unusable, let outdated):
+            replicas.goOn(without: lost, unusable: unusable, outdated: outdated, now: now)
         case .raftDatagram(let node, let body):
             receive(PeerFrame(type: .datagram, body: body), from: node, isRelayed: false, now: now)
         case .leaderHints(let hints):
@@ -191,7 +193,8 @@ extension LoopCore {
         case .cluster(let id): services.cluster.learn(id)
         case .standing(let standing): services.cluster.standing = standing
         case .directory(let state): follow(state, now: now)
-        case .quarantines, .changeParameters, .formerPeers, .formerDirectory, .contradiction,
+        case .quarantines, .replicaDropped, .changeParameters, .formerPeers, .formerDirectory,
+            .contradiction,
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")

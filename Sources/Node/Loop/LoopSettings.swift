@@ -12,6 +12,7 @@ package struct LoopSettings: Sendable {
     package var raft = RaftSettings()
     package var journal: JournalSettings
     package var limits = NodeLimits()
+    package var growth = GrowthSettings()
     /// How many file descriptors the process can have.
     package var descriptorCount = Int.max
     /// Nodes that found the cluster; 0 for a node of its own.
@@ -160,4 +161,10 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case followerMemoryIgnored
     /// Followers keep the keys that their leader evicts.
     case evictedByLeaderAlone
+    /// A move is taken back by another move, so that the node of the old replica drops it for a new one.
+    case liveVoterRetired
+    /// The planner doesn't count the copies that are on their way.
+    case plannerForgetsMoves
+    /// The planner places copies as if no node had a zone.
+    case zoneIgnored
 }

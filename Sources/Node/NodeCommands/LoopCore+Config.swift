@@ -63,6 +63,10 @@ extension LoopCore {
         case "maxmemory-databases": return services.settings.limits.databaseRules
         case "appendfsync": return services.settings.durability == .sync ? "always" : "everysec"
         case "io-threads": return "\(services.settings.loopCount)"
+        case "cluster-balance": return services.settings.growth.isBalancing ? "yes" : "no"
+        case "cluster-move-rate": return "\(services.settings.growth.moveByteCount)"
+        case "cluster-replace-after":
+            return "\(services.settings.growth.absenceMilliseconds / 1000)"
         case "enable-debug-command": return services.settings.allowsDebug ? "yes" : "no"
         case "port":
             return services.cluster.directory.nodes[services.settings.nodeID].map {
@@ -237,6 +241,7 @@ extension LoopCore {
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
             compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")))
         replicas.adopt(administration.parameters.compactLimits)
+        replicas.transfers.moveByteCount = number("cluster-move-rate")
         replicas.adopt(
             EventClasses(services.cluster.directory.parameters["notify-keyspace-events"] ?? ""))
         subscribers.limits = PushLimits(value(ofParameter: "client-output-buffer-limit"))

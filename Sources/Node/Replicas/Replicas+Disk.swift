@@ -110,7 +110,7 @@ extension Replicas {
     /// kept longer, or the follower would need another snapshot as soon as it has this one.
     mutating func trimCache(using services: inout LoopServices) {
         let total = shards.indices.reduce(0) { $0 + shards[$1].heldByteCount }
-        let share = services.settings.limits.entryCacheByteCount / max(1, shards.count)
+        let share = services.settings.limits.entryCacheByteCount / max(1, shardIndexes.count)
         for index in shards.indices where shards[index].heldByteCount > 0 {
             if shards[index].raft.configuration.hasOneMember {
                 dropEntries(of: index, through: shards[index].appliedIndex, downTo: 0)

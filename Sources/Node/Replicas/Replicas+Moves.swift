@@ -52,6 +52,11 @@ extension Replicas {
         guard let target = services.cluster.directory.shards[shards[index].group]?.target,
             !raft.isChangingConfiguration, raft.hasCommittedOwnTerm, !raft.isTransferring
         else { return nil }
+        // A replica that this node's directory has not made yet: its plan is an older one.
+        let nextReplica = services.cluster.directory.nextReplica
+        guard raft.configuration.members.allSatisfy({ $0.replica.rawValue < nextReplica }) else {
+            return nil
+        }
         let next = configuration(after: raft, toward: target, now: now, using: &services)
         return next == raft.configuration ? nil : next
     }
@@ -103,4 +108,4 @@ extension Replicas {
 private let moveIntervalMilliseconds = 100
 /// A learner may vote if it lacks no more than this many entries, and was heard within this time.
 private let closeEntryCount = 256
-private let closeSilenceMilliseconds = 1000
+let closeSilenceMilliseconds = 1000

@@ -160,7 +160,7 @@ extension Replicas {
         _ = shards[index].machine.directory.apply(entry.payload)
     }
 
-    /// Hosts the replicas that a newer state of the directory wants here, and drops those that it doesn't.
+    /// Hosts the replicas that a newer state of the directory wants here.
     mutating func follow(
         _ state: DirectoryState, now: Moment, using services: inout LoopServices
     ) {
@@ -171,7 +171,6 @@ extension Replicas {
                 group, replica: replica, configuration: record.initialConfiguration, now: now,
                 using: &services)
         }
-        dropUnwanted(state, now: now, using: &services)
         indexSlots(by: services.cluster)
         for index in shards.indices
         where !shards[index].machine.isReady && !shards[index].isRetired {
@@ -228,9 +227,10 @@ extension Replicas {
     }
 
     mutating func goOn(
-        without lost: [NodeID], unusable: [QuarantinedReplica], now: Moment
+        without lost: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID], now: Moment
     ) {
-        for index in shards.indices where !shards[index].isRetired {
+        for index in shards.indices
+        where !shards[index].isRetired && !outdated.contains(shards[index].group) {
             let replicas = unusable.filter { $0.group == shards[index].group }.map(\.replica)
             shards[index].raft.goOn(without: lost, unusable: replicas, now: now)
         }
@@ -355,6 +355,11 @@ extension Replicas {
             for entry in entries {
                 shards[index].heldByteCount += entry.byteCount
                 record(.entry(group, entry), index)
+                if group == .directory, entry.kind == .command,
+                    (try? DirectoryCommand(decoding: entry.payload))?.changesReplicas == true
+                {
+                    journal.syncOpenBatch()
+                }
             }
         case .persistTruncation(let after):
             waits.shardChanged()

@@ -56,7 +56,7 @@ extension Replicas {
     }
 
     private func status(of index: ShardIndex, now: Moment) -> GroupStatus {
-        return GroupStatus(
+        var status = GroupStatus(
             group: shards[index].group, replica: shards[index].replica,
             term: shards[index].raft.term,
             leader: shards[index].raft.leader, isLeader: shards[index].isLeader,
@@ -73,6 +73,24 @@ extension Replicas {
                         lastHeardMilliseconds: now.boot.milliseconds(since: $0.lastHeard),
                         hindrance: $0.hindrance)
                 } : [])
+        let machine = shards[index].machine
+        status.byteCount = machine.memoryByteCount
+        status.lastTerm = shards[index].raft.lastTerm
+        status.requestCount = machine.readCount &+ machine.writeCount
+        status.copiedPercent = copiedPercent(of: status)
+        return status
+    }
+
+    /// A learner gets a snapshot, or else the whole log.
+    private func copiedPercent(of status: GroupStatus) -> Int {
+        guard let learner = status.configuration.learners.first else { return 0 }
+        if let sent = transfers.outgoing.first(where: {
+            $0.group == status.group && $0.member == learner
+        }) {
+            return 100 * sent.acknowledgedByteCount / max(1, sent.snapshot.byteCount)
+        }
+        let match = status.followers.first { $0.member == learner }?.matchIndex ?? .zero
+        return Int(100 * Double(match.rawValue) / Double(max(1, status.lastIndex.rawValue)))
     }
 
     /// Adds what `INFO` and the metrics tell of the replicas and their disk.

@@ -14,8 +14,6 @@ struct RetiredReplica: Sendable {
 }
 
 extension Quarantine {
-    /// For a replica with which nothing was wrong.
-    package static let movedAway = Quarantine(what: "another replica has taken its place")
     /// For a replica that the journal may have held, and has no record of.
     package static let lost = Quarantine(what: "what the journal held of it is lost")
 }
@@ -79,6 +77,9 @@ extension Replicas {
             quarantine: quarantine == .movedAway ? nil : quarantine.description)
         haveQuarantinesChanged = true
         journal.append(.quarantined(group, quarantine))
+        if quarantine == .movedAway {
+            services.outbox.post(.replicaDropped(group, shards[index].replica), to: .home)
+        }
     }
 
     private mutating func endTransfers(
@@ -140,18 +141,18 @@ extension Replicas {
         }
     }
 
-    /// Drops the replicas that the directory has known and doesn't name any more.
-    mutating func dropUnwanted(
-        _ state: DirectoryState, now: Moment, using services: inout LoopServices
+    /// Drops a replica that is no member of its shard any more, unless a leader talks to it: one that goes by an older
+    /// directory may be about to give it a vote.
+    mutating func drop(
+        _ group: GroupID, _ replica: ReplicaID, now: Moment, using services: inout LoopServices
     ) {
-        for index in shards.indices
-        where !shards[index].isRetired && shards[index].machine.kind == .shard {
-            let replica = shards[index].replica
-            guard let record = state.shards[shards[index].group], !record.names(replica),
-                replica.rawValue < state.nextReplica
-            else { continue }
-            services.outbox.log(.info, "replica \(replica) of shard \(record.id) has moved away")
-            retire(index, as: .movedAway, now: now, using: &services)
-        }
+        guard let index = shardIndexes[group], shards[index].replica == replica,
+            !shards[index].isLeader,
+            now.boot
+                >= shards[index].raft.leaderMissedAt.advanced(
+                    milliseconds: closeSilenceMilliseconds)
+        else { return }
+        services.outbox.log(.info, "replica \(replica) of shard \(group) has moved away")
+        retire(index, as: .movedAway, now: now, using: &services)
     }
 }

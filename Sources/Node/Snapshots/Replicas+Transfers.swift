@@ -71,8 +71,9 @@ extension Replicas {
 
     /// Lets time pass: what may be sent grows with it.
     mutating func continueTransfers(now: Moment, using services: inout LoopServices) {
-        transfers.grow(
+        transfers.allowance.grow(
             byteCountPerSecond: services.settings.limits.snapshotTransferByteCount, now: now.boot)
+        transfers.moveAllowance.grow(byteCountPerSecond: transfers.moveByteCount, now: now.boot)
         for dropped in transfers.dropStale(now: now.boot) { abandon(dropped, using: &services) }
         for position in transfers.outgoing.indices { sendChunk(of: position, using: &services) }
         dropStaleCopies(now: now, using: &services)
@@ -84,11 +85,14 @@ extension Replicas {
         let window = SnapshotTransfers.windowCount * services.settings.snapshotChunkByteCount
         guard !transfer.isReading, transfer.sentByteCount < transfer.snapshot.byteCount,
             transfer.sentByteCount - transfer.acknowledgedByteCount < window,
-            transfers.allowance > 0
+            transfers.allowance.byteCount > 0
         else { return }
+        let isPaced = canWait(transfer, using: services)
+        guard !isPaced || transfers.moveAllowance.byteCount > 0 else { return }
         let count = chunkByteCount(
             of: transfer.snapshot, at: transfer.sentByteCount, using: &services)
-        transfers.allowance -= count
+        transfers.allowance.byteCount -= count
+        if isPaced { transfers.moveAllowance.byteCount -= count }
         transfers.outgoing[position].isReading = true
         request(
             .read(
@@ -97,6 +101,21 @@ extension Replicas {
             .sentChunk(
                 transfer.group, transfer.snapshot.metadata.index, transfer.member,
                 offset: transfer.sentByteCount), using: &services)
+    }
+
+    /// Whether a snapshot is for a copy that only moves: the shard has all its voters, and can keep the entries that the
+    /// copy will need afterwards.
+    private func canWait(
+        _ transfer: SnapshotTransfers.Outgoing, using services: borrowing LoopServices
+    ) -> Bool {
+        guard let index = shardIndexes[transfer.group], transfer.group != .directory,
+            !shards[index].raft.configuration.hasVote(transfer.member.replica),
+            shards[index].heldByteCount <= services.settings.limits.entryCacheByteCount
+        else { return false }
+        let now = services.executor.present.boot
+        return shards[index].raft.progress.allSatisfy {
+            $0.isLearner || now.milliseconds(since: $0.lastHeard) <= closeSilenceMilliseconds
+        }
     }
 
     private func chunkByteCount(

@@ -31,6 +31,26 @@ struct SnapshotTransfers {
         var member: Member
     }
 
+    /// What a limit of bytes a second lets through.
+    struct Allowance: Sendable {
+        /// Bytes that may be sent now; a chunk may take it below 0.
+        var byteCount = 0
+        private var lastGrowth: Instant?
+
+        /// How much may be sent at once after a pause: what the limit allows in this time.
+        private static let burstMilliseconds = 100
+
+        /// Adds what the time since the last call allows.
+        mutating func grow(byteCountPerSecond: Int, now: Instant) {
+            let milliseconds =
+                lastGrowth.map { now.milliseconds(since: $0) } ?? Self.burstMilliseconds
+            lastGrowth = now
+            let burst = max(1, byteCountPerSecond * Self.burstMilliseconds / 1000)
+            let growth = byteCountPerSecond * min(milliseconds, Self.burstMilliseconds * 10) / 1000
+            byteCount = min(burst, byteCount + growth)
+        }
+    }
+
     /// A follower that has got a snapshot and needs the entries behind it.
     struct CatchingUp: Sendable {
         var group: GroupID
@@ -65,26 +85,16 @@ struct SnapshotTransfers {
     static let windowCount = 4
     static let staleMilliseconds = 10_000
     static let resendMilliseconds = 1000
-    /// How much may be sent at once after a pause: what the limit allows in this time.
-    private static let burstMilliseconds = 100
 
     var outgoing: [Outgoing] = []
     var waiting: [Waiting] = []
     var catchingUp: [CatchingUp] = []
     var incoming: [Incoming] = []
-    /// Bytes that may be sent now; a chunk may take it below 0.
-    var allowance = 0
-    private var lastGrowth: Instant?
-
-    /// Adds to ``allowance`` what the time since the last call allows.
-    mutating func grow(byteCountPerSecond: Int, now: Instant) {
-        let milliseconds = lastGrowth.map { now.milliseconds(since: $0) } ?? Self.burstMilliseconds
-        lastGrowth = now
-        let burst = max(1, byteCountPerSecond * Self.burstMilliseconds / 1000)
-        let growth =
-            byteCountPerSecond * min(milliseconds, Self.burstMilliseconds * 10) / 1000
-        allowance = min(burst, allowance + growth)
-    }
+    /// For all snapshots, and for those of copies that move.
+    var allowance = Allowance()
+    var moveAllowance = Allowance()
+    /// `cluster.move-rate`, or what `CONFIG SET` has set in its place.
+    var moveByteCount = GrowthSettings().moveByteCount
 
     /// Whether the member, whose log agrees up to `match`, has yet to come to where the leader was.
     func isCatchingUp(_ member: Member, in group: GroupID, at match: LogIndex) -> Bool {

@@ -60,6 +60,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case rewrittenKeyEvicted = "rewritten-key-evicted"
     case followerMemoryIgnored = "follower-memory-ignored"
     case evictedByLeaderAlone = "evicted-by-leader-alone"
+    case liveVoterRetired = "live-voter-retired"
+    case plannerForgetsMoves = "planner-forgets-moves"
+    case zoneIgnored = "zone-ignored"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -70,6 +73,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .protectedKeyEvicted, .rewrittenKeyEvicted, .followerMemoryIgnored,
             .evictedByLeaderAlone,
         ]
+        if [.liveVoterRetired, .plannerForgetsMoves, .zoneIgnored].contains(self) {
+            return SimulationPlan.firstGrowthSeed
+        }
         if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
     }
@@ -142,6 +148,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .rewrittenKeyEvicted: "a key is evicted though it was written after it was chosen"
         case .followerMemoryIgnored: "leaders go by the memory of their own nodes alone"
         case .evictedByLeaderAlone: "followers keep the keys that their leader evicts"
+        case .liveVoterRetired:
+            "a move is taken back by another move, and a node drops a voter for it"
+        case .plannerForgetsMoves: "the planner doesn't count the copies that are on their way"
+        case .zoneIgnored: "copies are placed as if no node had a zone"
         }
     }
 
@@ -212,6 +222,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .rewrittenKeyEvicted: .node(.rewrittenKeyEvicted)
         case .followerMemoryIgnored: .node(.followerMemoryIgnored)
         case .evictedByLeaderAlone: .node(.evictedByLeaderAlone)
+        case .liveVoterRetired: .node(.liveVoterRetired)
+        case .plannerForgetsMoves: .node(.plannerForgetsMoves)
+        case .zoneIgnored: .node(.zoneIgnored)
         }
     }
 

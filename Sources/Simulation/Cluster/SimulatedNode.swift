@@ -33,7 +33,7 @@ struct SimulatedNode {
     var deferred: [WorldEvent] = []
     /// Whether a start is scheduled.
     var isStarting = false
-    /// Whether nothing starts it any more.
+    /// Whether nothing starts it any more, or not yet.
     var isGone = false
     /// Set while the node has lost power in periodic mode and not caught up since: the latest time up to
     /// which everything that it wrote was certainly on disk.

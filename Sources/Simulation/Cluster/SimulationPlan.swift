@@ -75,6 +75,8 @@ package struct SimulationPlan: Sendable {
     package var lossOfMajority: UInt64?
     /// Only in runs that are about eviction.
     package var memory: MemoryPlan?
+    /// Only in runs that are about nodes that join and leave.
+    package var growth: GrowthPlan?
 
     package static let faultCount = 10
     package static let kindCount = 3
@@ -88,6 +90,8 @@ package struct SimulationPlan: Sendable {
     static let messageTroubleDuration: UInt64 = .seconds(14)
     /// From this seed on, runs are about eviction.
     package static let firstEvictionSeed: UInt64 = 2_000_001
+    /// From this seed on, nodes join and leave, and copies move by themselves.
+    package static let firstGrowthSeed: UInt64 = 3_000_001
 
     package var isAboutMessages: Bool {
         (Self.firstMessageSeed..<Self.firstEvictionSeed).contains(seed)
@@ -170,7 +174,42 @@ package struct SimulationPlan: Sendable {
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
         if isAboutMessages { adaptToMessages(&generator) }
-        if seed >= Self.firstEvictionSeed { adaptToEviction(&generator) }
+        if seed >= Self.firstGrowthSeed {
+            adaptToGrowth(&generator)
+        } else if seed >= Self.firstEvictionSeed {
+            adaptToEviction(&generator)
+        }
+    }
+
+    /// A run of a small cluster with more shards, to which machines come later.
+    private mutating func adaptToGrowth(_ generator: inout SeededGenerator) {
+        seedNodeCount = generator.chance(percent: 15) ? 1 : 3
+        nodeCount = generator.number(in: 5...7)
+        replicationFactor = 3
+        shardCount = generator.number(in: 5...9)
+        growth = GrowthPlan(nodeCount: nodeCount, founderCount: seedNodeCount, &generator)
+        driftPartsPerMillion = (0..<nodeCount).map { driftPartsPerMillion[$0 % 3] }
+        wallOffsetMilliseconds = (0..<nodeCount).map { wallOffsetMilliseconds[$0 % 3] }
+        troublesFounding = false
+        lossOfMajority = nil
+        upgrades = []
+        changesMembers = false
+        endsWithSilentLinks = false
+    }
+
+    /// Turns the plan into one of a large cluster to which nothing happens but that one more node joins.
+    mutating func adapt(nodeCount count: Int, shardCount shards: Int) {
+        (nodeCount, seedNodeCount, shardCount) = (count + 1, 3, shards)
+        (loopCount, replicationFactor, durability) = (1, Placement.defaultReplicationFactor, .sync)
+        growth = GrowthPlan(firstNodeCount: count)
+        raft = RaftSettings()
+        weather = Weather()
+        diskSpeed = DiskSpeed(syncMean: .microseconds(300), stallPercent: 0)
+        (segmentByteCount, snapshotLogByteCount, cacheByteCount) = (256 << 10, 1 << 20, 1 << 20)
+        (snapshotChunkByteCount, snapshotSliceByteCount) = (64 << 10, 64 << 10)
+        (applyBatchCommandCount, nanosecondsOfWork, stateCheckMilliseconds) = (8_000, 2, 600_000)
+        driftPartsPerMillion = Array(repeating: 0, count: nodeCount)
+        wallOffsetMilliseconds = Array(repeating: 0, count: nodeCount)
     }
 
     /// A run with little memory and a calm beginning. It has far more data than the others, which goes in larger pieces.
@@ -255,6 +294,7 @@ extension SimulationPlan: CustomStringConvertible {
             + (partitionKinds == PartitionKind.collections ? ", collections" : "")
             + (isAboutMessages ? ", messages" : "")
             + (memory.map { ", \($0)" } ?? "")
+            + (growth.map { ", \($0)" } ?? "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")
             + (upgrades.isEmpty ? "" : ", \(upgrades.count) upgrades")
             + (machineStops.isEmpty ? "" : ", machines are paused")

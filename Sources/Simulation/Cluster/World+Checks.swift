@@ -70,6 +70,10 @@ extension World {
             violate(fault)
         }
         guard shown.role == .leader else { return }
+        // The only voter has sent its first entries to nobody, and needs no other to commit any.
+        if shown.configuration.hasOneMember {
+            promises.appends(shown.group, member, ownIndex: LogIndex(1), term: shown.term)
+        }
         if let fault = promises.leads(
             shown.group, member, term: shown.term, commitIndex: shown.commitIndex)
         {
@@ -187,6 +191,7 @@ extension World {
                 violate(fault)
             }
             if isInDoubt == isDirectoryInDoubt ? state.epoch > directory.epoch : !isInDoubt {
+                checkPlacement(from: directory, to: state)
                 (directory, isDirectoryInDoubt) = (state, isInDoubt)
             }
             if state.isFormed {
@@ -196,7 +201,8 @@ extension World {
         case .quarantines(let replicas): checkDifferences(replicas, life.node)
         case .contradiction(let node, let text):
             violate("node \(node) has broken a rule of Raft: \(text)")
-        case .hostDirectory, .currentReplica, .proposeDirectory, .goOn, .raftDatagram,
+        case .replicaDropped(let group, let replica): checkDrop(of: replica, group, on: life.node)
+        case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory, .goOn, .raftDatagram,
             .changeDirectoryMembers, .transferLeadership,
             .leaderHints, .absentNodes, .cluster, .standing, .continueApplying,
             .continueInBackground, .relayed,
@@ -234,11 +240,12 @@ extension World {
         // In periodic mode shards may have to go on without a lost node.
         guard plan.durability == .sync, report.isSettled,
             let shard = directory.shards[report.group],
-            report.configuration.voters.count < shard.target.count
+            report.configuration.voters.count < shard.replicas.count,
+            report.term >= leaders[report.group]?.term ?? .zero
         else { return nil }
         return
             "shard \(report.group) has the voters \(report.configuration.voters.map(\.replica)), "
-            + "fewer than \(shard.target.count)"
+            + "fewer than \(shard.replicas.count)"
     }
 
     private func divergence(of group: GroupID, on members: [NodeID]) -> String? {

@@ -76,6 +76,8 @@ extension World {
         case .endOfBurst:
             if now >= burstUntil, !isHealed { workload.pace = .steady(meanPause: calmPause) }
         case .install(let node, let level): install(node, level: level)
+        case .growth(let event): perform(event)
+        case .keep(let node): request(.keep(node))
         case .crash, .powerCut, .isolate, .deafen, .split, .hunt, .transfer, .stallDisks,
             .rebootAll, .loseMajority, .damage, .restoreCopy, .stopMachine,
             .powerCutOfVoters:
@@ -106,7 +108,8 @@ extension World {
         case .loseMajority: loseMajority()
         case .damage(let kind, let remaining): damageDisks(kind, remaining: remaining)
         case .restoreCopy(let node, let id, let other): restoreCopy(node, id, cutOff: other)
-        case .restore, .calm, .resume, .speed, .mendDisks, .giveUpCopy, .endOfBurst, .install:
+        case .restore, .calm, .resume, .speed, .mendDisks, .giveUpCopy, .endOfBurst, .install,
+            .growth, .keep:
             preconditionFailure("\(step) is no trouble")
         }
     }

@@ -201,7 +201,7 @@ extension World {
         request(.replace(old, by: spare))
     }
 
-    private func request(_ wish: ClusterWish) {
+    func request(_ wish: ClusterWish) {
         let running = nodes.indices.filter { nodes[$0].process != nil }
         guard !running.isEmpty else { return }
         withHome(life(of: random.choice(of: running))) { core, moment, effects in

@@ -90,9 +90,20 @@ extension World {
         settings.plainDatabaseZero = plan.plainDatabaseZero
         settings.loopCount = plan.loopCount
         settings.minuteMilliseconds = 2_000
+        settings.growth = growthSettings
+        settings.labels = plan.growth?.labels[node] ?? NodeLabels()
+        settings.firstNodeCount = plan.growth?.firstNodeCount ?? 0
+        settings.awayMilliseconds = 1_500
         settings.applyLevel = nodes[node].applyLevel
         settings.fault = bug?.nodeFault
         return settings
+    }
+
+    /// In runs that are not about growth, a node without copies stays a spare.
+    private var growthSettings: GrowthSettings {
+        var settings = GrowthSettings()
+        settings.joinMilliseconds = 3_600_000
+        return plan.growth?.settings ?? settings
     }
 
     private func loopSettings(_ node: Int, _ nodeID: NodeID, _ loop: Int) -> LoopSettings {
@@ -104,6 +115,7 @@ extension World {
         settings.loopCount = plan.loopCount
         settings.durability = plan.durability
         settings.raft = plan.raft
+        settings.growth = growthSettings
         settings.limits.entryCacheByteCount = plan.cacheByteCount
         settings.limits.memoryByteCount = plan.memory?.limitByteCounts[node] ?? 0
         settings.partByteCount = plan.partByteCount

@@ -61,6 +61,7 @@ final class World {
     var memoryBound: MemoryBound?
     var violations: [String] = []
     var marks = Marks()
+    var growthMarks = GrowthMarks()
     /// Stretches of time in which the durability mode allows acknowledged writes to be lost.
     var allowedLosses: [ClosedRange<UInt64>] = []
     /// When all machines of a majority booted with wall clocks that had been stepped.
@@ -125,6 +126,9 @@ final class World {
                     disks: disks))
         }
         for upgrade in plan.upgrades { nodes[upgrade.node].applyLevel = ApplyLevel.first }
+        for late in nodes.indices.dropFirst(plan.seedNodeCount) where plan.growth != nil {
+            nodes[late].isGone = true
+        }
         workload = Workload(
             clientCount: SimulationPlan.clientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
@@ -366,6 +370,9 @@ final class World {
             schedule(.post(life, message, from: .home, to: receiver), after: .microseconds(5))
         case .log(let level, let text): log(level, text, life)
         case .stop(let reason): stop(reason, life)
+        case .end(let text):
+            log(.info, text, life)
+            endAsRemoved(life)
         }
     }
 

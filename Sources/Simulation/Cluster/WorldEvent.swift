@@ -60,6 +60,9 @@ enum FaultStep: Sendable {
     case damage(FaultKind, remaining: Int)
     /// The machine of the node with this id gets an old copy of its disks, and another one is cut off.
     case restoreCopy(Int, NodeID, cutOff: Int)
+    case growth(GrowthPlan.Event)
+    /// The operator takes the removal of a node back.
+    case keep(NodeID)
 }
 
 /// One cut on the path from one host to another.

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-VFWxy+0SiPNyJ5nXjkxaR0cshrOfYnPWTW1qbteHNJ4='; style-src 'sha256-u0c+BcVOuDAVAUR1y+Mwz2Htj1C1f2aFEh45L54VNcY='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-LTVGxfVy82BV709rrzvbb9Z6iAdsQQNkBQqV+K7/4z8='; style-src 'sha256-tBkOffa6p5O5L3LWYmrfA0iIcLT+IahYmYTQ/eML7to='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -66,6 +66,7 @@ th:last-child, td:last-child { padding-right: 0; }
 #nodes th.number { width: auto; white-space: normal; }
 .key { overflow-wrap: anywhere; }
 .chart svg { display: block; width: 100%; height: 80px; border: solid var(--line); border-width: 1px 0; }
+progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--accent); }
 .axis { display: flex; justify-content: space-between; font-size: 12px; }
 @media (max-width: 800px) {
   body { padding: 12px; }
@@ -87,6 +88,7 @@ th:last-child, td:last-child { padding-right: 0; }
   <section id="requests"></section>
   <section id="writes"></section>
   <section id="nodes" class="full"></section>
+  <section id="moves" class="full" hidden></section>
   <section id="shards"></section>
   <div class="stack">
     <section id="past"></section>
@@ -244,7 +246,8 @@ function showNodes() {
     const disk = { full: "disk is full", hung: "disk hangs" }[node.disk];
     const { requests, long, free, hits, misses, evictions } = node.activity ?? {};
     return [
-      node.id === topology.node ? make("span", "", nodeName(node.id)) : consoleOf(node),
+      make("span", "", node.id === topology.node ? nodeName(node.id) : consoleOf(node),
+           node.zone ? make("span", "faint", ` ${node.zone}`) : null),
       make("span", disk ? "critical" : color, disk ?? state),
       format(topology.shards.filter(shard => shard.leader === node.id).length), format(copies.length),
       requests === undefined ? "–" : format(requests), long ? duration(long) : "–",
@@ -269,6 +272,17 @@ function memory({ memory }) {
   const share = Math.min(memory.used, memory.limit - (memory.obtainable ?? 0)) / memory.limit;
   return make("span", share >= 1 ? "critical" : share >= 0.9 ? "warning" : "",
               `${size(memory.used)} of ${size(memory.limit)}`);
+}
+
+function showMoves() {
+  document.getElementById("moves").hidden = !topology.moving?.copies.length;
+  show("moves", topology.moving?.copies ?? [], copies => [
+    make("h2", "", "Copies on their way"),
+    table([["Shard", "number"], ["From", "name"], ["To", "name"], ["Size", "number"], ["Copied", ""]],
+          copies.map(({ shard, from, to, bytes, percent }) => [
+            format(shard), from ? nodeName(from) : "–", nodeName(to), size(bytes),
+            make("span", "", Object.assign(make("progress"), { max: 100, value: percent }), `${percent} %`)])),
+  ]);
 }
 
 function showShards() {
@@ -449,6 +463,7 @@ async function refresh() {
   if (topology) showHealth();
   if (topology && recent) {
     showNodes();
+    showMoves();
     showShards();
     showBusyKeys();
     showHistory();

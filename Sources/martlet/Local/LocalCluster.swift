@@ -241,7 +241,7 @@ struct LocalCluster {
         }
     }
 
-    /// Whether a node's process has ended because another one has taken its place.
+    /// Whether a node's process has ended because it was removed, or another one has taken its place.
     private func wasRemoved(_ number: Int) -> Bool {
         logTail(number).firstRange(of: StopReason.removalPhrase) != nil
     }

@@ -129,8 +129,8 @@ struct LocalCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Start a further node, which joins the cluster.",
             discussion: """
-                It has no shards until it takes another node's place: martlet cluster replace node-1 node-4 \
-                --connect 127.0.0.1:7081
+                After a minute it takes its share of the copies. To let a node go again: martlet cluster remove node-4 \
+                --connect 127.0.0.1:7080
                 """)
         @OptionGroup var folder: FolderOptions
         func run() throws { try folder.change { cluster in try cluster.add(1) } }

@@ -21,6 +21,9 @@ extension NodeConfiguration {
         seeds = settings.seeds
         shardCount = settings.shardCount
         replicaCount = settings.replicaCount
+        labels = settings.labels
+        growth = settings.growth
+        leavesOnStop = settings.leavesOnStop
         loopCount = settings.loopCount
         durability = settings.durability
         segmentByteCount = settings.segmentByteCount

@@ -11,7 +11,7 @@ extension StatusReport {
                 formed: status.isFormed, obstacle: status.obstacle, remedy: status.remedy,
                 founders: status.founderCount, replicas: status.replicationFactor,
                 database0: status.plainDatabaseZero.kindName, maxmemory: status.maxMemory,
-                level: Int(status.level)),
+                level: Int(status.level), balance: status.isBalancing ? nil : false),
             warnings: status.warnings,
             nodes: status.nodes.map { node in
                 Node(
@@ -27,7 +27,10 @@ extension StatusReport {
                             used: use.usedByteCount,
                             limit: use.limitByteCount > 0 ? use.limitByteCount : nil,
                             obtainable: use.limitByteCount > 0 ? use.obtainableByteCount : nil)
-                    }, level: node.level.map { Int($0) })
+                    }, level: node.level.map { Int($0) },
+                    zone: node.labels.zone.isEmpty ? nil : node.labels.zone,
+                    weight: node.labels.weight == 1 ? nil : node.labels.weight,
+                    lostIn: node.secondsUntilLost, obstacle: node.obstacle)
             },
             directory: status.directory.map(Shard.init), shards: status.shards.map(Shard.init),
             quarantined: status.quarantines.isEmpty
@@ -50,8 +53,11 @@ extension StatusReport {
                 : status.departures.map {
                     Departure(
                         node: $0.node.description, successor: $0.successor?.description,
-                        replicas: $0.replicaCount)
+                        replicas: $0.replicaCount, orderly: $0.isOrderly ? true : nil,
+                        voter: $0.isVoter ? true : nil, obstacle: $0.obstacle,
+                        lingers: $0.lingeringSeconds > 0 ? $0.lingeringSeconds : nil)
                 },
+            moving: status.movement.map(Movement.init),
             behind: status.behind.isEmpty
                 ? nil
                 : status.behind.map { Behind(shard: $0.group.rawValue, entries: $0.entryCount) },
@@ -61,6 +67,18 @@ extension StatusReport {
             stopping: status.isStopping ? true : nil)
         let found = findProblems()
         problems = found.isEmpty ? nil : found
+    }
+}
+
+extension StatusReport.Movement {
+    init(_ movement: ClusterStatus.Movement) {
+        self.init(
+            copies: movement.moves.map {
+                StatusReport.Move(
+                    shard: $0.shard.rawValue, from: $0.from?.description, to: $0.to.description,
+                    bytes: $0.byteCount, percent: $0.percent)
+            }, waiting: movement.waitingCount, bytes: movement.byteCount, seconds: movement.seconds,
+            delay: movement.delay)
     }
 }
 
@@ -112,6 +130,6 @@ extension StatusReport.Shard {
                     replica: replica.member.replica.rawValue,
                     role: replica.isVoter ? "voter" : "learner", match: replica.match?.rawValue,
                     lag: replica.lag, silent: replica.silentMilliseconds)
-            }, level: Int(shard.level))
+            }, level: Int(shard.level), bytes: shard.byteCount)
     }
 }

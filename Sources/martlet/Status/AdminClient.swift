@@ -64,6 +64,13 @@ struct AdminClient: Sendable {
         try await post(departure, to: "/departures")
     }
 
+    /// Asks for a node to be emptied, or to stay after all.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func request(_ removal: RemovalRequest) async throws {
+        try await post(removal, to: "/removals")
+    }
+
     /// Has the cluster go on without nodes that are gone for good.
     ///
     /// - Throws: ``CommandFailure`` with the reason when it is refused.

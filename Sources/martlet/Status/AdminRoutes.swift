@@ -21,7 +21,7 @@ protocol StatusSource: Sendable {
 struct DepartureRequest: Codable, Sendable {
     /// The node that is to leave: sixteen hexadecimal digits.
     var node: String
-    /// Who takes its place; absent to forget a node that has no shards.
+    /// Who takes its place; absent to forget the node.
     var successor: String?
 
     /// `nil` when an id is malformed.
@@ -29,6 +29,19 @@ struct DepartureRequest: Codable, Sendable {
         guard let node = NodeID(hexadecimal: node) else { return nil }
         guard let successor else { return .forget(node) }
         return NodeID(hexadecimal: successor).map { .replace(node, by: $0) }
+    }
+}
+
+/// What `POST /removals` takes.
+struct RemovalRequest: Codable, Sendable {
+    /// The node that is to be emptied and to leave: sixteen hexadecimal digits.
+    var node: String
+    /// Whether it is to stay after all.
+    var cancel: Bool?
+
+    /// `nil` when the id is malformed.
+    var wish: ClusterWish? {
+        NodeID(hexadecimal: node).map { cancel == true ? .keep($0) : .remove($0) }
     }
 }
 
@@ -67,7 +80,7 @@ struct AdminRoutes: Sendable {
     private static let reading = ["GET", "HEAD"]
     private static let methods = [
         "livez": reading, "readyz": reading, "metrics": reading, "topology": reading,
-        "departures": ["POST"], "recoveries": ["POST"], "history": reading,
+        "departures": ["POST"], "removals": ["POST"], "recoveries": ["POST"], "history": reading,
         // The console.
         "": reading,
     ]
@@ -114,6 +127,11 @@ struct AdminRoutes: Sendable {
                 return HTTPResponse(
                     .ok, contentType: "text/html; charset=utf-8",
                     securityPolicy: ConsolePage.securityPolicy, body: Array(ConsolePage.text.utf8))
+            case "removals":
+                try names.check(request)
+                return try await change(
+                    request, RemovalRequest.self, \.wish,
+                    expected: "{\"node\": ID, \"cancel\": false}")
             case "recoveries":
                 try names.check(request)
                 return try await change(

@@ -8,7 +8,8 @@ struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Ask a running cluster, and change its nodes.",
         subcommands: [
-            ClusterStatusCommand.self, ClusterReplaceCommand.self, ClusterForgetCommand.self,
+            ClusterStatusCommand.self, ClusterRemoveCommand.self, ClusterReplaceCommand.self,
+            ClusterForgetCommand.self,
             ClusterRecoverCommand.self,
         ])
 }

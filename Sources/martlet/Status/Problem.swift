@@ -50,6 +50,7 @@ extension StatusReport {
         let groups = [
             obstacleProblems, isStarting ? [] : shardProblems, diskProblems, haltProblems,
             isStarting ? [] : silenceProblems, releaseProblems, warningProblems, copyProblems,
+            departureProblems, moveProblems,
         ]
         return groups.flatMap { $0 }.enumerated().sorted {
             ($0.element.severity, $0.offset) < ($1.element.severity, $1.offset)
@@ -141,14 +142,14 @@ extension StatusReport {
     /// Nodes as a person knows them.
     static func list(_ nodes: [Node]) -> String { nodes.map(\.shownName).joined(separator: ", ") }
 
-    private func shownName(_ id: String) -> String {
+    func shownName(_ id: String) -> String {
         nodes.first { $0.id == id }?.shownName ?? id
     }
 
     // MARK: Nodes
 
     /// What a command takes for a node: its name, or its id where another node has the same name.
-    private func commandName(of node: Node) -> String {
+    func commandName(of node: Node) -> String {
         guard let name = node.name, nodes.count(where: { $0.name == name }) == 1 else {
             return node.id
         }
@@ -175,7 +176,7 @@ extension StatusReport {
             }
             let departure = (leaving ?? []).first { $0.node == lost.id }
             let spare = departure?.successor == nil ? spares.popFirst() : nil
-            if departure != nil, departure?.successor == nil {
+            if let departure, departure.successor == nil, departure.orderly != true {
                 return Problem(
                     severity: .warning,
                     what: "\(lost.shownName) was given up, and some data has a copy less"
@@ -191,10 +192,28 @@ extension StatusReport {
                 what: "\(lost.shownName) \(lost.state == "left" ? "is stopped" : "doesn't answer")"
                     + (isLastToSpare ? ": if one more node is lost, keys can't be used" : ""),
                 advice: successor.map { "Wait: \(shownName($0)) is taking its place." }
+                    ?? absenceAdvice(lost, departure)
                     ?? "Start it again, or mend the network to it. If it is lost for good, let a new node take "
                     + "its place: martlet cluster replace \(commandName(of: lost)) \(spare.map(commandName) ?? "NEW-ID")"
             )
         }
+    }
+
+    /// What happens to the copies of a node that doesn't answer; `nil` where no other node can get them.
+    private func absenceAdvice(_ lost: Node, _ departure: Departure?) -> String? {
+        if departure != nil { return "Wait: it is being removed, and other nodes get its copies." }
+        let copyCount = shards.map { $0.replicas.count { $0.role == "voter" } }.max() ?? 0
+        // A new node without data is meant to take its place.
+        guard let seconds = lost.lostIn,
+            nodes.count(where: { $0.isAlive && hasReplica($0.id) }) >= copyCount
+        else { return nil }
+        guard seconds > 0 else {
+            return lost.obstacle == nil
+                ? "Other nodes get its copies now. It gets a share again if it comes back." : nil
+        }
+        return
+            "Start it again, or mend the network to it. Else other nodes get its copies in \(Self.span(seconds)); or at "
+            + "once, and for good: martlet cluster remove \(commandName(of: lost))"
     }
 
     private var releaseProblems: [Problem] {
@@ -268,7 +287,8 @@ extension StatusReport {
 
     private var memoryAdvice: String {
         "Delete keys or let them expire. A cache can have keys evicted (docs/eviction.md): first give databases with jobs "
-            + "noeviction. Streams and locks never go. Or allow the data more memory, if the machine has it: "
+            + "noeviction. Streams and locks never go. More servers help where keys are spread over shards (docs/growing.md). "
+            + "Or allow the data more memory, if the machine has it: "
             + (cluster.maxmemory == nil
                 ? "with limits.max-memory in the node's settings, and a restart; or at once and for all nodes with "
                     + "CONFIG SET maxmemory."
@@ -306,25 +326,6 @@ extension StatusReport {
                     "Wait, and stop no other node until then. If it happens again, test the memory and the "
                     + "disk of that machine.")
         }
-        let leaving = (leaving ?? []).map { departure in
-            if departure.successor == nil, departure.replicas > 0,
-                let back = nodes.first(where: { $0.id == departure.node && $0.isAlive })
-            {
-                return Problem(
-                    severity: .warning,
-                    what: "\(back.shownName) was given up, and runs again with its old data folder",
-                    advice:
-                        "Stop it. Start an empty server, and let that take its place: martlet cluster "
-                        + "replace \(commandName(of: back)) NEW-ID")
-            }
-            let successor = departure.successor.map { ", and \(shownName($0)) takes its place" }
-            return Problem(
-                severity: .note,
-                what: "\(shownName(departure.node)) leaves the cluster\(successor ?? ""): "
-                    + (departure.replicas > 0 || !hasVote(departure.node)
-                        ? "\(departure.replicas) copies are still to go"
-                        : "it stays until another node can take its vote on the directory"))
-        }
         let late = nodes.filter(\.isAlive).compactMap { node -> Problem? in
             let lag = shards.compactMap { shard in
                 shard.replicas.first { $0.node == node.id }?.lag
@@ -335,11 +336,7 @@ extension StatusReport {
                 what: "\(node.shownName) catches up with the others: it lacks \(lag) entries",
                 advice: "Wait. If it doesn't get less, its disk, processor or network is too slow.")
         }
-        return damaged + leaving + late
-    }
-
-    private func hasVote(_ node: String) -> Bool {
-        nodes.contains { $0.id == node && $0.role == "voter" }
+        return damaged + late
     }
 
     private static let lagLimit: UInt64 = 10_000

@@ -24,6 +24,8 @@ struct StatusReport: Codable, Equatable, Sendable {
         var maxmemory: Int?
         /// What all nodes understand, by number (docs/upgrades.md); absent from the first release, as are the other levels.
         var level: Int?
+        /// False where nothing moves by itself (cluster.balance); else absent.
+        var balance: Bool?
     }
 
     struct Node: Codable, Equatable, Sendable {
@@ -45,6 +47,13 @@ struct StatusReport: Codable, Equatable, Sendable {
         var memory: Memory?
         /// The highest level that its release and that of the answering node know; absent while that is unknown.
         var level: Int?
+        /// `node.zone` and `node.weight`; absent where they aren't set.
+        var zone: String?
+        var weight: Int?
+        /// Seconds until others get its copies, while it doesn't answer or its disk doesn't work; else absent.
+        var lostIn: Int?
+        /// Why it keeps its copies though that time is over, or gets none; else absent.
+        var obstacle: String?
     }
 
     /// Bytes that a node's data takes in memory, and those that it may take; no limit is absent.
@@ -98,6 +107,8 @@ struct StatusReport: Codable, Equatable, Sendable {
         var keys: Int
         var replicas: [Replica]
         var level: Int?
+        /// What one copy takes in memory; absent from earlier releases.
+        var bytes: Int?
     }
 
     /// A replica that its node must not use, and that is copied again from the other nodes.
@@ -162,10 +173,39 @@ struct StatusReport: Codable, Equatable, Sendable {
     /// A node that is leaving the cluster.
     struct Departure: Codable, Equatable, Sendable {
         var node: String
-        /// Who takes its place; absent for one that is only forgotten.
+        /// Who takes its place; absent where any other nodes do.
         var successor: String?
         /// Replicas of shards that it still has.
         var replicas: Int
+        /// Whether `martlet cluster remove` empties it, and whether it still votes on the directory; else absent.
+        var orderly: Bool?
+        var voter: Bool?
+        /// What keeps its copies from moving; absent when nothing does.
+        var obstacle: String?
+        /// Seconds for which it stays to send clients to the new leaders; absent for none.
+        var lingers: Int?
+    }
+
+    /// A copy of a shard that is on its way to a node.
+    struct Move: Codable, Equatable, Sendable {
+        var shard: UInt32
+        /// Absent where the shard gets one copy more.
+        var from: String?
+        var to: String
+        /// What the copy takes in memory, and how much of it has come.
+        var bytes: Int
+        var percent: Int
+    }
+
+    struct Movement: Codable, Equatable, Sendable {
+        var copies: [Move]
+        /// How many will begin later; 1000 at most.
+        var waiting: Int
+        /// What is still to be copied of both, and about how long that takes.
+        var bytes: Int
+        var seconds: Int
+        /// Why none is on its way; absent while one is.
+        var delay: String?
     }
 
     /// The node that answered.
@@ -176,10 +216,11 @@ struct StatusReport: Codable, Equatable, Sendable {
     /// Group 0; absent until this node knows of it.
     var directory: Shard?
     var shards: [Shard]
-    /// Absent when there are none; so are ``halted``, ``leaving`` and ``behind``.
+    /// Absent when there are none; so are ``halted``, ``leaving``, ``moving`` and ``behind``.
     var quarantined: [Quarantined]?
     var halted: [Halted]?
     var leaving: [Departure]?
+    var moving: Movement?
     var behind: [Behind]?
     /// The 20 streams whose consumers have most to do, and the 20 held locks that most requests wait for, the worst first;
     /// absent when there are none.
@@ -242,6 +283,12 @@ struct StatusReport: Codable, Equatable, Sendable {
                 return
                     "this node takes the place of \(old.label), and lacks \(departure.replicas) of its replicas"
             }
+        }
+        // It gets the copies by itself once the other one has been away long enough, one after the other.
+        let own = nodes.first { $0.id == node }
+        if let former = lost.first(where: { $0.peer == own?.peer }), hasReplica(node) {
+            return
+                "this node has come in the place of \(former.label), which still has copies that are missing"
         }
         guard let old = lost.first, !hasReplica(node) else { return nil }
         return "this node has no data, and \(old.label) doesn't answer; if that is lost for good: "

@@ -16,8 +16,23 @@ struct StatusTable {
 
     var text: String {
         ([header] + (report.problems ?? []).flatMap(lines) + passed
-            + report.missing.map { "NOT READY: \($0)" } + ["", nodes, "", shards] + busyKeys)
+            + report.missing.map { "NOT READY: \($0)" } + ["", nodes] + moves + ["", shards]
+            + busyKeys)
             .joined(separator: "\n")
+    }
+
+    /// The copies that are on their way.
+    private var moves: [String] {
+        guard let copies = report.moving?.copies, !copies.isEmpty else { return [] }
+        var table = TextTable(["MOVING", "FROM", "TO", "SIZE", "COPIED"])
+        for copy in copies {
+            table.add([
+                "shard \(copy.shard)", copy.from.map(name) ?? "-", name(copy.to),
+                sizeText(copy.bytes),
+                "\(copy.percent) %",
+            ])
+        }
+        return ["", table.text]
     }
 
     /// The streams whose consumers have something to do, and the locks that somebody waits for.
@@ -73,25 +88,30 @@ struct StatusTable {
             + "\(report.shards.count) shards × \(cluster.replicas) replicas, epoch \(cluster.epoch)"
             + (cluster.level.map { ", level \($0)" } ?? "")
             + (mayRise ? " (rises unless hold-level is on)" : "")
+            + (cluster.balance == false ? ", balancing is off" : "")
             + (cluster.database0.map { ", plain database 0 is \($0)" } ?? "")
             + "; answered by \(name(report.node))"
     }
 
     private var nodes: String {
-        var table = TextTable([
-            "NODE", "STATE", "DISK", "DIRECTORY", "CLUSTER", "PEER", "ADMIN", "LEADS", "REPLICAS",
-            "LEVEL",
-        ])
+        let hasLabels = report.nodes.contains { $0.zone != nil || $0.weight != nil }
+        var table = TextTable(
+            [
+                "NODE", "STATE", "DISK", "DIRECTORY", "CLUSTER", "PEER", "ADMIN", "LEADS",
+                "REPLICAS",
+                "LEVEL",
+            ] + (hasLabels ? ["ZONE", "WEIGHT"] : []))
         for node in report.nodes {
             let leads = report.shards.count { $0.leader == node.id }
             let replicas = report.shards.count { shard in
                 shard.replicas.contains { $0.node == node.id }
             }
-            table.add([
-                name(node.id), node.state, node.disk, node.role, node.cluster, node.peer,
-                node.admin,
-                "\(leads)", "\(replicas)", node.level.map { "\($0)" } ?? "-",
-            ])
+            table.add(
+                [
+                    name(node.id), node.state, node.disk, node.role, node.cluster, node.peer,
+                    node.admin,
+                    "\(leads)", "\(replicas)", node.level.map { "\($0)" } ?? "-",
+                ] + (hasLabels ? [node.zone ?? "-", "\(node.weight ?? 1)"] : []))
         }
         return table.text
     }

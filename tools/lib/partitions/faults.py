@@ -14,6 +14,8 @@ class Fault:
     lane = "cuts"
     says = ""
     least_nodes = 2
+    # Whether it needs a Martlet cluster with fewer copies than nodes. Such a fault strikes only when it is named.
+    moves_copies = False
 
     def __init__(self, nodes, random):
         self.nodes = nodes
@@ -339,8 +341,22 @@ class FullDisk(Repeated):
         world.host(self.node).disk.free()
 
 
+class Remove(Repeated):
+    lane = "members"
+    says = "The node is removed from the cluster. Then it joins again with an empty disk, and takes its share."
+    least_nodes = 4
+    moves_copies = True
+
+    def begin(self, world):
+        self.is_asked = False
+        super().begin(world)
+
+    def strike(self, world):
+        self.is_asked = self.is_asked or world.target.remove(self.node)
+
+
 FAULTS = {
     "isolate": Isolate, "halves": Halves, "one-way": OneWay, "bridge": Bridge, "ring": Ring, "alone": Alone,
     "one-link": OneLink, "no-clients": NoClients, "loss": Loss, "disorder": Disorder, "delay": Delay,
     "slow-link": SlowLink, "resets": Resets, "kill": Kill, "pause": Pause, "restart": Restart, "power-cut": PowerCut,
-    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk}
+    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove}

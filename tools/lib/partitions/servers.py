@@ -1,6 +1,7 @@
 """What runs on the hosts: Martlet, or Redis Cluster. Each host has a disk of its own, which can lose its power."""
 import contextlib
 import http.client
+import json
 import os
 import pathlib
 import re
@@ -62,6 +63,11 @@ class Host:
             end_process(process)
         self.processes = []
 
+    def was_removed(self):
+        """Whether the last thing that its server said is that it is no member of the cluster any more."""
+        lines = (self.path / f"{self.commands[0][0]}.log").read_bytes()[-4096:].splitlines()
+        return any(b"was removed from the cluster" in line for line in lines[-5:])
+
     def set_clock(self, seconds):
         """Lets the time of day on this host be wrong by some seconds."""
         with open(self.clock, "r+b" if self.clock.exists() else "wb") as file:
@@ -81,15 +87,18 @@ def compiler():
 
 
 class Martlet:
-    """A Martlet cluster with a replica of each shard on each node."""
+    """A Martlet cluster with a replica of each shard on each node; with three of each if copies are to move."""
     name, title = "martlet", "Martlet"
     kinds = None
     has_plain_port = True
     # Whether a node that reaches no majority stops to lead.
     needs_majority = True
 
-    def __init__(self, hosts, durability):
+    def __init__(self, hosts, durability, moves_copies=False):
         self.hosts = hosts
+        # Short waits, so that copies move within a run: also those of a node that another fault keeps away.
+        copies = ["--cluster.replicas", 3, "--cluster.join-delay", "1s", "--cluster.leave-delay", "1s",
+                  "--cluster.replace-after", "5s", "--cluster.balance-period", "10s"]
         seeds = ",".join(f"{address_of(host.number)}:{PEER_PORT}" for host in hosts)
         for host in hosts:
             address = address_of(host.number)
@@ -98,7 +107,7 @@ class Martlet:
                 "--listen.cluster", f"{address}:{CLUSTER_PORT}", "--listen.plain", f"{address}:{PLAIN_PORT}",
                 "--listen.peer", f"{address}:{PEER_PORT}", "--listen.admin", f"127.0.0.1:{ADMIN_PORT}",
                 "--cluster.secret", "0123456789abcdef", "--cluster.seeds", seeds,
-                "--cluster.replicas", min(len(hosts), 7), "--durability", durability,
+                *(copies if moves_copies else ["--cluster.replicas", min(len(hosts), 7)]), "--durability", durability,
                 # So small that old files are used again, and snapshots taken, within a minute.
                 "--journal.segment-size", "1mb", "--journal.snapshot-after", "1mb"])]
 
@@ -109,7 +118,20 @@ class Martlet:
         """The nodes find each other by themselves."""
 
     def is_well(self):
-        return all(inside(host.number, ask, "/readyz")[0] == 200 for host in self.hosts)
+        if not all(inside(host.number, ask, "/readyz")[0] == 200 for host in self.hosts):
+            return False
+        status, body = inside(1, ask, "/topology")
+        return status == 200 and not {"leaving", "moving"} & set(json.loads(body))
+
+    @staticmethod
+    def remove(number):
+        """Has a node ask for its own removal; whether the cluster has taken that."""
+        status, body = inside(number, ask, "/topology")
+        if status != 200:
+            return False
+        report = json.loads(body)
+        inside(number, lambda: ask("/removals", body=json.dumps({"node": report["node"]})))
+        return any(leaving["node"] == report["node"] for leaving in report.get("leaving", []))
 
     @staticmethod
     def state(host):
@@ -121,11 +143,11 @@ class Martlet:
         return sorted({int(shard) for shard in LED.findall(body)} - {0})
 
 
-def ask(path, timeout=0.5):
+def ask(path, timeout=0.5, body=None):
     """(status, body) of the admin listener of the host that this thread is on; status 0 without an answer."""
     connection = http.client.HTTPConnection("127.0.0.1", ADMIN_PORT, timeout=timeout)
     try:
-        connection.request("GET", path)
+        connection.request("POST" if body else "GET", path, body, {"Content-Type": "application/json"})
         answer = connection.getresponse()
         return answer.status, answer.read()
     except (http.client.HTTPException, OSError):

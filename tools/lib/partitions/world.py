@@ -1,6 +1,7 @@
 """A run: hosts, servers, the workload, faults that come and go, and what is seen of it all."""
 import contextlib
 import json
+import shutil
 import subprocess
 import threading
 import time
@@ -10,6 +11,7 @@ import disks
 from harness import MARTLET, end_process, folder, wait_until
 from partitions import network, schedule
 from partitions.answers import Answers
+from partitions.faults import FAULTS
 from partitions.servers import CLUSTER_PORT, PLAIN_PORT, TARGETS, WELL_SECONDS, Host, clock_library, compiler
 
 SAMPLE_SECONDS = 0.1
@@ -38,6 +40,8 @@ class World:
         # or None), (begin, end, Planned), (time, whether a majority could talk), and (time, node, exit status).
         self.samples, self.faults, self.talks, self.ends = [], [], [], []
         self.active = []
+        # The nodes that have left the cluster and were started empty, in their order.
+        self.renewed = []
         self.is_over = threading.Event()
 
     def host(self, number):
@@ -77,7 +81,11 @@ class World:
         for host in self.hosts:
             statuses = host.ended()
             if statuses and not any(host.number in entry.fault.down() for entry in self.active):
-                self.ends += [(time.monotonic(), host.number, status) for status in statuses]
+                if min(statuses) >= 0 and host.was_removed():
+                    self.renewed.append(host.number)
+                    shutil.rmtree(host.disk.point / "data")
+                else:
+                    self.ends += [(time.monotonic(), host.number, status) for status in statuses]
                 host.stop()
                 time.sleep(RESTART_SECONDS)
                 host.start()
@@ -112,7 +120,7 @@ class World:
 
 
 @contextlib.contextmanager
-def world(path, count, target, durability):
+def world(path, count, target, durability, **options):
     """A cluster that runs, in a network that this process moves into."""
     containers.isolate()
     net = network.Network(count)
@@ -123,7 +131,7 @@ def world(path, count, target, durability):
     with containers.in_memory(images), disks.disks(images, points, DISK_MEGABYTES) as made:
         library = clock_library(path)
         hosts = [Host(number, disk, path, library) for number, disk in enumerate(made, 1)]
-        result = World(TARGETS[target](hosts, durability), hosts, net)
+        result = World(TARGETS[target](hosts, durability, **options), hosts, net)
         try:
             for host in hosts:
                 host.start()
@@ -187,7 +195,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
 
     The nodes' logs and the whole history stay in the folder `keep`, if there is one. `lengths` are those of `schedule.plan`.
     """
-    with contextlib.nullcontext(keep) if keep else folder() as path, world(path, count, target, durability) as made:
+    options = {"moves_copies": True} if any(FAULTS[name].moves_copies for name in faults) else {}
+    with contextlib.nullcontext(keep) if keep else folder() as path, world(path, count, target, durability, **options) as made:
         planned = schedule.plan(seed, seconds, count, faults, **lengths)
         workload = Workload(made.target, seed, path, kinds, only_cluster)
         try:
@@ -197,6 +206,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
             made.heal()
             made.wait_well()
             made.end = time.monotonic()
+            if options:
+                tell(f"{len(made.renewed)} nodes have left and joined again")
             tell("all faults are over and the cluster is well: every key is read once more")
             outcome = workload.settle(seconds)
             made.revive()   # notes who has ended meanwhile

@@ -1,0 +1,43 @@
+import Primitives
+import Topology
+
+/// What a node remembers to plan moves by. Every node does, since any may lead the directory next.
+struct GrowthWatch: Sendable {
+    /// For how long a node has been as it is. Only time in which the directory had a leader counts: a node that is cut off
+    /// itself learns nothing of the others.
+    struct Node: Sendable {
+        /// `nil` while it answers.
+        var awayMilliseconds: Int?
+        /// `nil` while its disk works.
+        var hinderedMilliseconds: Int?
+        /// Since it was away or hindered.
+        var wellMilliseconds = 0
+        /// When it last led a shard, or may have.
+        var ledAt: Instant?
+
+        /// For how long it has been of no use; `nil` while it is.
+        var troubleMilliseconds: Int? {
+            [awayMilliseconds, hinderedMilliseconds].compactMap { $0 }.max()
+        }
+
+        mutating func add(milliseconds: Int, isAway: Bool, isHindered: Bool) {
+            awayMilliseconds = isAway ? (awayMilliseconds ?? 0) + milliseconds : nil
+            hinderedMilliseconds = isHindered ? (hinderedMilliseconds ?? 0) + milliseconds : nil
+            wellMilliseconds = isAway || isHindered ? 0 : wellMilliseconds + milliseconds
+        }
+    }
+
+    var nodes = SortedMap<NodeID, Node>()
+    /// When each replica that has moved in the last period was last seen on its way.
+    var arrivals = SortedMap<ReplicaID, Instant>()
+    var loads = ShardLoads()
+    var periodBeganAt: Instant
+    var lookedAt: Instant
+    /// Whether the last directory that had this node had it emptied by `martlet cluster remove`.
+    var leavesInOrder = false
+
+    init(now: Instant) {
+        periodBeganAt = now
+        lookedAt = now
+    }
+}

@@ -1,0 +1,177 @@
+import Consensus
+import Gossip
+import Primitives
+import Topology
+
+/// Gathers the facts that ``Balance`` plans by, and proposes its moves (docs/decisions/0051).
+extension HomeCore {
+    var growthSettings: GrowthSettings { settings.growth.overridden(by: directory.parameters) }
+
+    // MARK: Any node
+
+    /// Looks at the nodes and the shards, once a second.
+    mutating func watchGrowth(now: Instant, into effects: inout [HomeEffect]) {
+        let elapsed = now.milliseconds(since: growth.lookedAt)
+        guard elapsed >= settings.reportMilliseconds, directory.isFormed else { return }
+        growth.lookedAt = now
+        // More than that, this process itself stood still.
+        watchNodes(milliseconds: min(elapsed, 2 * settings.reportMilliseconds), now: now)
+        watchShards(now: now)
+        if directory.level >= ApplyLevel.growth, let own = directory.nodes[nodeID],
+            own.labels != settings.labels
+        {
+            _ = submit(.describeNode(nodeID, settings.labels), into: &effects)
+        }
+        if growth.leavesInOrder, drain == nil {
+            spreadLeaderships(among: directory.staying(without: nodeID), into: &effects)
+        }
+    }
+
+    private mutating func watchNodes(milliseconds: Int, now: Instant) {
+        let members = directory.nodes
+        growth.nodes.removeAll { node, _ in members[node] == nil }
+        guard let report = leaderReports[.directory], isFresh(report, now) else { return }
+        var isHeard = SortedMap<NodeID, Bool>()
+        isHeard[report.leader] = true
+        for follower in report.status.followers
+        where follower.lastHeardMilliseconds < settings.awayMilliseconds {
+            // A new leader counts all as heard.
+            let node = follower.member.node
+            if follower.matchIndex > .zero || healthByGossip(of: node) == .alive {
+                isHeard[node] = true
+            }
+        }
+        // What a node led before this one looked is unknown.
+        let ledAt = growth.nodes.isEmpty ? now : nil
+        let hindrances = hindrances(now: now)
+        for node in members.keys {
+            growth.nodes[node, default: GrowthWatch.Node(ledAt: ledAt)].add(
+                milliseconds: milliseconds, isAway: isHeard[node] == nil,
+                isHindered: hindrances[node] != nil)
+        }
+    }
+
+    private mutating func watchShards(now: Instant) {
+        let period = settings.growth.periodMilliseconds
+        for (group, report) in leaderReports where group != .directory && isFresh(report, now) {
+            growth.nodes[report.leader]?.ledAt = now
+        }
+        growth.arrivals.removeAll { _, at in now.milliseconds(since: at) >= period }
+        for shard in directory.shards.values {
+            for member in shard.coming { growth.arrivals[member.replica] = now }
+        }
+        let elapsed = now.milliseconds(since: growth.periodBeganAt)
+        guard elapsed >= period else { return }
+        growth.loads.endPeriod(milliseconds: elapsed, shards: directory.shards.keys)
+        growth.periodBeganAt = now
+    }
+
+    // MARK: Facts
+
+    /// All that is to move, as far as this node knows.
+    func balancePlan(now: Instant) -> BalancePlan {
+        var facts = BalanceFacts()
+        let growthSettings = growthSettings
+        facts.isBalancing = growthSettings.isBalancing
+        facts.leastByteCount = settings.leastShardByteCount
+        facts.resting = growth.arrivals.keys
+        if settings.fault == .plannerForgetsMoves { facts.fault = .forgetsMoves }
+        if settings.fault == .zoneIgnored { facts.fault = .ignoresZones }
+        for node in directory.nodes.keys {
+            let trouble = growth.nodes[node]?.troubleMilliseconds ?? 0
+            let (presence, room) = (presence(of: node, growthSettings), room(of: node, now: now))
+            facts.nodes[node] = BalanceFacts.Node(
+                [.fit, .slow].contains(presence) && room == nil ? .new : presence,
+                roomByteCount: room ?? .max,
+                isStuck: trouble
+                    >= max(growthSettings.joinMilliseconds, settings.reportMilliseconds),
+                isShortOfMemory: memory(of: node, now: now)?.isScarce == true)
+        }
+        for shard in directory.shards.values {
+            guard let report = leaderReports[shard.id], isFresh(report, now) else { continue }
+            let status = report.status
+            // Its log would crash the next node too.
+            guard status.hindrance != .halted,
+                !status.followers.contains(where: {
+                    $0.hindrance == .halted && $0.lastHeardMilliseconds < settings.awayMilliseconds
+                })
+            else { continue }
+            let lagging = shard.replicas.filter { member in
+                member.replica != status.replica
+                    && !status.followers.contains { $0.member == member && isClose($0, to: status) }
+            }
+            facts.shards[shard.id] = BalanceFacts.Shard(
+                leader: report.leader, byteCount: status.byteCount,
+                configuration: status.configuration, lagging: lagging.map(\.node))
+        }
+        return Balance.plan(directory, facts)
+    }
+
+    func presence(of node: NodeID, _ growthSettings: GrowthSettings) -> BalanceFacts.Presence {
+        let watch = growth.nodes[node] ?? GrowthWatch.Node()
+        if watch.troubleMilliseconds ?? -1 >= growthSettings.absenceMilliseconds { return .lost }
+        if watch.awayMilliseconds != nil || healthByGossip(of: node) != .alive { return .away }
+        if watch.hinderedMilliseconds != nil { return .unfit }
+        guard watch.wellMilliseconds > growthSettings.joinMilliseconds else { return .new }
+        return slowNodes.contains(node) ? .slow : .fit
+    }
+
+    /// How many bytes of copies a node can take, and still have a fifth of its memory and of its disk; `nil` until it has told.
+    private func room(of node: NodeID, now: Instant) -> Int? {
+        guard let use = memory(of: node, now: now) else { return nil }
+        var room = Int.max
+        if use.limitByteCount > 0 {
+            // A cache evicts to make room, but only once the copy is there.
+            let fifth = use.limitByteCount / 5
+            room = min(
+                use.obtainableByteCount - fifth, use.limitByteCount + fifth - use.usedByteCount)
+        }
+        if let disk = activity(of: node, now: now), disk.diskByteCount > 0 {
+            // Data is there twice and a quarter (docs/operating.md).
+            room = min(room, (disk.freeByteCount - min(disk.diskByteCount / 5, 4 << 30)) / 9 * 4)
+        }
+        return room
+    }
+
+    // MARK: The leader of group 0
+
+    mutating func balanceCopies(now: Instant, into effects: inout [HomeEffect]) {
+        guard directory.isFormed, isDirectoryCurrent, isDue(proposals.plannedAt, now: now),
+            let status = ledDirectory, status.appliedIndex == status.lastIndex
+        else { return }
+        proposals.plannedAt = now
+        let plan = balancePlan(now: now)
+        for (shard, coming) in plan.cancelled {
+            effects.append(
+                .log(
+                    .info,
+                    "the copy of shard \(shard) that is on its way to node \(label(coming.node)) is given up"
+                ))
+            propose(cancellation(of: coming, in: shard), into: &effects)
+        }
+        for move in plan.starting {
+            effects.append(.log(.info, line(of: move)))
+            propose(move.command, into: &effects)
+        }
+    }
+
+    private func cancellation(of coming: Member, in shard: GroupID) -> DirectoryCommand {
+        guard settings.fault == .liveVoterRetired, let record = directory.shards[shard],
+            let old = record.replicas.first(where: { !record.target.contains($0) })
+        else { return .cancelMove(shard, coming: coming.replica) }
+        return .moveReplica(shard, leaving: coming.replica, to: old.node)
+    }
+
+    private func line(of move: ReplicaMove) -> String {
+        let reason =
+            switch move.reason {
+            case .replacement, .departure: "the first one leaves"
+            case .absence: "the first one has been of no use for too long"
+            case .lack: "the shard has too few"
+            case .zone: "the shard has too many in one zone"
+            case .share: "that evens out their shares"
+            }
+        let way = move.leaving.map { "moves from node \(label($0.node)) to" } ?? "is made on node"
+        return "a copy of shard \(move.shard) \(way) \(label(move.to)): \(reason)"
+    }
+}

@@ -1,0 +1,107 @@
+import Primitives
+import Topology
+
+/// What operators see of copies that move, and of nodes that leave.
+extension HomeCore {
+    /// What a move takes besides the copying: it is planned, confirmed and reported.
+    private static let leastMoveSeconds = 1.5
+
+    func movement(_ plan: BalancePlan, now: Instant) -> ClusterStatus.Movement? {
+        let moves = directory.shards.values.flatMap { moveStatuses(of: $0) }
+        guard !moves.isEmpty || !plan.moves.isEmpty else { return nil }
+        // A node gets one copy at a time, and a leader sends one.
+        var receiving = SortedMap<NodeID, Double>()
+        var sending = SortedMap<NodeID, Double>()
+        var byteCount = 0
+        let rate = Double(growthSettings.moveByteCount)
+        let rests =
+            moves.map { ($0.shard, $0.to, $0.byteCount / 100 * (100 - $0.percent)) }
+            + plan.moves.map { ($0.shard, $0.to, $0.byteCount) }
+        for (shard, node, rest) in rests {
+            let seconds = Self.leastMoveSeconds + Double(rest) / rate
+            if receiving[node] == nil { receiving[node] = Double(secondsUntilFit(node)) }
+            receiving[node, default: 0] += seconds
+            if let leader = leaderReports[shard]?.leader { sending[leader, default: 0] += seconds }
+            byteCount += rest
+        }
+        var delay: String?
+        if moves.isEmpty, plan.starting.isEmpty { delay = self.delay(of: plan.moves[0]) }
+        return ClusterStatus.Movement(
+            moves: moves, waitingCount: plan.moves.count, byteCount: byteCount,
+            seconds: Int(((receiving.values + sending.values).max() ?? 0).rounded(.up)),
+            delay: delay)
+    }
+
+    private func moveStatuses(of shard: ShardRecord) -> [ClusterStatus.MoveStatus] {
+        shard.coming.map { coming in
+            let report = leaderReports[shard.id]?.status
+            let leaving = shard.replicas.filter { !shard.target.contains($0) }
+            let percent =
+                report?.configuration.hasVote(coming.replica) == true
+                ? 100 : report?.configuration.learners.first == coming ? report?.copiedPercent : 0
+            return ClusterStatus.MoveStatus(
+                shard: shard.id,
+                from: (leaving.first { $0.node == coming.node } ?? leaving.first)?.node,
+                to: coming.node, byteCount: report?.byteCount ?? 0, percent: percent ?? 0)
+        }
+    }
+
+    /// Why a move hasn't begun.
+    private func delay(of move: ReplicaMove) -> String {
+        let seconds = secondsUntilFit(move.to)
+        guard seconds > 0, move.reason != .replacement else {
+            return "a copy of shard \(move.shard) has to catch up first"
+        }
+        return
+            "node \(label(move.to)) has just come, and gets copies in \(seconds) s (cluster.join-delay)"
+    }
+
+    private func secondsUntilFit(_ node: NodeID) -> Int {
+        guard !directory.departures.values.contains(where: { $0.successor == node }) else {
+            return 0
+        }
+        let left = settings.growth.joinMilliseconds - (growth.nodes[node]?.wellMilliseconds ?? 0)
+        return left < 0 ? 0 : left / 1000 + 1
+    }
+
+    func secondsUntilLost(_ node: NodeID, _ growthSettings: GrowthSettings) -> Int? {
+        guard growthSettings.isBalancing, directory.level >= ApplyLevel.growth,
+            let trouble = growth.nodes[node]?.troubleMilliseconds
+        else { return nil }
+        return max(0, growthSettings.absenceMilliseconds - trouble + 999) / 1000
+    }
+
+    func departureStatuses(
+        _ plan: BalancePlan, voters: [ClusterStatus.ReplicaStatus], now: Instant
+    ) -> [ClusterStatus.DepartureStatus] {
+        directory.departures.map { node, departure in
+            ClusterStatus.DepartureStatus(
+                node: node, successor: departure.successor,
+                replicaCount: directory.shards.values.count { $0.replica(on: node) != nil },
+                isOrderly: departure.isOrderly,
+                obstacle: plan.obstacles[node].map { sentence(of: $0) },
+                isVoter: voters.contains { $0.member.node == node && $0.isVoter },
+                lingeringSeconds: (lingeringMilliseconds(of: node, now: now) + 999) / 1000)
+        }
+    }
+
+    func sentence(of obstacle: BalanceObstacle) -> String {
+        let unable = directory.nodes.keys.filter {
+            [.away, .lost, .unfit].contains(presence(of: $0, growthSettings))
+        }
+        return switch obstacle {
+        case .shardIsDown(let shard):
+            "shard \(shard) has no leader or is halted, and can't be copied"
+        case .noNode(let shard):
+            "each other node that works has a copy of shard \(shard) already"
+                + (unable.isEmpty
+                    ? ""
+                    : "; these don't answer, or their disks don't work: "
+                        + unable.map { label($0) }.joined(separator: ", "))
+        case .noRoom(let shard, let byteCount):
+            "there is no room for the \((byteCount + (1 << 20) - 1) >> 20) MB of shard \(shard), since a node keeps a "
+                + "fifth of its memory and disk free"
+        case .away(let node): "node \(label(node)) doesn't answer"
+        }
+    }
+}

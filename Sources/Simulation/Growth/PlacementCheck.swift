@@ -1,0 +1,81 @@
+import Primitives
+import Topology
+
+/// What must hold of where the copies of shards lie. It is worked out here in another way than ``Balance`` does.
+enum PlacementCheck {
+    /// A node gets one copy at a time. Plans that cross each other may make that a few.
+    private static let comingLimit = 3
+
+    /// What must hold in each epoch.
+    ///
+    /// - Returns: What is wrong.
+    static func fault(in directory: DirectoryState) -> String? {
+        var slotCount = 0
+        var coming = SortedMap<NodeID, Int>()
+        for shard in directory.shards.values {
+            slotCount += directory.slots(of: shard.id).reduce(0) { $0 + $1.count }
+            let nodes = shard.target.map(\.node)
+            if nodes.contains(where: { node in nodes.count { $0 == node } > 1 }) {
+                return "shard \(shard.id) is to have two copies on one node"
+            }
+            if shard.target.count < shard.replicas.count {
+                return "shard \(shard.id) is to have fewer copies than it has"
+            }
+            for member in shard.coming where !shard.isRebuilt(member) {
+                coming[member.node, default: 0] += 1
+            }
+        }
+        if directory.isFormed, slotCount != SlotID.count {
+            return "in epoch \(directory.epoch), shards have \(slotCount) slots"
+        }
+        return coming.first { $0.1 > comingLimit }.map {
+            "\($0.1) copies are on their way to node \($0.0) at once"
+        }
+    }
+
+    /// What must hold once nothing moves any more, where shards are about equally large.
+    ///
+    /// - Returns: A move that is still to be made.
+    static func imbalance(of directory: DirectoryState) -> String? {
+        let counts = copyCounts(of: directory)
+        let takers = directory.nodes.values.filter { $0.labels.weight > 0 }
+        for shard in directory.shards.values {
+            if shard.replicas.count < min(directory.replicationFactor, directory.nodes.count),
+                directory.nodes.count >= directory.replicationFactor
+            {
+                return "shard \(shard.id) has \(shard.replicas.count) copies"
+            }
+            let holders = shard.replicas.compactMap { directory.nodes[$0.node] }
+            for giver in holders {
+                func neighbours(_ node: NodeRecord) -> Int {
+                    holders.count { $0.id != giver.id && $0.labels.sharesZone(with: node.labels) }
+                }
+                for taker in takers where shard.replica(on: taker.id) == nil {
+                    let pair =
+                        "of shard \(shard.id) should move from node \(giver.id) to \(taker.id)"
+                    if giver.labels.weight == 0 { return "a spare's copy \(pair)" }
+                    if neighbours(taker) < neighbours(giver) {
+                        return "for their zones, the copy \(pair)"
+                    }
+                    let given = Double(counts[giver.id] ?? 0) - 1
+                    let taken = Double(counts[taker.id] ?? 0) + 1
+                    if neighbours(taker) == neighbours(giver),
+                        given / Double(giver.labels.weight) > taken / Double(taker.labels.weight)
+                    {
+                        return "for their shares, the copy \(pair)"
+                    }
+                }
+            }
+        }
+        return nil
+    }
+
+    static func copyCounts(of directory: DirectoryState) -> SortedMap<NodeID, Int> {
+        var counts = SortedMap<NodeID, Int>()
+        for node in directory.nodes.keys { counts[node] = 0 }
+        for shard in directory.shards.values {
+            for member in shard.replicas { counts[member.node, default: 0] += 1 }
+        }
+        return counts
+    }
+}

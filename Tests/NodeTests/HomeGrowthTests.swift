@@ -1,0 +1,168 @@
+import Node
+import Primitives
+import Testing
+import Topology
+
+@Suite("Homes of a cluster that grows and shrinks") struct HomeGrowthTests {
+    /// Three founders and further nodes, all at the newest level.
+    private static func grown(
+        by extraCount: Int, zones: [String] = [], seed: UInt64 = 1,
+        _ change: (inout GrowthSettings) -> Void = { _ in }
+    ) throws -> HomeWorld {
+        let world = HomeWorld(seedCount: 3, extraCount: extraCount, seed: seed)
+        world.shardCount = 5
+        (world.growth.joinMilliseconds, world.growth.periodMilliseconds) = (2_000, 2_000)
+        change(&world.growth)
+        for (index, zone) in zones.enumerated() { world.adjust(index) { $0.labels.zone = zone } }
+        try world.startAll()
+        world.run(milliseconds: 5_000)
+        for index in world.machines.indices {
+            for node in world.machines.indices.compactMap(world.node) {
+                world.act(on: index) {
+                    $0.linkUp(node, applyLevel: ApplyLevel.newest, now: $1, into: &$2)
+                }
+            }
+        }
+        world.run(milliseconds: 20_000)
+        return world
+    }
+
+    private static func voters(_ world: HomeWorld) -> [Int] {
+        world.machines.indices.filter { index in
+            world.groups[.directory]?.configuration.voters.contains { $0.node == world.node(index) }
+                == true
+        }
+    }
+
+    private static func copyCount(_ node: NodeID?, _ world: HomeWorld) -> Int {
+        let directory = world.machines.map(\.directory).max { $0.epoch < $1.epoch }
+        return directory?.shards.values.count { shard in shard.replicas.contains { $0.node == node }
+        } ?? 0
+    }
+
+    @Test(
+        "three nodes vote on the directory, and five from five on",
+        arguments: [(1, 3), (2, 5), (4, 5)])
+    func voterCount(extraCount: Int, count: Int) throws {
+        #expect(Self.voters(try Self.grown(by: extraCount)).count == count)
+    }
+
+    @Test("the voters lie in different zones")
+    func voterZones() throws {
+        let voters = Self.voters(try Self.grown(by: 1, zones: ["a", "a", "b", "c"]))
+        #expect(voters.count == 3 && voters.suffix(2) == [2, 3])
+    }
+
+    @Test("a node loses its copies and its vote after 15 minutes away, and not before")
+    func absence() throws {
+        let world = try Self.grown(by: 1)
+        let lost = world.node(0)
+        world.kill(0)
+        world.run(milliseconds: 890_000)
+        #expect(Self.copyCount(lost, world) > 0)
+        #expect(world.status(1)?.nodes.first { $0.id == lost }?.secondsUntilLost ?? 0 > 5)
+        world.run(milliseconds: 30_000)
+        #expect(Self.copyCount(lost, world) == 0 && Self.voters(world) == [1, 2, 3])
+        #expect(world.machines[1].directory.nodes.count == 4)
+    }
+
+    @Test(
+        "a vote that nobody can take is given up while three are left, and comes back with its node"
+    )
+    func lostVotes() throws {
+        let world = try Self.grown(by: 2) { $0.absenceMilliseconds = 60_000 }
+        for (lost, count) in [4, 3, 3].enumerated() {
+            world.kill(lost)
+            world.run(milliseconds: 90_000)
+            #expect(world.groups[.directory]?.configuration.voters.count == count)
+        }
+        for index in 0..<3 { try world.start(index) }
+        world.run(milliseconds: 30_000)
+        #expect(Self.voters(world).count == 5)
+    }
+
+    @Test("time without a leader of the directory doesn't count as absence")
+    func outage() throws {
+        let world = try Self.grown(by: 1) { $0.absenceMilliseconds = 60_000 }
+        let late = world.node(0)
+        for index in 0..<2 { world.kill(index) }
+        world.run(milliseconds: 200_000)
+        try world.start(1)
+        world.run(milliseconds: 30_000)
+        #expect(Self.copyCount(late, world) > 0)
+    }
+
+    @Test(
+        "a node that is removed ends 70 s after its last leadership, also if the directory's leader dies",
+        arguments: 0..<4)
+    func removal(seed: UInt64) throws {
+        let world = try Self.grown(by: 2, seed: seed)
+        let leaving = try #require(world.node(4))
+        #expect(world.request(.remove(leaving), of: 0) == nil)
+        world.run(milliseconds: 2_000)
+        let leader = try #require(
+            world.machines.indices.first {
+                world.node($0) == world.groups[.directory]?.leader?.node
+            })
+        world.kill(leader)
+        world.run(milliseconds: 62_000)
+        #expect(
+            Self.copyCount(leaving, world) == 0
+                || world.status(4)?.departures.first?.obstacle != nil)
+        #expect(world.machines[4].end == nil)
+        try world.start(leader)
+        world.run(milliseconds: 20_000)
+        #expect(
+            world.machines[4].end?.contains("was removed") == true && world.machines[4].stop == nil)
+    }
+
+    @Test("a node that works isn't removed while another one is gone")
+    func wrongNode() throws {
+        let world = try Self.grown(by: 1)
+        let (gone, sound) = (try #require(world.node(3)), try #require(world.node(0)))
+        world.kill(3)
+        world.run(milliseconds: 15_000)
+        #expect(world.request(.remove(sound), of: 1) != nil)
+        #expect(world.request(.remove(gone), of: 1) == nil)
+    }
+
+    @Test("nothing moves while balancing is off, but what an operator asks for")
+    func off() throws {
+        let world = try Self.grown(by: 1) { ($0.isBalancing, $0.leaveMilliseconds) = (false, 0) }
+        #expect(Self.copyCount(world.node(3), world) == 0 && world.transferCount == 0)
+        #expect(world.request(.remove(try #require(world.node(0))), of: 1) == nil)
+        world.run(milliseconds: 15_000)
+        #expect(Self.copyCount(world.node(3), world) == 5 && world.machines[0].end != nil)
+    }
+
+    @Test(
+        "a replica that the directory doesn't name is dropped only once its shard's leader doesn't either"
+    )
+    func dropping() throws {
+        let world = try Self.grown(by: 1) { $0.isBalancing = false }
+        let shard = try #require(world.machines[3].directory.shards.values.first)
+        // As after a move that the shard has done, and the directory has taken back.
+        let own = Member(replica: ReplicaID(1), node: try #require(world.node(3)))
+        let leader = shard.replicas[0]
+        func report(voters: [Member]) {
+            func status(of member: Member) -> GroupStatus {
+                GroupStatus(
+                    group: shard.id, replica: member.replica, term: Term(1000), leader: leader,
+                    isLeader: member == leader,
+                    commitIndex: .zero, appliedIndex: .zero, lastIndex: .zero, keyCount: 0,
+                    configuration: Configuration(voters: voters), isSettled: true, followers: [])
+            }
+            world.act(on: 3) { home, now, effects in
+                home.frameReceived(
+                    from: leader.node, body: HomeMessage.reports([status(of: leader)]).encode(),
+                    now: now, into: &effects)
+                home.received(
+                    .groupStatus([status(of: own)]), from: .loop(0), now: now, into: &effects)
+            }
+        }
+        report(voters: shard.replicas.prefix(2) + [own])
+        #expect(world.machines[3].dropped.isEmpty)
+        report(voters: shard.replicas)
+        #expect(world.machines[3].dropped == [own.replica])
+    }
+}

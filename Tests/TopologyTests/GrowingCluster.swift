@@ -1,0 +1,93 @@
+import Primitives
+import Testing
+import Topology
+
+/// A directory whose moves are done as soon as ``Balance`` has begun them. Nodes are named by numbers from 1.
+struct GrowingCluster {
+    private(set) var directory: DirectoryState
+    var facts = BalanceFacts()
+    /// By shard number; the others are empty.
+    var byteCounts: [UInt32: Int] = [:]
+    private(set) var moves: [ReplicaMove] = []
+
+    init(_ count: Int, shardCount: Int = 16, labels: [NodeLabels] = []) {
+        directory = Samples.formed(count, shardCount: shardCount)
+        apply(
+            .setLevels(directory.nodes.keys.map { NodeLevel(node: $0, level: ApplyLevel.growth) }))
+        for node in directory.nodes.keys { facts.nodes[node] = BalanceFacts.Node(.fit) }
+        for (node, labels) in zip(directory.nodes.keys, labels) {
+            apply(.describeNode(node, labels))
+        }
+    }
+
+    static func node(_ number: Int) -> NodeID { NodeID(UInt64(number)) }
+
+    @discardableResult
+    mutating func apply(_ command: DirectoryCommand) -> DirectoryOutcome {
+        directory.apply(command.encode())
+    }
+
+    @discardableResult
+    mutating func add(_ labels: NodeLabels = NodeLabels(), roomByteCount: Int = .max) -> NodeID {
+        let number = directory.nodes.count + directory.removedNodes.count + 1
+        apply(.registerNode(Self.node(number), Samples.addresses(number)))
+        apply(.describeNode(Self.node(number), labels))
+        facts.nodes[Self.node(number)] = BalanceFacts.Node(.fit, roomByteCount: roomByteCount)
+        return Self.node(number)
+    }
+
+    var plan: BalancePlan {
+        var facts = facts
+        for shard in directory.shards.values {
+            let sound = shard.replicas.map(\.node).filter {
+                ![.away, .lost].contains(facts.nodes[$0]?.presence)
+            }
+            guard sound.count * 2 > shard.replicas.count else { continue }
+            facts.shards[shard.id] = BalanceFacts.Shard(
+                leader: sound[Int(shard.id.rawValue) % sound.count],
+                byteCount: byteCounts[shard.id.rawValue] ?? 0,
+                configuration: Configuration(voters: shard.replicas, learners: shard.coming),
+                lagging: shard.replicas.map(\.node).filter { !sound.contains($0) })
+        }
+        return Balance.plan(directory, facts)
+    }
+
+    /// Begins what can begin.
+    mutating func begin() -> [ReplicaMove] {
+        let starting = plan.starting
+        for move in starting { #expect(apply(move.command) == .applied) }
+        moves += starting
+        return starting
+    }
+
+    mutating func confirm() {
+        for shard in directory.shards.values where shard.isMoving {
+            apply(.confirmReplicas(shard.id, shard.target.map(\.replica)))
+        }
+    }
+
+    /// Moves until nothing is to move.
+    ///
+    /// - Returns: How many moves that took.
+    @discardableResult
+    mutating func settle() -> Int {
+        let before = moves.count
+        while moves.count < before + 5000, !begin().isEmpty { confirm() }
+        #expect(plan.starting.isEmpty, "the moves don't end")
+        return moves.count - before
+    }
+
+    /// Of each node, in their order.
+    var copyCounts: [Int] {
+        directory.nodes.keys.map { node in
+            directory.shards.values.count { $0.replica(on: node) != nil }
+        }
+    }
+
+    /// Of each shard, in how many zones it lies.
+    var zoneCounts: [Int] {
+        directory.shards.values.map {
+            Set($0.replicas.map { directory.nodes[$0.node]?.labels.zone }).count
+        }
+    }
+}
