@@ -169,7 +169,7 @@ let package = Package(
         tests("RuntimeTests", ["Runtime", "Node", "Journal", "EventLoop", "Primitives"]),
         tests("ClientTests", ["Client", "EventLoop", "RESP", "Primitives"]),
         tests("BenchTests", ["Bench", "Client", "EventLoop", "RESP", "Primitives"]),
-        tests("BackupTests", ["Backup", "Keyspace", "Node", "Primitives"]),
+        tests("BackupTests", ["Backup", "Keyspace", "Node", "Primitives", "RESP"]),
         tests("SettingsTests", ["Settings", "Primitives"]),
         tests(
             "MartletTests",

@@ -10,10 +10,14 @@ package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible 
     case badImport(String)
     /// It would do harm, or the command line is wrong.
     case refused(String)
+    /// The server that an import follows doesn't answer for now.
+    case sourceLost(String)
 
     package var description: String {
         switch self {
-        case .unavailable(let text), .file(let text), .badImport(let text), .refused(let text): text
+        case .unavailable(let text), .file(let text), .badImport(let text), .refused(let text),
+            .sourceLost(let text):
+            text
         case .damaged(let text): "the backup can't be used: \(text)"
         }
     }

@@ -55,13 +55,34 @@ struct ImportedKey {
     let changesAt: Int64
     /// When all of it has expired.
     let endsAt: Int64
+    /// See ``Keyspace/outline(of:in:)``.
+    let outline: UInt64?
+
+    var byteCount: Int { pieces.reduce(0) { $0 + $1.records.count } }
 }
 
 /// An RDB file, which is read once for each step of an import. Only one key is in memory at a time.
 final class ImportedFile {
-    private let file: File
+    /// How errors begin.
+    private let name: String
+    private let file: File?
+    /// All of it, where there is no file.
+    private var contents: [UInt8] = []
     private let byteCount: Int
-    private let chunkByteCount: Int
+    private var chunkByteCount = 4 << 20
+
+    init(named name: String, _ file: consuming File, byteCount: Int) {
+        self.name = name
+        self.file = consume file
+        self.byteCount = byteCount
+    }
+
+    init(named name: String, contents: [UInt8]) {
+        self.name = name
+        file = nil
+        self.contents = contents
+        byteCount = contents.count
+    }
 
     init(_ path: String, chunkByteCount: Int = 4 << 20) throws(BackupFailure) {
         // A named pipe would wait for its writer.
@@ -78,7 +99,8 @@ final class ImportedFile {
         guard beginning != BackupWriter.beginning else {
             throw .badImport("\(path) is a backup of Martlet: 'martlet restore' takes it")
         }
-        self.file = file
+        name = path
+        self.file = consume file
         self.byteCount = byteCount
         self.chunkByteCount = chunkByteCount
     }
@@ -130,13 +152,14 @@ final class ImportedFile {
             guard case .badImport = error else { throw error }
         }
         throw .badImport(
-            "\(file.path) no longer reads as it did when it was checked, and keys of it were written. "
+            "\(name) no longer reads as it did when it was checked, and keys of it were written. "
                 + "Remove them, and import a copy that nothing writes to")
     }
 
     private func bytes(_ count: Int, at offset: Int) throws(RDBFile.Failure) -> [UInt8] {
         do throws(SystemError) {
-            return try file.read(count, at: offset)
+            return try file?.read(count, at: offset)
+                ?? Array(contents.dropFirst(offset).prefix(count))
         } catch {
             throw RDBFile.Failure("can't be read: \(error.description)")
         }
@@ -170,7 +193,8 @@ final class ImportedFile {
             name: name, number: number, database: database, pieces: pieces,
             fingerprint: keyspace.fingerprint(of: name, in: database),
             changesAt: keyspace.earliestDeadlineBound ?? .max,
-            endsAt: keyspace.locate(name.span, now: .min).end)
+            endsAt: keyspace.locate(name.span, now: .min).end,
+            outline: keyspace.outline(of: name, in: database))
     }
 
     private func reading<Result>(
@@ -179,7 +203,7 @@ final class ImportedFile {
         do throws(RDBFile.Failure) {
             return try body()
         } catch {
-            throw .badImport("\(file.path) \(error.text)")
+            throw .badImport("\(name) \(error.text)")
         }
     }
 }
@@ -189,6 +213,16 @@ extension Keyspace {
     func fingerprint(of key: [UInt8], in database: DatabaseID) -> UInt64 {
         // Unless it is told another, the hash leaves out the key without a name.
         stateHash(without: key + [0]) ^ Self.fingerprint(ofName: key, in: database)
+    }
+
+    /// The same of a stream without what its consumers have done; `nil` for other types.
+    func outline(of key: [UInt8], in database: DatabaseID) -> UInt64? {
+        let place = locate(key.span, now: .min)
+        guard place.type == .stream else { return nil }
+        let stream = findStream(at: place)
+        let id = self[stream].lastID
+        return [id.milliseconds, id.sequence, UInt64(self[stream].count)]
+            .reduce(Self.fingerprint(ofName: key, in: database)) { SplitMix64.mix($0 ^ $1) }
     }
 
     /// The same whatever the key holds.

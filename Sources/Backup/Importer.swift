@@ -1,13 +1,12 @@
-import Client
 import Glibc
 import Keyspace
 import Primitives
-import RESP
 
 /// Imports a file of Redis: checks all of it, writes its keys as a restore does, and compares what the cluster then holds
 /// (docs/decisions/0050).
 package struct Importer {
     package enum Progress: Equatable, Sendable {
+        case receiving(byteCount: Int)
         case checking(percent: Int)
         case writing(percent: Int, keyCount: Int)
         case readingBack(byteCount: Int)
@@ -79,7 +78,7 @@ package struct Importer {
         willBegin(summary)
         var outcome = Outcome(summary: summary)
         for library in summary.libraries {
-            if let error = try load(library, caller, replaces: replacesKeys) {
+            if let error = try caller.load(library, replaces: replacesKeys) {
                 outcome.refusedLibraries.append(error)
             }
         }
@@ -103,41 +102,13 @@ package struct Importer {
         }
         return outcome
     }
-
-    /// Loads a library of functions.
-    ///
-    /// - Returns: Why the cluster has not taken it.
-    private func load(
-        _ library: [UInt8], _ caller: ClusterCaller, replaces: Bool
-    ) throws(BackupFailure) -> String? {
-        var command = words(replaces ? "FUNCTION LOAD REPLACE" : "FUNCTION LOAD")
-        var attemptCount = 0
-        while case .error(let error) = try caller.ask(command + [library], slot: SlotID(0)) {
-            attemptCount += 1
-            // An earlier import may have loaded it, or this one, whose reply was lost.
-            let isLoaded = error.hasSuffix("already exists") ? try has(library, caller) : false
-            guard isLoaded || error.hasPrefix("UNCERTAIN"), attemptCount < 10 else {
-                return "\(quoted(key: Array(library.prefix { $0 != 0x0A }))): \(error)"
-            }
-            if isLoaded { command = words("FUNCTION LOAD REPLACE") }
-        }
-        return nil
-    }
-
-    private func has(_ library: [UInt8], _ caller: ClusterCaller) throws(BackupFailure) -> Bool {
-        let all = try caller.ask(words("FUNCTION LIST WITHCODE"), slot: SlotID(0)).elements ?? []
-        return all.contains { $0.elements?.contains(.bulk(library)) ?? false }
-    }
 }
 
 extension Importer.Outcome {
     fileprivate mutating func compare(_ key: ImportedKey, with held: HeldKeys) {
         if held.contains(key.fingerprint) {
             equalCount += 1
-        } else if key.endsAt <= held.time
-            || key.changesAt <= held.time
-                && held.contains(Keyspace.fingerprint(ofName: key.name, in: key.database))
-        {
+        } else if held.hasOutlived(key) {
             expiredCount += 1
         } else {
             differing.add(key.name, in: key.number)

@@ -44,8 +44,13 @@ struct ClusterAccessOptions: ParsableArguments {
         guard let passwordFile else {
             return ProcessInfo.processInfo.environment["REDISCLI_AUTH"]
         }
-        guard let text = try? String(contentsOfFile: passwordFile, encoding: .utf8) else {
-            throw CommandFailure(.usage, "--password-file \(passwordFile) can't be read")
+        return try Self.password(in: passwordFile, option: "--password-file")
+    }
+
+    /// The first line of a file.
+    static func password(in path: String, option: String) throws -> String {
+        guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
+            throw CommandFailure(.usage, "\(option) \(path) can't be read")
         }
         return String(text.prefix { !$0.isNewline })
     }
@@ -228,7 +233,7 @@ func backingUp<Result>(
         return try body()
     } catch {
         switch error {
-        case .unavailable: throw CommandFailure(.unavailable, error.description)
+        case .unavailable, .sourceLost: throw CommandFailure(.unavailable, error.description)
         case .file: throw CommandFailure(.disk, error.description)
         case .damaged, .badImport: throw CommandFailure(.badData, error.description)
         case .refused: throw CommandFailure(.usage, error.description)

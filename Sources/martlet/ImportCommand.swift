@@ -1,20 +1,29 @@
 import ArgumentParser
 import Backup
+import FoundationEssentials
 import Primitives
 
-/// `martlet import`: writes what a file of Redis holds to a cluster.
+/// `martlet import`: writes what a file of Redis holds to a cluster, or what a running Redis does.
 struct ImportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Import an RDB file of Redis or Valkey, or check it.",
+        commandName: "import",
+        abstract: "Import an RDB file of Redis or Valkey, or follow a server that runs.",
         discussion: """
-            The whole file is checked first. Then its keys and functions are written, and at the end each key is \
+            A file is checked first. Then its keys and functions are written, and at the end each key is \
             compared with what the cluster holds. Keys that Martlet can't take are named, and the others are imported.
 
-            The cluster must have no keys. Let clients use it when the command has ended. If it was interrupted, \
-            run it again with --replace.
+            A server, or each primary of a Redis Cluster, is followed as by a replica: first all data, then each \
+            change, while its clients go on. Type cutover when they are to move: all keys are compared, the old \
+            server refuses writes from then on, and the command ends when both are equal.
+
+            The cluster must have no keys. Let clients write to it when the command has ended. If it was interrupted, \
+            run it again: with --replace for a file, with --overwrite for a server.
             """)
 
-    @Argument(help: "A dump.rdb, or what 'redis-cli --rdb' has written.", completion: .file())
+    @Argument(
+        help: ArgumentHelp(
+            "A dump.rdb, what 'redis-cli --rdb' has written, or redis://[user:password@]host:port.",
+            valueName: "file-or-server"), completion: .file())
     var file: String
 
     @OptionGroup var options: ClusterAccessOptions
@@ -29,33 +38,58 @@ struct ImportCommand: ParsableCommand {
             """)
     var replace = false
 
+    @Flag(
+        help: """
+            Follow a server though the cluster has keys. Its databases become what they are on the server: \
+            keys that are not there are removed.
+            """)
+    var overwrite = false
+
+    @Option(
+        help: ArgumentHelp(
+            "A file with the password of the server that is followed.", valueName: "file"),
+        completion: .file())
+    var sourcePasswordFile: String?
+
     @Flag(help: "Put database 0 where clients of Redis Cluster find it: on the cluster listener.")
     var sharded = false
 
     func run() throws {
         try reportingFailures {
-            guard file != "-", !file.hasPrefix("redis://"), !file.hasPrefix("rediss://") else {
+            if file.hasPrefix("redis://") || file.hasPrefix("rediss://") { return try follow() }
+            guard file != "-" else {
+                throw CommandFailure(
+                    .usage, "import reads no pipe: 'redis-cli --rdb dump.rdb' fetches a file")
+            }
+            guard Address(file) == nil || FileManager.default.fileExists(atPath: file) else {
+                throw CommandFailure(
+                    .disk, "there is no file \(file). A server is named as redis://\(file)")
+            }
+            guard !overwrite, sourcePasswordFile == nil else {
                 throw CommandFailure(
                     .usage,
-                    "import reads only a file, no pipe and no running server: 'redis-cli --rdb dump.rdb' fetches one"
+                    "--overwrite and --source-password-file are for a server, named as redis://host:port"
                 )
             }
             let importer = Importer(file, isSharded: sharded, report: options.reporter(Self.text))
             guard !verify else {
                 let summary = try backingUp { () throws(BackupFailure) in try importer.check() }
-                show(summary)
+                show(summary, of: file)
                 return try failIfIncomplete(summary.leftOut, libraryCount: 0, "can't be imported")
             }
             let access = try options.access()
             let outcome = try backingUp { () throws(BackupFailure) in
-                try importer.run(to: access, replacesKeys: replace, willBegin: show)
+                try importer.run(to: access, replacesKeys: replace) { show($0, of: file) }
             }
             try show(outcome)
         }
     }
 
-    private static func text(of progress: Importer.Progress) -> String {
+    static func text(of progress: Importer.Progress) -> String {
         switch progress {
+        case .receiving(0): "waiting for the old server to save its data"
+        case .receiving(let byteCount):
+            "the old server sends its data: \(sizeText(byteCount))"
         case .checking(let percent): "checking the file: \(percent) %"
         case .writing(let percent, let keyCount): "writing: \(percent) %, \(keyCount) keys"
         case .readingBack(let byteCount): "reading the cluster's keys back: \(sizeText(byteCount))"
@@ -63,13 +97,13 @@ struct ImportCommand: ParsableCommand {
         }
     }
 
-    private func show(_ summary: ImportSummary) {
+    func show(_ summary: ImportSummary, of name: String) {
         var counts = ["\(summary.keyCount) keys"]
         if !summary.libraries.isEmpty {
             counts.append("\(summary.libraries.count) libraries of functions")
         }
         if summary.endedCount > 0 { counts.append("\(summary.endedCount) keys that have expired") }
-        Console.print("\(file): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")
+        Console.print("\(name): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")
         for group in summary.leftOut { warn(of: group, "are left out, since") }
         for name in summary.modules {
             Console.error("martlet: left out: what the module \(name) has saved beside its keys")
@@ -96,14 +130,14 @@ struct ImportCommand: ParsableCommand {
             libraryCount: outcome.refusedLibraries.count, "are not in the cluster as in the file")
     }
 
-    private func warn(of group: ImportSummary.KeyGroup, _ fate: String) {
+    func warn(of group: ImportSummary.KeyGroup, _ fate: String) {
         let more = group.count > group.examples.count ? ["and others"] : []
         Console.error(
             "martlet: \(group.count) keys \(fate) \(group.reason):"
                 + (group.examples + more).map { "\n    \($0)" }.joined())
     }
 
-    private func failIfIncomplete(
+    func failIfIncomplete(
         _ groups: [ImportSummary.KeyGroup], libraryCount: Int, _ fate: String
     ) throws {
         let counts = [(groups.reduce(0) { $0 + $1.count }, "keys"), (libraryCount, "libraries")]

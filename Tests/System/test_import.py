@@ -237,7 +237,7 @@ def damaged(nodes):
         for data, text in ((whole[:-20], "cut off"), (whole[:-1] + b"?", "checksum is wrong")):
             (path / "dump.rdb").write_bytes(data)
             assert text in run(nodes, path / "dump.rdb", status=BAD_DATA)
-        assert "redis-cli --rdb" in run(nodes, "redis://127.0.0.1:1", status=USAGE)
+        assert "redis-cli --rdb" in run(nodes, "-", status=USAGE)
     assert client.dbsize() == 0 and client.execute_command("FUNCTION", "LIST") == []
 
 

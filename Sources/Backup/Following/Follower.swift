@@ -1,0 +1,404 @@
+import Keyspace
+package import Primitives
+
+/// Imports a Redis server or a Redis Cluster that runs: first all data, then each key that changes, until the cutover
+/// (docs/decisions/0052).
+package final class Follower {
+    /// What an operator says while it follows.
+    package enum Order: String, Sendable {
+        /// Compare all keys, stop the old servers' writes, copy the last changes, and end.
+        case cutover
+        /// Make each key of the cluster what it is on the old servers.
+        case overwrite
+    }
+
+    /// Where orders come from. Neither method waits.
+    package protocol Orders {
+        func next() -> Order?
+        /// Whether there will be no more.
+        var areOver: Bool { get }
+    }
+
+    package enum Event {
+        case progress(Importer.Progress)
+        /// What a server holds, at the beginning.
+        case found(Address, ImportSummary)
+        /// All data is in the cluster, and changes follow. So many keys were removed for that.
+        case following(removedCount: Int)
+        /// Changed keys that have been copied, and those that are still to be.
+        case copied(Int, waiting: Int)
+        case leftOut(ImportSummary.KeyGroup)
+        /// Keys that stay different until the operator says `overwrite`.
+        case differing(ImportSummary.KeyGroup)
+        /// Something that passes, or that the operator can mend while the import goes on.
+        case trouble(String)
+        /// The server is about to refuse writes; the commands undo that.
+        case stopping(Address, undo: [String])
+    }
+
+    package struct Outcome: Sendable {
+        /// When all were compared.
+        package var keyCount: Int
+        package var leftOut: [ImportSummary.KeyGroup]
+        package var refusedLibraries: [String]
+        /// Why the old servers still take writes; `nil` when they refuse them.
+        package var whyWritable: String?
+    }
+
+    /// How long the cutover waits for a link.
+    private static let linkPatience = Duration.seconds(30)
+
+    private let source: SourceAccess
+    private let isSharded: Bool
+    private let overwrites: Bool
+    private let folder: String
+    private let tell: (Event) -> Void
+    private var sources: [Mirror.Source] = []
+    private var lastTrouble: String?
+    /// Whether keys differ, and the operator has not said what is to become of them.
+    private var isDisputed = false
+    /// Keys that Martlet can't take, of those that have changed since the last comparison; one group for each reason.
+    private var leftOut: [ImportSummary.KeyGroup] = []
+    /// A server isn't asked for another file before then, however often it empties a database.
+    private var nextFileAt = ContinuousClock.now
+
+    /// - Parameters:
+    ///   - source: The old server, or any node of the old cluster.
+    ///   - isSharded: As for ``Importer``; always so for a cluster.
+    ///   - overwrites: Whether the cluster may have keys. Those that the old server lacks are removed.
+    ///   - folder: Where the old server's data is kept while it is read.
+    ///   - tell: Is told what happens.
+    package init(
+        _ source: SourceAccess, isSharded: Bool, overwrites: Bool, folder: String,
+        tell: @escaping (Event) -> Void
+    ) {
+        self.source = source
+        self.isSharded = isSharded
+        self.overwrites = overwrites
+        self.folder = folder
+        self.tell = tell
+    }
+
+    /// Follows until a cutover has succeeded, or the last order that can come has failed.
+    package func run(to access: ClusterAccess, orders: some Orders) throws(BackupFailure)
+        -> Outcome
+    {
+        let caller = try ClusterCaller(access)
+        defer { caller.close() }
+        let facts = try caller.clusterFacts()
+        let keyCount = try caller.totals().keyCount
+        guard keyCount == 0 || overwrites else {
+            throw .refused(
+                "the cluster has \(keyCount) keys already: with --overwrite its databases become what they are on the old "
+                    + "server, and keys that are not there are removed")
+        }
+        try caller.checkCollections(else: "nothing was imported: the old server perhaps")
+        let servers = try SourceServer.find(source)
+        let zero =
+            isSharded || servers[0].leaders != nil
+            ? .sharded : DatabaseZero.kind(in: facts.parameters) ?? .whole(0)
+        let mirror = Mirror(caller, writeByteLimit: facts.writeByteLimit, zero: zero) { [tell] in
+            tell(.progress($0))
+        }
+        defer { for source in sources { source.link.use { $0.isEnded = true } } }
+        for server in servers {
+            sources.append(
+                Mirror.Source(server: server, link: try ReplicaLink(server.access, folder: folder)))
+        }
+        return try explaining(
+            "The import is not complete. Mend the cause, and run it again with --overwrite."
+        ) {
+            () throws(BackupFailure) in
+            try copyAll(mirror)
+            return try follow(mirror, orders: orders)
+        }
+    }
+
+    private func copyAll(_ mirror: Mirror) throws(BackupFailure) {
+        while try states().contains(where: { $0.file == nil }) {
+            let byteCount = try states().compactMap(\.receivedByteCount).reduce(0, +)
+            tell(.progress(.receiving(byteCount: byteCount)))
+            ClusterCaller.sleep(.milliseconds(50))
+        }
+        let comparison = try mirror.compare(takeFiles(), remedy: .overwrite) {
+            tell(.found($0.server.access.address, $1))
+        }
+        tell(.following(removedCount: comparison.removedCount))
+    }
+
+    private func follow(_ mirror: Mirror, orders: some Orders) throws(BackupFailure) -> Outcome {
+        while true {
+            var order: Order?
+            do throws(BackupFailure) {
+                let count = try copyChanges(mirror, isFinal: false)
+                tell(
+                    .copied(
+                        mirror.copiedCount, waiting: try states().reduce(0) { $0 + $1.changedCount }
+                    ))
+                try watchPrimaries()
+                order = orders.next()
+                switch order {
+                case .cutover:
+                    if let outcome = try cutOver(mirror) { return outcome }
+                    if orders.areOver {
+                        throw .badImport(
+                            "no cutover: keys differ. The old server takes writes as before")
+                    }
+                case .overwrite:
+                    let comparison = try mirror.compare(
+                        try fetchFiles(of: sources), remedy: .overwrite)
+                    isDisputed = false
+                    tell(.following(removedCount: comparison.removedCount))
+                case nil: ClusterCaller.sleep(.milliseconds(count < 1000 ? 20 : 0))
+                }
+            } catch {
+                let text: String
+                switch error {
+                case .sourceLost(let reason): text = reason
+                case .file(let reason) where order != nil: text = reason
+                default: throw error
+                }
+                if order == .cutover, orders.areOver { throw .unavailable("no cutover: \(text)") }
+                if let order {
+                    tell(.trouble("no \(order.rawValue): \(text). The import goes on"))
+                } else {
+                    note(text)
+                }
+                ClusterCaller.sleep(.seconds(1))
+            }
+        }
+    }
+
+    // MARK: Following
+
+    private struct Glance {
+        var file: ImportedFile?
+        var receivedByteCount: Int?
+        var changedCount: Int
+        var changeCount: Int
+        /// Whether the link is up, and names all keys that differ.
+        var isWhole: Bool
+    }
+
+    /// Looks at the links, and tells of their trouble.
+    private func states() throws(BackupFailure) -> [Glance] {
+        var glances: [Glance] = []
+        var troubles: [String] = []
+        for source in sources {
+            let failure = source.link.use { state in
+                troubles += state.trouble.map { [$0] } ?? []
+                glances.append(
+                    Glance(
+                        file: state.file, receivedByteCount: state.receivedByteCount,
+                        changedCount: state.changed.count, changeCount: state.changeCount,
+                        isWhole: state.trouble == nil && state.file == nil && !state.needsFile))
+                return state.failure
+            }
+            if let failure { throw failure }
+        }
+        if let text = troubles.first, lastTrouble == nil {
+            note(text)
+        } else if troubles.isEmpty, lastTrouble != nil {
+            lastTrouble = nil
+            tell(.trouble("the old server answers again"))
+        }
+        return glances
+    }
+
+    /// While a primary of a cluster doesn't answer, the others tell whether it has been replaced.
+    private func watchPrimaries() throws(BackupFailure) {
+        guard lastTrouble != nil, sources.count > 1,
+            let sound = sources.first(where: { $0.link.use { $0.trouble == nil } })
+        else { return }
+        try sound.server.checkRole()
+        ClusterCaller.sleep(.milliseconds(200))
+    }
+
+    private func note(_ trouble: String) {
+        if lastTrouble == nil {
+            tell(.trouble("\(trouble). The import tries again until it answers"))
+        }
+        lastTrouble = trouble
+    }
+
+    private func takeFiles() -> [(source: Mirror.Source, file: ImportedFile)] {
+        sources.compactMap { source in source.link.use { $0.file.take() }.map { (source, $0) } }
+    }
+
+    /// Copies what the links have noted.
+    ///
+    /// - Returns: How many keys that were.
+    private func copyChanges(_ mirror: Mirror, isFinal: Bool) throws(BackupFailure) -> Int {
+        let begin = ContinuousClock.now
+        var files = takeFiles()
+        if files.isEmpty, begin >= nextFileAt {
+            files = try fetchFiles(of: sources.filter { $0.link.use { $0.needsFile } })
+        }
+        if !files.isEmpty {
+            for (source, _) in files
+            where source.link.use({ exchange(&$0.isRestarted, with: false) }) {
+                isDisputed = true
+            }
+            let comparison = try mirror.compare(files, remedy: isDisputed ? .none : .overwriteSome)
+            isDisputed = comparison.differing.count > 0
+            tell(
+                isDisputed
+                    ? .differing(comparison.differing)
+                    : .following(removedCount: comparison.removedCount))
+            nextFileAt = .now + (.now - begin) * 4
+        }
+        if sources.contains(where: { $0.link.use { $0.haveLibrariesChanged } }) {
+            for source in sources { source.link.use { $0.haveLibrariesChanged = false } }
+            do throws(BackupFailure) {
+                try mirror.copyLibraries(of: sources, replaces: overwrites)
+            } catch {
+                sources[0].link.use { $0.haveLibrariesChanged = true }
+                throw error
+            }
+        }
+        var count = 0
+        for source in sources where source.link.use({ $0.trouble == nil }) {
+            let copied = try mirror.copyChanges(of: source, isFinal: isFinal)
+            count += copied.count
+            for group in copied.leftOut
+            where !leftOut.contains(where: { $0.reason == group.reason }) {
+                leftOut.append(group)
+                tell(.leftOut(group))
+            }
+        }
+        return count
+    }
+
+    /// Has servers send all their data once more, over other connections.
+    private func fetchFiles(of chosen: [Mirror.Source]) throws(BackupFailure) -> [(
+        source: Mirror.Source, file: ImportedFile
+    )] {
+        var files: [(source: Mirror.Source, file: ImportedFile)] = []
+        let needs = chosen.map { source in source.link.use { $0.needsFile } }
+        do throws(BackupFailure) {
+            for source in chosen {
+                source.link.use { $0.needsFile = false }
+                var place = ReplicationPlace()
+                let file = try SourceConnection(source.server.access).replicate(
+                    from: &place, folder: folder
+                ) {
+                    tell(.progress(.receiving(byteCount: $0)))
+                }
+                try wait(for: source, toReach: place)
+                if let file { files.append((source, file)) }
+            }
+        } catch {
+            for (source, need) in zip(chosen, needs) where need {
+                source.link.use { $0.needsFile = true }
+            }
+            throw error
+        }
+        return files
+    }
+
+    private func wait(for source: Mirror.Source, toReach place: ReplicationPlace)
+        throws(BackupFailure)
+    {
+        let deadline = ContinuousClock.now + Self.linkPatience
+        while !source.link.use({ $0.place.id == place.id && $0.place.offset >= place.offset }) {
+            _ = try states()
+            guard .now < deadline else {
+                throw .sourceLost("the changes of \(source.server.access.address) don't arrive")
+            }
+            ClusterCaller.sleep(.milliseconds(2))
+        }
+    }
+
+    // MARK: The cutover
+
+    /// - Returns: `nil` when the two differ; the import goes on then.
+    private func cutOver(_ mirror: Mirror) throws(BackupFailure) -> Outcome? {
+        nextFileAt = .now
+        for source in sources { try wait(for: source, toReach: try source.server.place()) }
+        _ = try copyChanges(mirror, isFinal: false)
+        let comparison = try mirror.compare(try fetchFiles(of: sources), remedy: .none)
+        try checkLinks()
+        (isDisputed, leftOut) = (
+            comparison.differing.count > 0, comparison.summaries.flatMap(\.leftOut)
+        )
+        if isDisputed { tell(.differing(comparison.differing)) }
+        // Until the rest takes no time, or doesn't get less.
+        var count = Int.max
+        while !isDisputed {
+            let next = try copyChanges(mirror, isFinal: true)
+            guard next > 1000, next < count / 10 * 9 else { break }
+            count = next
+        }
+        guard !isDisputed else { return nil }
+        let whyWritable = try withoutWrites { whyWritable throws(BackupFailure) in
+            try finish(mirror, whyWritable: whyWritable)
+        }
+        return Outcome(
+            keyCount: comparison.summaries.reduce(0) { $0 + $1.keyCount }, leftOut: leftOut,
+            refusedLibraries: mirror.refusedLibraries.values.sorted(), whyWritable: whyWritable)
+    }
+
+    /// Copies the last changes. Where writes can't be stopped, there must be none for a second.
+    private func finish(_ mirror: Mirror, whyWritable: String?) throws(BackupFailure) {
+        func changeCount() throws(BackupFailure) -> Int {
+            for source in sources { try wait(for: source, toReach: try source.server.place()) }
+            return try states().reduce(0) { $0 + $1.changeCount }
+        }
+        for source in sources { try source.server.checkRole() }
+        let count = try changeCount()
+        if whyWritable != nil { ClusterCaller.sleep(.seconds(1)) }
+        // A key may have to be read again, and others expire all the time.
+        for _ in 0..<3 {
+            try checkLinks()
+            guard try copyChanges(mirror, isFinal: true) > 0 else { break }
+        }
+        try checkLinks()
+        guard try changeCount() == count, !isDisputed else {
+            throw .sourceLost(
+                "keys still change" + (whyWritable.map { ", and \($0)" } ?? "")
+                    + ". Stop the programs that write")
+        }
+    }
+
+    private func checkLinks() throws(BackupFailure) {
+        guard try states().allSatisfy(\.isWhole) else {
+            throw .sourceLost("the old server has emptied a database meanwhile, or its link broke")
+        }
+    }
+
+    /// Has the servers refuse writes, for good unless `body` fails.
+    ///
+    /// - Returns: Why one still takes them, which `body` is told too.
+    private func withoutWrites(_ body: (String?) throws(BackupFailure) -> Void)
+        throws(BackupFailure) -> String?
+    {
+        var stopped: [(server: SourceServer, undo: [String])] = []
+        var whyWritable: String?
+        do throws(BackupFailure) {
+            for server in sources.map(\.server) {
+                do throws(BackupFailure) {
+                    let (commands, undo) = try server.commandsToRefuseWrites()
+                    tell(.stopping(server.access.address, undo: undo))
+                    stopped.append((server, undo))
+                    try server.run(commands)
+                    if !server.tellsDeadlines {
+                        whyWritable = "before Redis 7.0 nothing keeps scripts from writing"
+                    }
+                } catch {
+                    guard case .refused(let text) = error else { throw error }
+                    whyWritable = text
+                }
+            }
+            try body(whyWritable)
+        } catch {
+            for (server, undo) in stopped where (try? server.run(undo)) == nil {
+                tell(
+                    .trouble(
+                        "\(server.access.address) may still refuse writes: send it \(undo.joined(separator: ", and "))"
+                    ))
+            }
+            throw error
+        }
+        return whyWritable
+    }
+}

@@ -1,0 +1,57 @@
+package import Primitives
+
+/// How to reach a Redis server that an import follows.
+package struct SourceAccess: Equatable, Sendable {
+    package var address: Address
+    package var user: String?
+    package var password: String?
+
+    /// Reads `redis://[[user]:password@]host[:port]`. No error shows the password.
+    package init(url: String) throws(BackupFailure) {
+        guard url.hasPrefix("redis://") else {
+            throw .refused(
+                "import can't speak TLS: name a port without it, or a tunnel, as redis://host:port")
+        }
+        var rest = url.dropFirst("redis://".count)
+        if let at = rest.lastIndex(of: "@") {
+            let parts = rest[..<at].split(
+                separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+            // As for redis-cli, a single word is the password.
+            if parts.count == 2, !parts[0].isEmpty { user = Self.decode(parts[0]) }
+            password = parts.last.flatMap { $0.isEmpty ? nil : Self.decode($0) }
+            rest = rest[rest.index(after: at)...]
+        }
+        if rest.hasSuffix("/") { rest.removeLast() }
+        guard !rest.contains("/"), !rest.contains("?") else {
+            throw .refused(
+                "import takes all databases and no options: leave out what follows the port")
+        }
+        guard let address = Address(String(rest)) ?? Address("\(rest):6379") else {
+            throw .refused("the old server must be named as redis://host:port")
+        }
+        self.address = address
+    }
+
+    /// Replaces each `%` and two hexadecimal digits by that byte.
+    private static func decode(_ text: Substring) -> String {
+        var (rest, bytes) = (text.utf8[...], [UInt8]())
+        while let byte = rest.popFirst() {
+            let digits = String(decoding: rest.prefix(2), as: UTF8.self)
+            guard byte == UInt8(ascii: "%"), digits.count == 2, digits.allSatisfy(\.isHexDigit),
+                let code = UInt8(digits, radix: 16)
+            else {
+                bytes.append(byte)
+                continue
+            }
+            bytes.append(code)
+            rest = rest.dropFirst(2)
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+}
+
+/// A key of the server that is followed.
+struct SourceKey: Hashable, Sendable {
+    var database: UInt64
+    var name: [UInt8]
+}

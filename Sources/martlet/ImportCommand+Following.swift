@@ -1,0 +1,125 @@
+import Backup
+import EventLoop
+import FoundationEssentials
+import Glibc
+import Primitives
+
+/// `martlet import redis://…`: what the operator types and reads.
+extension ImportCommand {
+    func follow() throws {
+        guard !verify, !replace else {
+            throw CommandFailure(
+                .usage,
+                verify
+                    ? "--verify is for a file: 'redis-cli --rdb dump.rdb' fetches one"
+                    : "--replace is for a file. For a server there is --overwrite, which also removes the keys that it lacks"
+            )
+        }
+        var source = try backingUp { () throws(BackupFailure) in try SourceAccess(url: file) }
+        if let sourcePasswordFile {
+            source.password = try ClusterAccessOptions.password(
+                in: sourcePasswordFile, option: "--source-password-file")
+        }
+        let access = try options.access()
+        let orders = try TypedOrders()
+        let follower = Follower(
+            source, isSharded: sharded, overwrites: overwrite,
+            folder: ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp", tell: teller())
+        let outcome = try backingUp { () throws(BackupFailure) in
+            try follower.run(to: access, orders: orders)
+        }
+        for group in outcome.leftOut { warn(of: group, "are left out, since") }
+        for refusal in outcome.refusedLibraries {
+            Console.error("martlet: left out: the library \(refusal)")
+        }
+        Console.print(
+            "Both are equal: \(outcome.keyCount) keys were compared, and each later change is copied. "
+                + (outcome.whyWritable.map {
+                    "No key has changed for a second, but writes are not stopped: \($0)."
+                }
+                    ?? "The old server refuses writes.") + " Move your programs to the cluster now."
+        )
+        try failIfIncomplete(
+            outcome.leftOut, libraryCount: outcome.refusedLibraries.count, "are not in the cluster")
+    }
+
+    private func teller() -> (Follower.Event) -> Void {
+        let report = options.reporter(Self.text)
+        var (copied, copiedAt) = (0, Date())
+        var reasons: Set<String> = []
+        return { event in
+            switch event {
+            case .progress(let progress): report(progress)
+            case .found(let address, let summary):
+                show(summary, of: "\(address)")
+                reasons.formUnion(summary.leftOut.map(\.reason))
+            case .following(let removedCount):
+                if removedCount > 0 {
+                    Console.print(
+                        "Keys that the old server lacks are removed from the cluster: \(removedCount)."
+                    )
+                }
+                Console.print(
+                    "All keys are in the cluster, and changes follow. Type cutover when your programs are to move."
+                )
+            case .copied(let count, let waiting):
+                guard !options.quiet, count != copied, Date().timeIntervalSince(copiedAt) >= 10
+                else { return }
+                (copied, copiedAt) = (count, Date())
+                Console.error("following: \(count) changed keys are copied, \(waiting) wait")
+            case .leftOut(let group):
+                if reasons.insert(group.reason).inserted { warn(of: group, "are left out, since") }
+            case .differing(let group):
+                warn(of: group, "are")
+                Console.error(
+                    "martlet: clients have written to the cluster, it has evicted keys, or the old server was emptied or restarted. "
+                        + "Type overwrite to make them as they are on the old server, and cutover after that. Ctrl-C keeps them"
+                )
+            case .trouble(let text): Console.error("martlet: \(text)")
+            case .stopping(let address, let undo):
+                Console.print(
+                    "\(address) refuses writes from now on. To undo that, send it: \(undo.joined(separator: ", and "))"
+                )
+            }
+        }
+    }
+}
+
+/// The orders on standard input, which a thread of its own reads.
+///
+/// Sendable because the list is under the lock.
+private final class TypedOrders: Follower.Orders, @unchecked Sendable {
+    private let lock = Lock()
+    private var orders: [Follower.Order] = []
+    private var isAtEnd = false
+
+    init() throws {
+        // In the background of a terminal, reading fails and doesn't stop the process.
+        signal(SIGTTIN, SIG_IGN)
+        try WorkerThread(name: "orders") { self.read() }.detach()
+    }
+
+    private func read() {
+        var hasCutover = false
+        while let line = readLine() {
+            let word = line.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+                .lowercased()
+            if let order = Follower.Order(rawValue: word) {
+                lock.withLock { orders.append(order) }
+                if order == .cutover { hasCutover = true }
+                Console.error("\(word): it begins once the cluster has taken the changes so far")
+            } else if !word.isEmpty {
+                Console.error("martlet: expected cutover or overwrite")
+            }
+        }
+        lock.withLock { isAtEnd = true }
+        guard !hasCutover else { return }
+        Console.error(
+            "martlet: the input has ended, so this import only follows. For a cutover, start it in a terminal or with a pipe"
+        )
+    }
+
+    var areOver: Bool { lock.withLock { isAtEnd && orders.isEmpty } }
+
+    func next() -> Follower.Order? { lock.withLock { orders.isEmpty ? nil : orders.removeFirst() } }
+}
