@@ -7,7 +7,8 @@ package enum ClockReport: Equatable, Sendable {
     /// It saw a stamp in this boot of its machine: that stamp plus the boot time since.
     case running(estimate: Int64)
     /// It has only stamps from before its machine booted: the highest one, and how far wall time has
-    /// moved since it was written, never negative.
+    /// moved since it was written, never negative. A voter that has missed a leader answers so too: with no
+    /// stamp, and the time since it has heard one.
     case rebooted(lastStamp: Int64, wallDifference: Int64)
 
     var isRunning: Bool {

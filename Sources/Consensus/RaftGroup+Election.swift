@@ -134,9 +134,13 @@ extension RaftGroup {
         (request.lastTerm, request.lastIndex) >= (log.lastTerm, log.lastIndex)
     }
 
-    private func answer(isGranted: Bool, now: Moment) -> RaftMessage.VoteResponse {
+    private func answer(
+        _ request: RaftMessage.VoteRequest, isGranted: Bool, now: Moment
+    ) -> RaftMessage.VoteResponse {
         RaftMessage.VoteResponse(
-            isGranted: isGranted, isAmnesiac: isAmnesiac, clock: clock.report(now: now))
+            isGranted: isGranted, isAmnesiac: isAmnesiac,
+            clock: request.lastTerm > log.lastTerm
+                ? clock.report(toLogOf: request.lastTerm, now: now) : clock.report(now: now))
     }
 
     mutating func receivePreVote(
@@ -145,7 +149,7 @@ extension RaftGroup {
     ) {
         if message.term > term, refusesElections(now: now) { return }
         let isGranted = message.term > term && isUpToDate(request)
-        let body = RaftMessage.Body.preVoteResponse(answer(isGranted: isGranted, now: now))
+        let body = RaftMessage.Body.preVoteResponse(answer(request, isGranted: isGranted, now: now))
         durability.send(
             self.message(body, to: message.from, term: isGranted ? message.term : term),
             into: &effects)
@@ -169,7 +173,7 @@ extension RaftGroup {
         }
         if isGranted { resetElectionDeadline(now) }
         persistNewTerm(into: &effects)
-        let body = RaftMessage.Body.voteResponse(answer(isGranted: isGranted, now: now))
+        let body = RaftMessage.Body.voteResponse(answer(request, isGranted: isGranted, now: now))
         durability.send(self.message(body, to: message.from, term: term), into: &effects)
     }
 

@@ -99,6 +99,16 @@ package struct ShardClock: Sendable {
         return .rebooted(lastStamp: recovered.stamp, wallDifference: max(0, difference))
     }
 
+    /// What a vote carries for a candidate whose log ends in a later term than this replica's.
+    ///
+    /// Unless this replica has heard that term's leader, its clock may be ahead of the one that deadlines rest on: that leader
+    /// may have begun with stamps that came late. So it says only how much time has passed at most.
+    package func report(toLogOf term: Term, now: Moment) -> ClockReport {
+        guard observedTerm < term, let observation else { return report(now: now) }
+        let silence = now.boot.milliseconds(since: observation.instant)
+        return .rebooted(lastStamp: 0, wallDifference: Int64(silence))
+    }
+
     /// Begins to lead: the clock goes on from what the voters of the election know.
     ///
     /// - Parameters:

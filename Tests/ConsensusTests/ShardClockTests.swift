@@ -96,6 +96,25 @@ struct ShardClockTests {
         #expect(clock.report(now: Self.moment(1200)) == .running(estimate: 3200))
     }
 
+    @Test("does not jump ahead for a voter that has missed a leader whose clock is behind")
+    func missedLeader() {
+        let now = Self.moment(3000)
+        var voter = Self.fresh()
+        voter.observe(stamp: 5000, of: Term(1), now: Self.moment(0))
+        #expect(voter.report(toLogOf: Term(1), now: now) == .running(estimate: 8000))
+        let report = voter.report(toLogOf: Term(2), now: now)
+        var candidate = Self.fresh()
+        candidate.observe(stamp: 6500, of: Term(2), now: Self.moment(2000))
+        candidate.lead(from: [candidate.report(now: now), report], floor: 6500, now: now)
+        #expect(candidate.stamp(now: now) == 7500)
+        // The voter still bounds what a wrong wall clock can add.
+        var rebooted = Self.fresh(3000)
+        rebooted.lead(
+            from: [.rebooted(lastStamp: 6500, wallDifference: 3_600_000), report], floor: 6500,
+            now: now)
+        #expect(rebooted.stamp(now: now) == 9500)
+    }
+
     @Test("does not jump ahead in a new leader that rebooted before its leader's clock stood still")
     func doesNotJumpAhead() {
         let persisted = PersistedClock(stamp: 5000, moment: Self.moment(100), bootID: 1)
