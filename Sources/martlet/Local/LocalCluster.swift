@@ -243,7 +243,8 @@ struct LocalCluster {
 
     /// Whether a node's process has ended because it was removed, or another one has taken its place.
     private func wasRemoved(_ number: Int) -> Bool {
-        logTail(number).firstRange(of: StopReason.removalPhrase) != nil
+        // It goes on to tell of each link that closes.
+        logEnd(number).firstRange(of: StopReason.removalPhrase) != nil
     }
 
     // MARK: Readiness
@@ -316,10 +317,13 @@ struct LocalCluster {
             timeoutSeconds: 2)
     }
 
-    private func logTail(_ number: Int) -> String {
+    private func logEnd(_ number: Int) -> String {
         let data = FileManager.default.contents(atPath: logPath(number)) ?? Data()
-        let lines = String(decoding: data.suffix(16384), as: UTF8.self).split(separator: "\n")
-        return lines.suffix(10).map { "  \($0)" }.joined(separator: "\n")
+        return String(decoding: data.suffix(16384), as: UTF8.self)
+    }
+
+    private func logTail(_ number: Int) -> String {
+        logEnd(number).split(separator: "\n").suffix(10).map { "  \($0)" }.joined(separator: "\n")
     }
 
     // MARK: Files

@@ -27,6 +27,8 @@ class Host:
         self.processes = []
         # Each process's command, and the file of its output.
         self.commands = []
+        # Where the output of the last process that was started begins in its file.
+        self.log_start = 0
         self.clock = path / f"clock-{number}"
         self.set_clock(0)
         self.environment = dict(os.environ, LD_PRELOAD=str(clock_library), CLOCK_FILE=str(self.clock))
@@ -34,6 +36,7 @@ class Host:
     def start(self):
         for name, command in self.commands:
             with open(self.path / f"{name}.log", "ab") as log:
+                self.log_start = log.tell()
                 self.processes.append(subprocess.Popen(
                     command_on(self.number, *command), cwd=self.disk.point, env=self.environment,
                     stdin=subprocess.DEVNULL, stdout=log, stderr=log))
@@ -64,9 +67,8 @@ class Host:
         self.processes = []
 
     def was_removed(self):
-        """Whether the last thing that its server said is that it is no member of the cluster any more."""
-        lines = (self.path / f"{self.commands[0][0]}.log").read_bytes()[-4096:].splitlines()
-        return any(b"was removed from the cluster" in line for line in lines[-5:])
+        """Whether its server has said, since its last start, that it is no member of the cluster any more."""
+        return b"was removed from the cluster" in (self.path / f"{self.commands[0][0]}.log").read_bytes()[self.log_start:]
 
     def set_clock(self, seconds):
         """Lets the time of day on this host be wrong by some seconds."""
