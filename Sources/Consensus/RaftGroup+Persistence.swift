@@ -105,6 +105,7 @@ extension RaftGroup {
             log.reset(to: snapshot)
             configurations = ConfigurationHistory(snapshot.configuration, at: snapshot.index)
         }
+        member = configuration.member(replica) ?? member
         durability.wrote(through: snapshot.index, sequence)
         commitIndex = snapshot.index
         matchedIndex = max(matchedIndex, snapshot.index)

@@ -39,7 +39,7 @@ package struct RaftGroup: Sendable {
     package let group: GroupID
     package let replica: ReplicaID
     /// This replica, with its node as the configuration or the last message to it named it.
-    private(set) var member: Member
+    var member: Member
     package let settings: RaftSettings
     var generator: SeededGenerator
 
@@ -70,6 +70,8 @@ package struct RaftGroup: Sendable {
     var amnesia: Amnesia?
     /// Elections that this replica has left to others since it last heard of a leader.
     var postponedElectionCount = 0
+    /// Until then it asks for the group's first election in each tick; see ``beginLife(leadersStamp:now:)``.
+    var eagerUntil = Instant.zero
 
     // Candidate.
     var ballots: [Ballot] = []
@@ -228,6 +230,9 @@ package struct RaftGroup: Sendable {
             electionDeadline = max(electionDeadline, grace)
         } else if now.boot >= electionDeadline {
             resetElectionDeadline(now)
+            if now.boot < eagerUntil, term == log.lastTerm, log.lastIndex == log.boundaryIndex {
+                electionDeadline = now.boot
+            }
             if !leavesElectionToOthers() { campaign(now: now, into: &effects) }
         }
         announce(into: &effects)

@@ -202,7 +202,8 @@ private struct Findings {
                 ?? Quarantine(
                     what: "entries \(missing.lowerBound)…\(missing.upperBound) are in no segment")
         }
-        guard let snapshot = found.state.snapshot else { return nil }
+        // A child's first state is in its parent's log, where the host looks for it.
+        guard let snapshot = found.state.snapshot, !group.isChild else { return nil }
         let file = JournalFile.snapshot(group, snapshot.index)
         return names.contains(file) ? nil : Quarantine(file: file, what: "the snapshot is gone")
     }
@@ -236,7 +237,7 @@ package struct RecoveredGroup: Equatable, Sendable {
     package let replica: ReplicaID
     package let initialConfiguration: Configuration
     package let hardState: HardState
-    /// The file ``JournalFile/snapshot(_:_:)`` of this index is there.
+    /// The file ``JournalFile/snapshot(_:_:)`` of this index is there, unless the group has come from a split.
     package let snapshot: SnapshotMetadata?
     /// Without gaps, from the one after the snapshot on.
     package let entries: [LogEntry]

@@ -125,6 +125,17 @@ package struct WaiterQueue: ~Copyable {
         nextNumber = next
     }
 
+    /// An empty queue for a shard that has split off. Numbers go on, and it knows which requests were dropped here.
+    package func heir() -> WaiterQueue {
+        var heir = WaiterQueue()
+        heir.nextNumber = nextNumber
+        dropped.forEach(in: .first ... .last) { key, _ in
+            heir.dropped.set(key, to: Span<UInt8>())
+            return true
+        }
+        return heir
+    }
+
     // MARK: Look up
 
     package func has(_ number: UInt64) -> Bool { waiters.find(BlockTreeKey(0, number)) != nil }

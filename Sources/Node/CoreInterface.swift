@@ -268,6 +268,8 @@ package struct GroupStatus: Equatable, Sendable {
     package var requestCount = 0
     /// How much of the shard its first learner has.
     package var copiedPercent = 0
+    /// Only where the leader wants a split.
+    package var halves: ShardHalves?
     /// That of the log's last entry; not told to other nodes.
     package var lastTerm = Term.zero
 

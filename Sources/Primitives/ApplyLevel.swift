@@ -23,6 +23,8 @@ package enum ApplyLevel {
     package static let eviction: UInt16 = 6
     /// The directory has zones and weights, and plans for nodes that join, leave or stay away. Leaders report bytes and requests.
     package static let growth: UInt16 = 7
+    /// Shards split: the plan in the directory, the entry in a shard's log, and its record in feeds.
+    package static let splits: UInt16 = 8
     /// The highest that this build knows.
-    package static let newest: UInt16 = 7
+    package static let newest: UInt16 = 8
 }

@@ -12,6 +12,11 @@ package struct GrowthSettings: Equatable, Sendable {
     package var leaveMilliseconds = 70_000
     /// The time over which requests are counted, and for which a copy that has moved stays.
     package var periodMilliseconds = 600_000
+    /// Shards split until there are so many for each node, where there are more nodes than a shard has copies.
+    package var shardsPerNode = 3
+    /// A shard splits whose data takes more memory, or that gets more requests a second.
+    package var splitByteCount = 512 << 20
+    package var splitRequestRate = 50_000
 
     package init() {}
 
@@ -24,6 +29,15 @@ package struct GrowthSettings: Equatable, Sendable {
         }
         if let seconds = parameters["cluster-replace-after"].flatMap({ Int32($0) }) {
             settings.absenceMilliseconds = Int(seconds) * 1000
+        }
+        if let count = parameters["cluster-shards-per-node"].flatMap({ Int($0) }) {
+            settings.shardsPerNode = count
+        }
+        if let count = parameters["cluster-split-size"].flatMap({ Int($0) }) {
+            settings.splitByteCount = count
+        }
+        if let rate = parameters["cluster-split-requests"].flatMap({ Int($0) }) {
+            settings.splitRequestRate = rate
         }
         return settings
     }

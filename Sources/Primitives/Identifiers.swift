@@ -47,6 +47,19 @@ package struct GroupID: Hashable, Comparable, Sendable, CustomStringConvertible 
     package var description: String { "\(rawValue)" }
 
     package static let directory = GroupID(0)
+
+    /// Shard 3 splits into itself and 10003; the next one that comes from either is 20003.
+    private static let generationStep: UInt32 = 10_000
+
+    /// Whether the shard has come from a split.
+    package var isChild: Bool { rawValue >= Self.generationStep }
+    /// The founded shard that this one is, or has come from.
+    package var family: GroupID { GroupID(rawValue % Self.generationStep) }
+    /// The number of the family's next shard, if this is its last one.
+    package var nextOfFamily: GroupID { GroupID(rawValue + Self.generationStep) }
+
+    /// The loop that hosts the group on a node with so many. A family stays together, so a split moves nothing between threads.
+    package func loop(of count: Int) -> Int { Int(family.rawValue) % count }
 }
 
 /// A Raft term (Raft paper §5.1); 0 before the first election.

@@ -186,7 +186,24 @@ extension Setting {
             """),
         Setting(
             "cluster.shards", .integer(\.shardCount, 1...1024),
-            "Shards that the founders create. Of no effect once the cluster exists."),
+            "Shards that the founders create. Of no effect once the cluster exists: shards split then."
+        ),
+        Setting(
+            "cluster.shards-per-node", .integer(\.growth.shardsPerNode, 0...64),
+            """
+            Shards split until there are so many for each node, up to 1024 in all; 0: never. Only in a cluster with more \
+            nodes than cluster.replicas. See docs/growing.md.
+            """),
+        Setting(
+            "cluster.split-size", .byteCount(\.growth.splitByteCount, (1 << 20)...(1 << 40)),
+            "A shard splits whose data takes more memory, if each half gets a part of it."
+        ),
+        Setting(
+            "cluster.split-requests", .integer(\.growth.splitRequestRate, 100...100_000_000),
+            """
+            A shard splits that gets more requests a second, and over half as many as an average node, for a whole \
+            cluster.balance-period, if each half gets a part of them.
+            """),
         Setting(
             "cluster.replicas", .integer(\.replicaCount, 1...7),
             """
@@ -196,8 +213,8 @@ extension Setting {
         Setting(
             "cluster.balance", .flag(\.growth.isBalancing),
             """
-            Whether copies and leaderships move by themselves: to nodes that join, and from nodes that stay away. \
-            `martlet cluster remove` and `replace` work without it. See docs/growing.md.
+            Whether shards split, and copies and leaderships move by themselves: to nodes that join, and from nodes that \
+            stay away. `martlet cluster remove` and `replace` work without it. See docs/growing.md.
             """),
         Setting(
             "cluster.move-rate", .byteCount(\.growth.moveByteCount, (1 << 20)...(1 << 30)),

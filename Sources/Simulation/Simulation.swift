@@ -48,9 +48,13 @@ package enum Simulation {
         var report = SeedReport(seed: seed, plan: plan.description)
         report.counts = world.messages?.counts ?? world.workload.counts
         report.counts += world.cache?.counts ?? OperationCounts()
-        report.evictionMarks = world.cache?.marks
-        report.messageMarks = world.messages?.marks
-        report.growthMarks = plan.growth == nil ? nil : world.growthMarks
+        if plan.isAboutSplits {
+            report.splitMarks = world.splitMarks
+        } else {
+            report.evictionMarks = world.cache?.marks
+            report.messageMarks = world.messages?.marks
+            report.growthMarks = plan.growth == nil ? nil : world.growthMarks
+        }
         report.marks = world.marks
         report.digest = world.trace.digest
         report.eventCount = world.trace.count
@@ -203,6 +207,7 @@ extension World {
         }
         scheduleUpgrades()
         scheduleGrowth()
+        scheduleSplits()
         if family == nil { changeScriptWorkLimit() }
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)

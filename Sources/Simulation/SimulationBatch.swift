@@ -8,6 +8,8 @@ package struct SimulationBatch: Sendable {
     package static let representativeEvictionCount = 12
     /// The same for those about growth.
     package static let representativeGrowthCount = 24
+    /// The same for seeds about splits.
+    package static let representativeSplitCount = 32
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
@@ -22,6 +24,9 @@ package struct SimulationBatch: Sendable {
     /// The same for growth.
     package private(set) var growthSeedCount = 0
     package private(set) var growthMarks = GrowthMarks()
+    /// The same for splits.
+    package private(set) var splitSeedCount = 0
+    package private(set) var splitMarks = SplitMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -56,6 +61,10 @@ package struct SimulationBatch: Sendable {
             growthSeedCount += 1
             growthMarks += reached
         }
+        if let reached = report.splitMarks {
+            splitSeedCount += 1
+            splitMarks += reached
+        }
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -81,6 +90,8 @@ package struct SimulationBatch: Sendable {
         evictionMarks += other.evictionMarks
         growthSeedCount += other.growthSeedCount
         growthMarks += other.growthMarks
+        splitSeedCount += other.splitSeedCount
+        splitMarks += other.splitMarks
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -94,6 +105,7 @@ package struct SimulationBatch: Sendable {
         let ofMessages = messageSeedCount == 0 ? [] : ["judged: " + messageMarks.summary]
         let ofEviction = evictionSeedCount == 0 ? [] : ["judged: " + evictionMarks.summary]
         let ofGrowth = growthSeedCount == 0 ? [] : ["judged: " + growthMarks.summary]
+        let ofSplits = splitSeedCount == 0 ? [] : ["judged: " + splitMarks.summary]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
@@ -101,7 +113,7 @@ package struct SimulationBatch: Sendable {
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ] + ofMessages + ofEviction + ofGrowth
+        ] + ofMessages + ofEviction + ofGrowth + ofSplits
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -123,7 +135,11 @@ package struct SimulationBatch: Sendable {
         if growthSeedCount >= Self.representativeGrowthCount {
             faults += growthMarks.missing.map { "no seed reached: \($0)" }
         }
-        let ordinaryCount = seedCount - messageSeedCount - evictionSeedCount - growthSeedCount
+        if splitSeedCount >= Self.representativeSplitCount {
+            faults += splitMarks.missing.map { "no seed reached: \($0)" }
+        }
+        let ordinaryCount =
+            seedCount - messageSeedCount - evictionSeedCount - growthSeedCount - splitSeedCount
         guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
@@ -161,6 +177,7 @@ package struct SeedReport: Equatable, Sendable {
     package var evictionMarks: EvictionMarks?
     /// Only of a seed that is about growth.
     package var growthMarks: GrowthMarks?
+    package var splitMarks: SplitMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
     package var eventCount = 0

@@ -61,6 +61,7 @@ package struct Balance {
             balance.cancelStuckMoves()
             let isWhole = balance.emptyNodes()
             if facts.isBalancing, isWhole, !balance.waitsForAbsentNode(), balance.addCopies() {
+                balance.plan.splits = SplitPlan.starting(in: directory, facts)
                 balance.spreadOverZones()
                 balance.emptySpares()
                 balance.evenOut()
@@ -373,6 +374,7 @@ package struct Balance {
         }
         var seen = SortedMap<GroupID, Bool>()
         for move in plan.moves {
+            guard directory.splits[move.shard] == nil else { continue }
             let isFirst = seen[move.shard] == nil
             seen[move.shard] = true
             let comingCount = comingCounts[move.to] ?? 0
@@ -401,6 +403,9 @@ package struct Balance {
             record.coming.allSatisfy({ isHopeless($0, record) })
         else { return false }
         if move.reason == .departure || move.reason == .absence { return true }
+        guard move.reason == .lack || plan.splits.isEmpty && !facts.isSplitting else {
+            return false
+        }
         // The second copy isn't made before the third one can follow.
         if move.reason == .lack,
             plan.moves.contains(where: {

@@ -45,6 +45,9 @@ package struct BalanceFacts: Sendable {
         package var configuration: Configuration
         /// The nodes whose replicas don't follow closely.
         package var lagging: [NodeID]
+        package var halves: ShardHalves?
+        /// Whether it has had too many requests in the last period; see ``ShardLoads/isHot(_:from:nodeCount:)``.
+        package var isHot = false
 
         package init(
             leader: NodeID, byteCount: Int, configuration: Configuration, lagging: [NodeID] = []
@@ -64,6 +67,10 @@ package struct BalanceFacts: Sendable {
     package var resting: [ReplicaID] = []
     /// Whether anything moves that no operator has asked for.
     package var isBalancing = true
+    /// See ``GrowthSettings/shardsPerNode``.
+    package var shardsPerNode = 0
+    /// Whether a split is under way, and not for so long that it may be stuck.
+    package var isSplitting = false
     /// Shards that are much smaller than this count as equally large.
     package var leastByteCount = 16 << 20
     /// A planted bug, for tests of the tests.

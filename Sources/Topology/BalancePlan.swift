@@ -48,6 +48,8 @@ package struct BalancePlan: Sendable {
     package var moves: [ReplicaMove] = []
     /// Those of them that can begin now.
     package var starting: [ReplicaMove] = []
+    /// Shards that split now. Until no more do, copies that needn't move wait.
+    package var splits: [SplitPlan] = []
     /// Copies on their way that are given up.
     package var cancelled: [(shard: GroupID, coming: Member)] = []
     /// For each node that should lose copies, or get some, the first thing that keeps it from that.

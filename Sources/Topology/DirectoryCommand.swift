@@ -41,12 +41,19 @@ package enum DirectoryCommand: Equatable, Sendable {
     case cancelMove(GroupID, coming: ReplicaID)
     /// Plans one replica more for a shard that has fewer than the replication factor.
     case addReplica(GroupID, to: NodeID)
+    // And these only at the level ``ApplyLevel/splits``.
+
+    /// Plans a new shard on the same nodes, for the slots from `at` on.
+    case splitShard(GroupID, at: SlotID)
+    /// The planned child has a leader, and gets its slots.
+    case confirmSplit(child: GroupID)
 
     /// The ``ApplyLevel`` that brought the command.
     package var level: UInt16 {
         switch self {
         case .setLevels, .giveUpNode: ApplyLevel.negotiated
         case .describeNode, .leaveNode, .keepNode, .cancelMove, .addReplica: ApplyLevel.growth
+        case .splitShard, .confirmSplit: ApplyLevel.splits
         default: ApplyLevel.first
         }
     }
@@ -54,7 +61,8 @@ package enum DirectoryCommand: Equatable, Sendable {
     /// Whether replicas are made or dropped because of it. That can't be undone, so no power cut may undo the command.
     package var changesReplicas: Bool {
         switch self {
-        case .moveReplica, .confirmReplicas, .cancelMove, .addReplica: true
+        case .moveReplica, .confirmReplicas, .cancelMove, .addReplica, .splitShard, .confirmSplit:
+            true
         default: false
         }
     }
@@ -80,6 +88,8 @@ package enum DirectoryCommand: Equatable, Sendable {
         case keepNode = 17
         case cancelMove = 18
         case addReplica = 19
+        case splitShard = 20
+        case confirmSplit = 21
     }
 
     package func encode() -> [UInt8] {
@@ -160,6 +170,13 @@ package enum DirectoryCommand: Equatable, Sendable {
             bytes.append(Kind.addReplica.rawValue)
             bytes.append(littleEndian: shard.rawValue)
             bytes.append(littleEndian: node.rawValue)
+        case .splitShard(let shard, let slot):
+            bytes.append(Kind.splitShard.rawValue)
+            bytes.append(littleEndian: shard.rawValue)
+            bytes.append(littleEndian: slot.rawValue)
+        case .confirmSplit(let child):
+            bytes.append(Kind.confirmSplit.rawValue)
+            bytes.append(littleEndian: child.rawValue)
         }
         return bytes
     }
@@ -233,6 +250,11 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .addReplica:
             let shard = GroupID(try reader.read(UInt32.self, "shard"))
             self = .addReplica(shard, to: NodeID(try reader.read(UInt64.self, "node")))
+        case .splitShard:
+            let shard = GroupID(try reader.read(UInt32.self, "shard"))
+            self = .splitShard(shard, at: try reader.readSlot())
+        case .confirmSplit:
+            self = .confirmSplit(child: GroupID(try reader.read(UInt32.self, "shard")))
         }
         try reader.expectEnd("end of directory command")
     }

@@ -65,6 +65,7 @@ extension DirectoryState {
     mutating func addReplica(of shard: GroupID, to node: NodeID) -> DirectoryOutcome {
         guard var record = shards[shard] else { return .refused("shard \(shard) does not exist") }
         guard nodes[node] != nil else { return .refused("node \(node) is not registered") }
+        if let reason = splitObjection(toChanging: shard) { return .refused(reason) }
         guard record.replica(on: node) == nil else {
             return .refused("node \(node) has another replica of shard \(shard)")
         }

@@ -8,6 +8,7 @@ extension DirectoryState {
         _ shard: GroupID, leaving: ReplicaID, to node: NodeID
     ) -> DirectoryOutcome {
         guard var record = shards[shard] else { return .refused("shard \(shard) does not exist") }
+        if let reason = splitObjection(toChanging: shard) { return .refused(reason) }
         guard let old = record.target.first(where: { $0.replica == leaving }) else {
             return .refused("replica \(leaving) of shard \(shard) has no place to give up")
         }

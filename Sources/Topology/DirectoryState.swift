@@ -17,7 +17,9 @@ package struct DirectoryState: Equatable, Sendable {
     package private(set) var founders: [Member] = []
     package internal(set) var nodes = SortedMap<NodeID, NodeRecord>()
     package internal(set) var shards = SortedMap<GroupID, ShardRecord>()
-    package private(set) var slotTable = SlotTable()
+    package internal(set) var slotTable = SlotTable()
+    /// Those that are planned and not confirmed yet, by the shard that splits.
+    package internal(set) var splits = SortedMap<GroupID, ShardSplit>()
     /// The ``ApplyLevel`` that the cluster has reached: every node knew it at some time. It never falls, so no node can go
     /// back to a release without it.
     package private(set) var level = ApplyLevel.first
@@ -40,6 +42,7 @@ package struct DirectoryState: Equatable, Sendable {
     package var foundingVoterCount: Int { founders.count }
     /// The ``ApplyLevel`` of a release that can read this state.
     package var formatLevel: UInt16 {
+        if !splits.isEmpty { return max(level, ApplyLevel.splits) }
         if hasGrowth { return max(level, ApplyLevel.growth) }
         let hasLevels = nodes.values.contains { $0.level != ApplyLevel.first }
         return max(level, hasLevels ? ApplyLevel.negotiated : ApplyLevel.first)
@@ -97,6 +100,8 @@ package struct DirectoryState: Equatable, Sendable {
         case .keepNode(let node): return keep(node)
         case .cancelMove(let shard, let coming): return cancelMove(of: shard, coming: coming)
         case .addReplica(let shard, let node): return addReplica(of: shard, to: node)
+        case .splitShard(let shard, let slot): return split(shard, at: slot)
+        case .confirmSplit(let child): return confirmSplit(into: child)
         }
     }
 
@@ -171,6 +176,7 @@ package struct DirectoryState: Equatable, Sendable {
         var covered: [ClosedRange<UInt16>] = []
         for plan in plans {
             guard plan.id != .directory else { return "shard 0 is the directory" }
+            guard !plan.id.isChild else { return "shard \(plan.id) can only come from a split" }
             guard !plan.nodes.isEmpty, isDistinct(plan.nodes) else {
                 return "shard \(plan.id) needs distinct nodes"
             }
@@ -237,9 +243,11 @@ package struct DirectoryState: Equatable, Sendable {
 
     // MARK: Snapshots
 
-    /// The version of ``encode()``'s bytes, and those before: of a directory without labels and orderly departures, of one without
-    /// levels either, and of one without parameters. Each directory has the oldest that can hold it.
-    private static let formatVersion: UInt8 = 5
+    /// The version of ``encode()``'s bytes, and those before: of a directory without planned splits, of one without labels and
+    /// orderly departures either, of one without levels, and of one without parameters. Each directory has the oldest that can
+    /// hold it.
+    private static let formatVersion: UInt8 = 6
+    private static let formatWithoutSplits: UInt8 = 5
     private static let formatWithoutGrowth: UInt8 = 4
     private static let formatWithoutLevels: UInt8 = 3
     private static let formatWithoutParameters: UInt8 = 2
@@ -247,11 +255,15 @@ package struct DirectoryState: Equatable, Sendable {
     /// The whole state, for a snapshot of group 0. Equal states have equal bytes.
     package func encode() -> [UInt8] {
         let version =
-            hasGrowth
-            ? Self.formatVersion
-            : formatLevel != ApplyLevel.first
-                ? Self.formatWithoutGrowth
-                : hasParameters ? Self.formatWithoutLevels : Self.formatWithoutParameters
+            if !splits.isEmpty {
+                Self.formatVersion
+            } else if hasGrowth {
+                Self.formatWithoutSplits
+            } else if formatLevel != ApplyLevel.first {
+                Self.formatWithoutGrowth
+            } else {
+                hasParameters ? Self.formatWithoutLevels : Self.formatWithoutParameters
+            }
         var bytes = [version]
         bytes.append(littleEndian: clusterID.rawValue)
         bytes.append(sized: name)
@@ -277,7 +289,8 @@ package struct DirectoryState: Equatable, Sendable {
             bytes.append(littleEndian: level)
             for node in nodes.values { bytes.append(littleEndian: node.level) }
         }
-        if version == Self.formatVersion { encodeGrowth(into: &bytes) }
+        if version >= Self.formatWithoutSplits { encodeGrowth(into: &bytes) }
+        if version == Self.formatVersion { encodeSplits(into: &bytes) }
         return bytes
     }
 
@@ -319,7 +332,8 @@ package struct DirectoryState: Equatable, Sendable {
                 nodes[node]?.level = try reader.read(UInt16.self, "apply level")
             }
         }
-        if version == Self.formatVersion { try decodeGrowth(&reader) }
+        if version >= Self.formatWithoutSplits { try decodeGrowth(&reader) }
+        if version == Self.formatVersion { try decodeSplits(&reader) }
         try reader.expectEnd("end of directory")
     }
 }

@@ -26,8 +26,11 @@ package struct ShardRecord: Equatable, Sendable {
         self.createdEpoch = createdEpoch
     }
 
-    /// The membership that the shard's log begins with.
-    package var initialConfiguration: Configuration { Configuration(voters: founders) }
+    /// The membership of a replica with an empty log. A child's has none: it must not stand for election without the keys that
+    /// the child began with.
+    package var initialConfiguration: Configuration {
+        Configuration(voters: id.isChild ? [] : founders)
+    }
 
     /// Whether the shard is moving to other nodes.
     package var isMoving: Bool { replicas != target }

@@ -25,9 +25,11 @@ package struct SlotTable: Sendable {
         return next == SlotID.count
     }
 
-    package func slots(of shard: GroupID) -> [ClosedRange<UInt16>] {
+    package func slots(of shard: GroupID) -> [ClosedRange<UInt16>] { slots { $0 == shard } }
+
+    func slots(where isOwner: (GroupID) -> Bool) -> [ClosedRange<UInt16>] {
         var slots: [ClosedRange<UInt16>] = []
-        for range in ranges where range.shard == shard {
+        for range in ranges where isOwner(range.shard) {
             if let last = slots.last, last.upperBound + 1 == range.first {
                 slots[slots.count - 1] = last.lowerBound...range.last
             } else {

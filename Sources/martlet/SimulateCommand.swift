@@ -16,8 +16,9 @@ struct SimulateCommand: ParsableCommand {
             status is 0 when nothing was violated; with --bug it is 0 when the planted bug was found, \
             by a seed that is clean without it, and the batch ends there. Seeds from \
             \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking, those \
-            from \(SimulationPlan.firstEvictionSeed) on about eviction, and in those from \
-            \(SimulationPlan.firstGrowthSeed) on nodes join and leave.
+            from \(SimulationPlan.firstEvictionSeed) on about eviction, in those from \
+            \(SimulationPlan.firstGrowthSeed) on nodes join and leave, and from \
+            \(SimulationPlan.firstSplitSeed) on shards split.
             """)
 
     @Option(

@@ -55,6 +55,8 @@ final class ClusterRig {
     var alters: (_ to: Int, inout RaftMessage) -> Void = { _, _ in }
     /// Which chunks of snapshots and acknowledgements of them arrive.
     var deliversBulk: (_ from: Int, _ to: Int) -> Bool = { _, _ in true }
+    /// Called before each turn of the loop of group 1, with the slots that the group has on that node.
+    var beforeTurn: (_ node: Int, [ClosedRange<UInt16>]) -> Void = { _, _ in }
     /// Whether the loops of a node hear from each other who leads.
     var deliversStatusBetweenLoops = true
     private(set) var largestFrameByteCount = 0
@@ -130,7 +132,7 @@ final class ClusterRig {
 
     /// The core that hosts a group's replica on a node.
     private func core(_ node: Int, hosting group: UInt32) -> Box {
-        core(node, loop: Int(group) % loopCount)
+        core(node, loop: GroupID(group).loop(of: loopCount))
     }
 
     private func inspections(_ node: Int) -> [GroupInspection] {
@@ -326,10 +328,15 @@ final class ClusterRig {
         return take(client)
     }
 
-    /// Sends commands and closes the connection at once.
-    func sendAndLeave(_ commands: [[String]], on client: Client) {
+    /// Gives the node commands, and ends no turn.
+    func receive(_ commands: [[String]], on client: Client) {
         let bytes = [UInt8](commands.map(resp).joined().utf8)
         core(client.node, loop: client.loop).core.clientReceived(client.id, bytes.span, now: now)
+    }
+
+    /// Sends commands and closes the connection at once.
+    func sendAndLeave(_ commands: [[String]], on client: Client) {
+        receive(commands, on: client)
         disconnect(client)
     }
 
@@ -382,6 +389,7 @@ final class ClusterRig {
     /// - Returns: Whether nothing happened.
     private func settle(_ node: Int, _ loop: Int) -> Bool {
         let box = core(node, loop: loop)
+        if let slots = box.core.slots(of: GroupID(1)) { beforeTurn(node, slots) }
         box.core.endTurn(now: now)
         let effects = box.core.takeEffects()
         var isQuiet = effects.isEmpty

@@ -10,7 +10,8 @@ import Topology
         _ change: (inout GrowthSettings) -> Void = { _ in }
     ) throws -> HomeWorld {
         let world = HomeWorld(seedCount: 3, extraCount: extraCount, seed: seed)
-        world.shardCount = 5
+        // Its loops can't split.
+        (world.shardCount, world.growth.shardsPerNode) = (5, 0)
         (world.growth.joinMilliseconds, world.growth.periodMilliseconds) = (2_000, 2_000)
         change(&world.growth)
         for (index, zone) in zones.enumerated() { world.adjust(index) { $0.labels.zone = zone } }

@@ -93,7 +93,10 @@ import Topology
         report.level = 7
         let message = HomeMessage.reports([report])
         #expect(try HomeMessage(decoding: message.encode()) == message)
-        #expect(try HomeMessage(decoding: message.encode() + [1, 2]) == message)
+        report.halves = ShardHalves(middle: SlotID(300), areLarge: false, areBusy: true)
+        let longer = HomeMessage.reports([Self.report, report])
+        #expect(try HomeMessage(decoding: longer.encode() + [1, 2]) == longer)
+        #expect(HomeMessage.reports([report]).encode(for: ApplyLevel.growth) == message.encode())
         #expect(
             try HomeMessage(decoding: message.encode(for: ApplyLevel.first))
                 == .reports([Self.report]))

@@ -25,7 +25,7 @@ private struct ReplicasRig: ~Copyable {
         for command in LoopRig.founding(.whole(0)) + [LoopRig.shards] { _ = state.apply(command) }
         advance(milliseconds: 100)
         _ = services.cluster.follow(state)
-        replicas.follow(state, now: now, using: &services)
+        replicas.followDirectory(now: now, using: &services)
         advance(milliseconds: 1000)
     }
 

@@ -17,6 +17,7 @@ suite = Suite("growth")
 
 QUICK = ("cluster.join-delay=1s", "cluster.leave-delay=2s", "cluster.balance-period=5s",
          "journal.segment-size=4mb", "journal.snapshot-after=1mb", "limits.entry-cache=1mb")
+UNSPLIT = ("cluster.shards-per-node=0",)
 UNAVAILABLE, BAD_DATA = 69, 65
 
 
@@ -223,7 +224,7 @@ def recovery():
 @suite.test
 def rate():
     """a copy moves no faster than cluster.move-rate, the status shows how far it is, and a removal can be taken back"""
-    with cluster(3, (*QUICK, *CALM, "cluster.shards=1", "cluster.move-rate=1mb")) as nodes:
+    with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=1", "cluster.move-rate=1mb")) as nodes:
         nodes.wait_ready()
         check = fill(nodes, 12)
         nodes.local("add")
@@ -252,7 +253,7 @@ def rate():
 @suite.test
 def no_room():
     """a node isn't emptied into one without room, and the operator is told"""
-    with cluster(3, (*QUICK, *CALM, "cluster.shards=1")) as nodes:
+    with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=1")) as nodes:
         nodes.wait_ready()
         fill(nodes, 8)
         client = redis.Redis(port=nodes.nodes[0]["plain_port"])
@@ -288,7 +289,7 @@ def from_one():
 @suite.test
 def earlier_commands():
     """replace and forget work though the new node has taken its share, and node.stop = "leave" makes SIGTERM remove a node"""
-    with cluster(3, (*QUICK, *CALM, "cluster.shards=4")) as nodes:
+    with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=4")) as nodes:
         nodes.wait_ready()
         check = fill(nodes, 1)
         for number, words in ((4, ("replace", "node-2", "node-4")), (5, ("forget", "node-5")), (6, None)):

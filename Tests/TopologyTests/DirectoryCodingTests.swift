@@ -75,6 +75,8 @@ import Topology
         (.keepNode(NodeID(3)), "110300000000000000"),
         (.cancelMove(GroupID(5), coming: ReplicaID(9)), "12050000000900000000000000"),
         (.addReplica(GroupID(5), to: NodeID(3)), "13050000000300000000000000"),
+        (.splitShard(GroupID(5), at: SlotID(0x1234)), "14050000003412"),
+        (.confirmSplit(child: GroupID(10005)), "1515270000"),
         (
             .replaceDirectoryReplica(NodeID(3), leaving: ReplicaID(9)),
             "0b03000000000000000900000000000000"

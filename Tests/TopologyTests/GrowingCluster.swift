@@ -8,12 +8,17 @@ struct GrowingCluster {
     var facts = BalanceFacts()
     /// By shard number; the others are empty.
     var byteCounts: [UInt32: Int] = [:]
+    var halves: [UInt32: ShardHalves] = [:]
+    var hotShards: [UInt32] = []
     private(set) var moves: [ReplicaMove] = []
 
-    init(_ count: Int, shardCount: Int = 16, labels: [NodeLabels] = []) {
+    init(
+        _ count: Int, shardCount: Int = 16, labels: [NodeLabels] = [],
+        level: UInt16 = ApplyLevel.newest
+    ) {
         directory = Samples.formed(count, shardCount: shardCount)
         apply(
-            .setLevels(directory.nodes.keys.map { NodeLevel(node: $0, level: ApplyLevel.growth) }))
+            .setLevels(directory.nodes.keys.map { NodeLevel(node: $0, level: level) }))
         for node in directory.nodes.keys { facts.nodes[node] = BalanceFacts.Node(.fit) }
         for (node, labels) in zip(directory.nodes.keys, labels) {
             apply(.describeNode(node, labels))
@@ -48,6 +53,8 @@ struct GrowingCluster {
                 byteCount: byteCounts[shard.id.rawValue] ?? 0,
                 configuration: Configuration(voters: shard.replicas, learners: shard.coming),
                 lagging: shard.replicas.map(\.node).filter { !sound.contains($0) })
+            facts.shards[shard.id]?.halves = halves[shard.id.rawValue]
+            facts.shards[shard.id]?.isHot = hotShards.contains(shard.id.rawValue)
         }
         return Balance.plan(directory, facts)
     }
@@ -63,6 +70,15 @@ struct GrowingCluster {
     mutating func confirm() {
         for shard in directory.shards.values where shard.isMoving {
             apply(.confirmReplicas(shard.id, shard.target.map(\.replica)))
+        }
+    }
+
+    /// Splits until no shard is to split.
+    mutating func split() {
+        while case let splits = plan.splits, !splits.isEmpty {
+            #expect(plan.starting.isEmpty)
+            for split in splits { #expect(apply(split.command) == .applied) }
+            for split in directory.splits.values { apply(.confirmSplit(child: split.child)) }
         }
     }
 

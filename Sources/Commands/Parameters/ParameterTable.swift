@@ -207,6 +207,21 @@ package enum ParameterTable {
                 "Seconds after which a node that is away loses its copies, instead of `cluster.replace-after`. Redis has no "
                 + "such parameter."),
         Parameter(
+            "cluster-shards-per-node", .integer(0...64), "3", .works,
+            note:
+                "Shards split until there are so many for each node, instead of `cluster.shards-per-node`. Redis has no such "
+                + "parameter."),
+        Parameter(
+            "cluster-split-size", .memory(1 << 20...UInt64(1 << 40)), "536870912", .works,
+            note:
+                "A shard splits whose data takes more memory, instead of `cluster.split-size`. Redis has no such parameter."
+        ),
+        Parameter(
+            "cluster-split-requests", .integer(100...100_000_000), "50000", .works,
+            note:
+                "A shard splits that gets more requests a second, instead of `cluster.split-requests`. Redis has no such "
+                + "parameter."),
+        Parameter(
             "failover-errors", .choice(["reply", "close"]), "reply", .works,
             note:
                 "With `close` the plain listener closes a connection instead of answering `UNCERTAIN`, `TRYAGAIN`, "

@@ -45,6 +45,25 @@ package enum StorePlan: Sendable {
         }
     }
 
+    /// Brings a change to the shards that it may have missed, since one has split while it was made.
+    ///
+    /// - Parameters:
+    ///   - request: What was asked for.
+    ///   - command: Its row.
+    ///   - slots: One of each shard that there is now.
+    ///   - reply: What it would be answered with.
+    /// - Returns: `nil` where there is nothing to do.
+    package static func catchingUp(
+        _ request: borrowing Request, _ command: Command, slots: [SlotID], answering reply: Reply
+    ) -> PartitionStep? {
+        guard reply.errorText == nil, command.fullName != "script|exists" else { return nil }
+        guard command.fullName.hasPrefix("script|") else {
+            return spread(after: [], to: slots) { _ in reply }
+        }
+        let words = (1..<request.count).map { request.copy($0) }
+        return repeating(slots.map { .init(.writeScripts, words, $0) }) { $0 }
+    }
+
     /// Refuses what no shard has to see.
     private static func check(_ request: borrowing Request, _ command: Command) throws(CommandError)
     {
@@ -90,11 +109,20 @@ package enum StorePlan: Sendable {
     /// Has the first shard make a change, and all take over what it has then. They do so after an error too: it may be that of a
     /// second attempt, whose first one didn't reach them.
     private static func change(_ request: PartitionRequest, then slots: [SlotID]) -> PartitionStep {
-        .ask([request, .init(.readFunctions, [Array("copy".utf8)], firstSlot)]) { replies, _ in
+        spread(after: [request], to: slots) { $0[0] }
+    }
+
+    /// Has all shards take over what the first one has after `requests`, whose replies `own` makes the command's from.
+    private static func spread(
+        after requests: [PartitionRequest], to slots: [SlotID],
+        own: @escaping @Sendable ([Reply]) -> Reply
+    ) -> PartitionStep {
+        .ask(requests + [.init(.readFunctions, [Array("copy".utf8)], firstSlot)]) { replies, _ in
+            let (reply, last) = (own(replies), replies[requests.count])
             let conclude: @Sendable (Reply) -> Reply = { spread in
-                spread.errorText == nil || replies[0].errorText != nil ? replies[0] : .partlyDone
+                spread.errorText == nil || reply.errorText != nil ? reply : .partlyDone
             }
-            guard case .bulk(let copy) = replies[1] else { return .answer(conclude(replies[1])) }
+            guard case .bulk(let copy) = last else { return .answer(conclude(last)) }
             let words = [Array("adopt".utf8), copy]
             return repeating(slots.map { .init(.writeFunctions, words, $0) }, conclude: conclude)
         }

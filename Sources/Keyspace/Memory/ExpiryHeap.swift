@@ -25,6 +25,8 @@ struct ExpiryHeap {
 
     /// How many entries have a deadline.
     var count: Int { items.count - endlessCount }
+    /// With those that have none.
+    var placeCount: Int { items.count }
 
     /// No entry's deadline is earlier; `nil` when none has one.
     var earliestDeadline: Int64? { count > 0 ? items.first?.deadline : nil }

@@ -12,6 +12,16 @@ struct KeyDeadlines {
         evictable.postponedCount + listed.postponedCount + others.postponedCount
     }
 
+    /// How many entries the heaps have, with or without a deadline.
+    var placeCount: Int { evictable.placeCount + listed.placeCount + others.placeCount }
+
+    /// One of those: heap by heap, each in its order.
+    subscript(place place: Int) -> Entry {
+        guard place >= evictable.placeCount else { return evictable[place] }
+        let rest = place - evictable.placeCount
+        return rest < listed.placeCount ? listed[rest] : others[rest - listed.placeCount]
+    }
+
     /// See ``ExpiryHeap/earliestDeadline``.
     var earliestDeadline: Int64? {
         guard count > 0 else { return nil }

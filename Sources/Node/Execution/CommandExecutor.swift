@@ -93,6 +93,7 @@ struct CommandExecutor: ~Copyable {
     ) {
         context.level = machine.level
         machine.readCount &+= 1
+        machine.lastSlot = context.slot
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
             if let body = table.reads[row] {

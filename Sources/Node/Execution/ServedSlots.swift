@@ -9,6 +9,8 @@ struct ServedSlots: Equatable, Sendable {
         var first: SlotID
         var last: SlotID
         var epoch: UInt64
+
+        var slots: ClosedRange<UInt16> { first.rawValue...last.rawValue }
     }
 
     private(set) var ranges: [Range] = []
@@ -27,6 +29,18 @@ struct ServedSlots: Equatable, Sendable {
 
     func serves(_ slot: SlotID) -> Bool {
         isServed[Int(slot.rawValue) / 64] >> (UInt64(slot.rawValue) % 64) & 1 == 1
+    }
+
+    /// Those before `slot`, and those from it on.
+    func halves(at slot: SlotID) -> (lower: ServedSlots, upper: ServedSlots) {
+        let before = SlotID(slot.rawValue - 1)
+        let lower = ranges.filter { $0.first < slot }.map {
+            Range(first: $0.first, last: min($0.last, before), epoch: $0.epoch)
+        }
+        let upper = ranges.filter { $0.last >= slot }.map {
+            Range(first: max($0.first, slot), last: $0.last, epoch: $0.epoch)
+        }
+        return (ServedSlots(ranges: lower), ServedSlots(ranges: upper))
     }
 
     func encode(into bytes: inout [UInt8]) {

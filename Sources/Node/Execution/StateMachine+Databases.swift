@@ -14,7 +14,8 @@ extension StateMachine {
 
     /// What the data takes in memory: keys, values, their tables and deadlines, and scripts.
     var memoryByteCount: Int {
-        heldDatabases.reduce(keyspace.memoryByteCount + scripts.byteCount) {
+        let besides = scripts.byteCount + (heir?.machine.memoryByteCount ?? 0)
+        return heldDatabases.reduce(keyspace.memoryByteCount + besides) {
             $0 + $1.keyspace.memoryByteCount
         }
     }

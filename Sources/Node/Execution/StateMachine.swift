@@ -79,6 +79,8 @@ final class StateMachine {
     var readCount = 0
     var writeCount = 0
     var writtenByteCount = 0
+    /// That of the last request.
+    var lastSlot: SlotID?
     var memory = ShardMemory()
     /// Up to which size hashes are kept in one block, in every database.
     var compactLimits = CompactLimits() {
@@ -91,6 +93,8 @@ final class StateMachine {
     var isReady: Bool
     /// Whether a database may have something to free: looked for in all of them only after a change.
     var mayHaveGarbage = true
+    /// While the entry is being applied that splits the shard.
+    var heir: Heir?
     /// The shard's snapshot as recovery found it, until ``keyspace`` is built from it.
     private var unread: UnreadSnapshot?
 
@@ -163,6 +167,7 @@ final class StateMachine {
 
     /// Replaces the state by what `reader` has read.
     func install(_ reader: SnapshotFileReader) {
+        dropHeir()
         reader.finish(into: self)
         mayHaveGarbage = true
         unread = nil
@@ -171,6 +176,7 @@ final class StateMachine {
 
     /// Drops the whole state; the memory is freed later, in slices.
     func retire() {
+        dropHeir()
         unread = nil
         directory = DirectoryState()
         slots = ServedSlots()

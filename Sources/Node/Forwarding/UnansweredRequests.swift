@@ -16,7 +16,7 @@ struct UnansweredRequests: Sendable {
     struct Record: Sendable {
         /// The number of its reply in the session.
         let sequence: UInt64
-        let group: GroupID
+        fileprivate(set) var group: GroupID
         let location: KeyLocation
         let isWrite: Bool
         /// The protocol of its reply.
@@ -74,6 +74,9 @@ struct UnansweredRequests: Sendable {
         all[index].state = state
         all[index].waits = false
     }
+
+    /// A split has given the request's slot to another shard.
+    mutating func set(group: GroupID, at index: Int) { all[index].group = group }
 
     /// A refused request waits for something else than a leader: its time begins anew.
     mutating func restartWait(at index: Int, now: Instant) {

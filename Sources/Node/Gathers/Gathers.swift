@@ -40,6 +40,8 @@ struct Gathers: Sendable {
     /// How many commands of each session are done as subrequests, by the session's index.
     private var splitCounts: [Int] = []
     var pipelines = PartitionPipelines()
+    /// By client; one of a client that is gone stays until its session is used again.
+    var coverages = SortedMap<SessionIndex, Coverage>()
 
     /// How many queries and parts are still open.
     var unfinishedCount: Int { gathers.count + unfinished.count }

@@ -61,6 +61,15 @@ struct Split: Sendable {
     }
 }
 
+/// A command that must reach all shards, and how many there were when its subrequests were made.
+struct Coverage: Sendable {
+    let client: SessionReference
+    /// The number of its reply.
+    let sequence: UInt64
+    let request: [UInt8]
+    var shardCount: Int
+}
+
 /// A part of a command that concerns one shard.
 struct Subrequest: Sendable {
     var location: KeyLocation

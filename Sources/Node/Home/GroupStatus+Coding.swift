@@ -18,6 +18,18 @@ extension GroupStatus {
         copiedPercent = Int(min(100, try reader.read(UInt8.self, "part that is copied")))
     }
 
+    /// What ``ApplyLevel/splits`` has added.
+    func encodeHalves(into bytes: inout [UInt8]) {
+        bytes.append(littleEndian: halves?.middle.rawValue ?? 0)
+        bytes.append((halves?.areLarge == true ? 1 : 0) | (halves?.areBusy == true ? 2 : 0))
+    }
+
+    mutating func readHalves(_ reader: inout ByteReader) throws(DecodingFailure) {
+        let (middle, bits) = (try reader.readSlot(), try reader.read(UInt8.self, "halves"))
+        guard middle.rawValue > 0 else { return }
+        halves = ShardHalves(middle: middle, areLarge: bits & 1 != 0, areBusy: bits & 2 != 0)
+    }
+
     /// Without the level and the load, which the first release doesn't know.
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: group.rawValue)

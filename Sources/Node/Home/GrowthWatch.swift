@@ -31,6 +31,8 @@ struct GrowthWatch: Sendable {
     /// When each replica that has moved in the last period was last seen on its way.
     var arrivals = SortedMap<ReplicaID, Instant>()
     var loads = ShardLoads()
+    /// When each planned split was first seen, by its child.
+    var splitsSince = SortedMap<GroupID, Instant>()
     var periodBeganAt: Instant
     var lookedAt: Instant
     /// Whether the last directory that had this node had it emptied by `martlet cluster remove`.
@@ -39,5 +41,10 @@ struct GrowthWatch: Sendable {
     init(now: Instant) {
         periodBeganAt = now
         lookedAt = now
+    }
+
+    /// Whether the split that makes this child has been planned for much longer than one takes.
+    func takesLong(_ child: GroupID, now: Instant) -> Bool {
+        now.milliseconds(since: splitsSince[child] ?? now) >= 20_000
     }
 }

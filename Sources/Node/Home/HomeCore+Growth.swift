@@ -3,7 +3,7 @@ import Gossip
 import Primitives
 import Topology
 
-/// Gathers the facts that ``Balance`` plans by, and proposes its moves (docs/decisions/0051).
+/// Gathers the facts that ``Balance`` plans by, and proposes its moves and splits (docs/decisions/0051, 0053).
 extension HomeCore {
     var growthSettings: GrowthSettings { settings.growth.overridden(by: directory.parameters) }
 
@@ -60,6 +60,11 @@ extension HomeCore {
         for shard in directory.shards.values {
             for member in shard.coming { growth.arrivals[member.replica] = now }
         }
+        let children = directory.splits.values.map(\.child)
+        growth.splitsSince.removeAll { child, _ in !children.contains(child) }
+        for child in children where growth.splitsSince[child] == nil {
+            growth.splitsSince[child] = now
+        }
         let elapsed = now.milliseconds(since: growth.periodBeganAt)
         guard elapsed >= period else { return }
         growth.loads.endPeriod(milliseconds: elapsed, shards: directory.shards.keys)
@@ -75,6 +80,10 @@ extension HomeCore {
         facts.isBalancing = growthSettings.isBalancing
         facts.leastByteCount = settings.leastShardByteCount
         facts.resting = growth.arrivals.keys
+        facts.shardsPerNode = growthSettings.shardsPerNode
+        facts.isSplitting = directory.splits.values.contains {
+            !growth.takesLong($0.child, now: now)
+        }
         if settings.fault == .plannerForgetsMoves { facts.fault = .forgetsMoves }
         if settings.fault == .zoneIgnored { facts.fault = .ignoresZones }
         for node in directory.nodes.keys {
@@ -100,9 +109,13 @@ extension HomeCore {
                 member.replica != status.replica
                     && !status.followers.contains { $0.member == member && isClose($0, to: status) }
             }
-            facts.shards[shard.id] = BalanceFacts.Shard(
+            var known = BalanceFacts.Shard(
                 leader: report.leader, byteCount: status.byteCount,
                 configuration: status.configuration, lagging: lagging.map(\.node))
+            known.halves = status.halves
+            known.isHot = growth.loads.isHot(
+                shard.id, from: growthSettings.splitRequestRate, nodeCount: directory.nodes.count)
+            facts.shards[shard.id] = known
         }
         return Balance.plan(directory, facts)
     }
@@ -149,6 +162,11 @@ extension HomeCore {
                 ))
             propose(cancellation(of: coming, in: shard), into: &effects)
         }
+        for split in plan.splits {
+            effects.append(.log(.info, line(of: split)))
+            growth.loads.forget(split.shard)
+            propose(split.command, into: &effects)
+        }
         for move in plan.starting {
             effects.append(.log(.info, line(of: move)))
             propose(move.command, into: &effects)
@@ -160,6 +178,17 @@ extension HomeCore {
             let old = record.replicas.first(where: { !record.target.contains($0) })
         else { return .cancelMove(shard, coming: coming.replica) }
         return .moveReplica(shard, leaving: coming.replica, to: old.node)
+    }
+
+    private func line(of split: SplitPlan) -> String {
+        let reason =
+            switch split.reason {
+            case .count: "there are too few shards for the nodes (cluster.shards-per-node)"
+            case .size:
+                "it is too large, with \((leaderReports[split.shard]?.status.byteCount ?? 0) >> 20) MB (cluster.split-size)"
+            case .heat: "it gets too many requests (cluster.split-requests)"
+            }
+        return "shard \(split.shard) splits at slot \(split.slot): \(reason)"
     }
 
     private func line(of move: ReplicaMove) -> String {

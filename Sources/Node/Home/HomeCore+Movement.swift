@@ -25,7 +25,10 @@ extension HomeCore {
             byteCount += rest
         }
         var delay: String?
-        if moves.isEmpty, plan.starting.isEmpty { delay = self.delay(of: plan.moves[0]) }
+        if moves.isEmpty, plan.starting.isEmpty {
+            let areSplitting = !plan.splits.isEmpty || !directory.splits.isEmpty
+            delay = areSplitting ? "shards split first" : self.delay(of: plan.moves[0])
+        }
         return ClusterStatus.Movement(
             moves: moves, waitingCount: plan.moves.count, byteCount: byteCount,
             seconds: Int(((receiving.values + sending.values).max() ?? 0).rounded(.up)),
@@ -43,6 +46,19 @@ extension HomeCore {
                 shard: shard.id,
                 from: (leaving.first { $0.node == coming.node } ?? leaving.first)?.node,
                 to: coming.node, byteCount: report?.byteCount ?? 0, percent: percent ?? 0)
+        }
+    }
+
+    /// Of splits that take long. A child is in no list of shards until it has had a leader.
+    func splitWarnings(now: Instant) -> [String] {
+        directory.splits.compactMap { shard, split in
+            guard growth.takesLong(split.child, now: now), !hasLeader(split.child, now: now) else {
+                return nil
+            }
+            return
+                "the split of shard \(shard) hasn't ended, and its slots from \(split.firstSlot) on may be out of use until "
+                + "shard \(split.child) has a leader. That needs most of these nodes, with room on their disks: "
+                + split.replicas.map { label($0.node) }.joined(separator: ", ")
         }
     }
 

@@ -41,6 +41,18 @@ extension HomeCore {
         progresses[group] = progress
     }
 
+    /// A replica that a split has just made is as far as its parent: the node stays ready.
+    mutating func inheritProgress(_ child: GroupStatus, now: Instant) {
+        guard child.group.isChild, child.appliedIndex > .zero,
+            let currentAt = progresses.compactMap({ group, progress in
+                group.family == child.group.family ? progress.currentAt : nil
+            }).max()
+        else { return }
+        progresses[child.group] = ReplicaProgress(
+            replica: child.replica, term: child.term, goal: child.appliedIndex, beganAt: currentAt,
+            currentAt: currentAt)
+    }
+
     /// This node's replicas that lack what their leaders have had for a while. One that has no vote yet is still
     /// being built, and one that is halted is reported as such.
     func behindStatuses(now: Instant) -> [ClusterStatus.BehindStatus] {

@@ -38,7 +38,7 @@ extension HomeCore {
                 "these nodes don't answer either: \(names). Start them, for they may have what the others lack; or "
                 + "name them too"
         }
-        let groups = [GroupID.directory] + known.shards.keys
+        let groups = [GroupID.directory] + known.shards.keys + known.splits.values.map(\.child)
         let leaderless = groups.filter { !hasLeader($0, now: now) }
         if leaderless.isEmpty { return "every shard has a leader: there is nothing to recover" }
         guard !lost.isEmpty || unusable.contains(where: { leaderless.contains($0.group) }) else {
@@ -52,7 +52,7 @@ extension HomeCore {
         [.dead, .left, .unknown].contains(healthByGossip(of: node))
     }
 
-    private func hasLeader(_ group: GroupID, now: Instant) -> Bool {
+    func hasLeader(_ group: GroupID, now: Instant) -> Bool {
         leaderReports[group].map { isFresh($0, now) } ?? false
     }
 

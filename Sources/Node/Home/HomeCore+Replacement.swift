@@ -79,7 +79,7 @@ extension HomeCore {
         _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration,
         into effects: inout [HomeEffect]
     ) {
-        let loop = Int(group.rawValue) % settings.loopCount
+        let loop = group.loop(of: settings.loopCount)
         effects.append(
             .post(.currentReplica(group, replica, configuration), to: .loop(loop)))
     }
@@ -89,10 +89,21 @@ extension HomeCore {
     ) {
         guard isDue(proposals.movesAt, now: now) else { return }
         let commands =
-            surrenders() + confirmations(now: now) + rebuilds(now: now) + removals(status, now: now)
+            surrenders() + finishedSplits() + confirmations(now: now) + rebuilds(now: now)
+            + removals(status, now: now)
         guard !commands.isEmpty else { return }
         proposals.movesAt = now
         for command in commands { propose(command, into: &effects) }
+    }
+
+    /// Children whose state a majority of their voters has: their parents may move then.
+    private func finishedSplits() -> [DirectoryCommand] {
+        directory.splits.values.filter { split in
+            guard let status = leaderReports[split.child]?.status else { return false }
+            let count = 1 + status.followers.count { $0.matchIndex > .zero }
+            return 2 * count > status.configuration.voters.count
+        }
+        .map { .confirmSplit(child: $0.child) }
     }
 
     /// Shards whose new replicas are voters, and whose leaving ones are gone, as their leaders report. After a recovery

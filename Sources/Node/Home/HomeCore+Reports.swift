@@ -28,6 +28,7 @@ extension HomeCore {
                 if !status.isLeader || !wasLeader { proposals = DirectoryProposals() }
                 noteLead(of: status)
             }
+            if known == nil { inheritProgress(status, now: now) }
             noteProgress(of: status.group, now: now)
             if hasMovedAway(status, now: now) {
                 effects.append(.post(.dropReplica(status.group, status.replica), to: .loop(loop)))

@@ -29,7 +29,7 @@ extension HomeCore {
                 .map { Int(clamping: $0) },
             warnings: [foundingWarning, databaseZeroWarning, directoryWarning].compactMap { $0 }
                 + seedWarnings + refusalTexts(now: now.boot) + slowNodes.warnings
-                + memoryWarnings(now: now.boot),
+                + memoryWarnings(now: now.boot) + splitWarnings(now: now.boot),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
             directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,
             shards: directory.shards.values.map {

@@ -79,6 +79,9 @@ package enum HomeMessage: Equatable, Sendable {
             if level >= ApplyLevel.growth {
                 for report in reports { report.encodeLoad(into: &bytes) }
             }
+            if level >= ApplyLevel.splits, reports.contains(where: { $0.halves != nil }) {
+                for report in reports { report.encodeHalves(into: &bytes) }
+            }
         case .quarantined(let replicas):
             bytes.append(Kind.quarantined.rawValue)
             bytes.append(littleEndian: UInt32(replicas.count))
@@ -157,6 +160,9 @@ package enum HomeMessage: Equatable, Sendable {
             }
             if !reader.isAtEnd {
                 for index in reports.indices { try reports[index].readLoad(&reader) }
+            }
+            if !reader.isAtEnd {
+                for index in reports.indices { try reports[index].readHalves(&reader) }
             }
             self = .reports(reports)
         case .quarantined:

@@ -8,6 +8,7 @@ struct ClusterView: Sendable {
     let nodeID: NodeID
     let loopCount: Int
     private(set) var id: ClusterID?
+    /// With the splits that this loop knows to be done; see ``finishSplits()``.
     private(set) var directory = DirectoryState()
     private(set) var leaders = LeaderTable()
     /// The leaders of which other nodes have told, also those of groups whose replica here knows better.
@@ -51,7 +52,22 @@ struct ClusterView: Sendable {
         directory = state
         id = state.clusterID
         if state.isCreated { plainDatabaseZero = state.plainDatabaseZero }
+        _ = finishSplits()
         return true
+    }
+
+    /// Gives their slots to the planned children that have a term: so they serve while the directory has no leader.
+    ///
+    /// - Returns: Whether there was one.
+    mutating func finishSplits() -> Bool {
+        if directory.splits.isEmpty { return false }
+        var isChanged = false
+        for (parent, split) in directory.splits
+        where (hints[split.child]?.term ?? leaders[split.child]?.term ?? .zero) > .zero {
+            isChanged = directory.finishSplit(into: split.child)
+            leaders.inherit(split.child, from: parent)
+        }
+        return isChanged
     }
 
     /// Takes note of who leads a group; an older term than is known changes nothing.
@@ -80,7 +96,12 @@ struct ClusterView: Sendable {
     func hasHadLeader(_ group: GroupID) -> Bool { leaders[group]?.lastLeader != nil }
 
     /// The loop of this node that hosts the group's replica, if the node has one.
-    func loop(of group: GroupID) -> Int { Int(group.rawValue) % loopCount }
+    func loop(of group: GroupID) -> Int { group.loop(of: loopCount) }
+
+    /// The error that sends a client to a node.
+    func movedError(_ slot: SlotID, to node: NodeID) -> String? {
+        directory.nodes[node].map { "MOVED \(slot) \($0.cluster.host):\($0.cluster.port)" }
+    }
 
     func isReplicatedHere(_ group: GroupID) -> Bool {
         directory.shards[group]?.replica(on: nodeID) != nil

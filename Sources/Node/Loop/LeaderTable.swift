@@ -33,6 +33,13 @@ struct LeaderTable: Sendable {
         return true
     }
 
+    /// Until a child has a leader, its parent's is the best guess.
+    mutating func inherit(_ child: GroupID, from parent: GroupID) {
+        var entry = entries[child] ?? Entry(term: .zero, leader: nil, lastLeader: nil)
+        entry.lastLeader = entry.lastLeader ?? entries[parent]?.lastLeader
+        entries[child] = entry
+    }
+
     /// Forgets that a leader is known, after it was seen to be gone.
     mutating func forgetLeader(of group: GroupID, term: Term) {
         if var entry = entries[group], entry.term <= term {

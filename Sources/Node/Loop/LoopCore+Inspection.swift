@@ -16,6 +16,8 @@ package struct GroupInspection: Equatable, Sendable {
     package var isAmnesiac: Bool
     package var isReady: Bool
     package var isHalted: Bool
+    /// Whether it waits for its parent's log to make its state again.
+    package var awaitsParent: Bool
     /// The latest configuration in the log, committed or not, and the index of its entry.
     package var configuration: Configuration
     package var configurationIndex: LogIndex
@@ -65,7 +67,7 @@ extension LoopCore {
             isPartlyApplied: replicas.isPartlyApplied(shard),
             isAmnesiac: replicas.shards[shard].raft.isAmnesiac,
             isReady: replicas.shards[shard].machine.isReady,
-            isHalted: replicas.shards[shard].isHalted,
+            isHalted: replicas.shards[shard].isHalted, awaitsParent: replicas.awaitsParent(shard),
             configuration: replicas.shards[shard].raft.configuration,
             configurationIndex: replicas.shards[shard].raft.configurationIndex,
             durableIndex: replicas.shards[shard].raft.durableIndex,
@@ -118,6 +120,11 @@ extension LoopCore {
         let machine = replicas.shards[index].machine
         guard machine.kind == .shard else { return machine.stateHash() }
         return machine.stateHash(without: key)
+    }
+
+    /// The slots that a replica's state has; `nil` where there is no replica.
+    package func slots(of group: GroupID) -> [ClosedRange<UInt16>]? {
+        replicas.shardIndexes[group].map { replicas.shards[$0].machine.slots.ranges.map(\.slots) }
     }
 
     /// Whether this replica's state has a key; `nil` where there is no replica.

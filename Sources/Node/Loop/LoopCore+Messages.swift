@@ -220,7 +220,13 @@ extension LoopCore {
         guard services.cluster.follow(state) else { return }
         moveClients(from: formerZero, to: services.cluster.plainDatabaseZero)
         adoptParameters(now: now)
-        if state.isFormed { replicas.follow(state, now: now, using: &services) }
+        if state.isFormed { followShards(now: now) }
+    }
+
+    /// Acts on the shards and slots that the directory has.
+    mutating func followShards(now: Moment) {
+        replicas.followDirectory(now: now, using: &services)
+        subscribers.followSlots(now: now.boot, using: &services)
     }
 
     /// Standalone clients that came before the directory was known may be in another database 0 than the cluster has.

@@ -138,101 +138,6 @@ extension LoopCore {
         }
     }
 
-    // MARK: Parts that may have to wait
-
-    /// Begins a walk over the keys of the shards that this node leads, for a client without pending replies.
-    mutating func walk(
-        _ purpose: ScanWalk.Purpose, from cursor: ScanCursor = .beginning, filter: ScanFilter,
-        keyCount: Int = .max, for index: SessionIndex, now: Moment
-    ) -> Disposition {
-        let ticket = services.connections.reserveReply(for: Requester(index))
-        let walk = ScanWalk(
-            connection: key(of: index), sequence: ticket.sequence, version: ticket.version,
-            filter: filter, purpose: purpose, budget: ScanBudget(keyCount: keyCount),
-            cursor: cursor)
-        `continue`(.scan(walk), now: now)
-        return dispositionOfQuery(of: index)
-    }
-
-    /// Does a part now, or as soon as it can be done.
-    mutating func `continue`(_ task: UnfinishedPart.Task, now: Moment) {
-        `continue`(UnfinishedPart(task: task, since: now.boot), now: now)
-    }
-
-    /// Tries again what could not be done before.
-    mutating func continueParts(now: Moment) {
-        let parts = gathers.takeUnfinished()
-        guard !parts.isEmpty else { return }
-        for part in parts { `continue`(part, now: now) }
-        if services.isTurnSpent { gathers.rotateUnfinished() }
-    }
-
-    private mutating func `continue`(_ part: UnfinishedPart, now: Moment) {
-        let waited = now.boot.milliseconds(since: part.since)
-        let isOverdue = waited >= services.settings.parkMilliseconds
-        switch part.task {
-        case .keyCount(let number):
-            if let count = replicas.keyCount(since: part.since, now: now, using: &services) {
-                finish(gathers.finishPart(number, .count(count), using: &services))
-            } else if isOverdue {
-                services.statistics.refusals += 1
-                fail(number, leaderlessError)
-            } else {
-                gathers.keep(part)
-            }
-        case .flush(let number):
-            if !replicas.lacksLeader(services.cluster) {
-                let shardCount = replicas.flushShards(for: number, now: now, using: &services)
-                for _ in 0..<shardCount { gathers.addPart(to: number) }
-                takeReplicaEvents(now: now)
-                finish(gathers.finishPart(number, .done, using: &services))
-            } else if isOverdue {
-                services.statistics.refusals += 1
-                fail(number, leaderlessError)
-            } else {
-                gathers.keep(part)
-            }
-        case .scan(var walk):
-            switch replicas.advance(&walk, since: part.since, now: now, using: &services) {
-            case .end: answer(walk, nil)
-            case .elsewhere(let loop): services.outbox.post(.scan(walk), to: loop)
-            case .blocked where isOverdue:
-                services.statistics.refusals += 1
-                answer(walk, leaderlessError)
-            case .turnSpent: gathers.keep(UnfinishedPart(task: .scan(walk), since: now.boot))
-            case .blocked: gathers.keep(UnfinishedPart(task: .scan(walk), since: part.since))
-            }
-        }
-    }
-
-    private var leaderlessError: CommandError {
-        replicas.isStarting(services.cluster) ? replicas.startError : .clusterDown
-    }
-
-    private mutating func fail(_ number: UInt64, _ error: CommandError) {
-        finish(gathers.partFailed(number, error.text, mayBeDone: false, using: &services))
-    }
-
-    private mutating func answer(_ walk: ScanWalk, _ error: CommandError?) {
-        let connection = walk.connection.connection
-        guard walk.connection.loop == services.settings.loopIndex else {
-            services.connections.writer.begin(version: walk.version)
-            walk.write(error, into: &services.connections.writer)
-            services.outbox.post(
-                .reply(
-                    connection, sequence: walk.sequence,
-                    bytes: services.connections.takeWritten()), to: walk.connection.loop)
-            return
-        }
-        let reply = services.connections.beginReply(
-            ReplyTicket(
-                session: SessionReference(
-                    index: SessionIndex(Int(connection.index)), generation: connection.generation),
-                sequence: walk.sequence, version: walk.version))
-        walk.write(error, into: &services.connections.writer)
-        services.endReply(reply)
-    }
-
     /// Names the connection whose requests a session carries.
     func key(of index: SessionIndex) -> NodeConnection {
         switch services.connections[index].origin {
@@ -313,7 +218,7 @@ extension LoopCore {
     }
 
     /// Sends subrequests in a session of their own.
-    private mutating func ask(
+    mutating func ask(
         _ subrequests: [Subrequest], _ rule: Split.Rule, version: RESPVersion, row: Int,
         for ticket: ReplyTicket, now: Moment
     ) {
@@ -359,6 +264,7 @@ extension LoopCore {
             let replies = SubrequestReplies(services.connections[session].output)
             let nanoseconds = services.connections[session].subrequests?.nanoseconds ?? 0
             close([services.connections.reference(to: session)])
+            if askShardsAgain(for: split, now: now) { continue }
             finishWatch(split, replies)
             endSplit(split, nanoseconds) { replies.write(by: split.rule, into: &$0) }
         }
@@ -528,7 +434,12 @@ extension LoopCore {
         case .awaitOne(let requests, _):
             awaitOne(of: requests.map(Subrequest.init), work, of: split, now: now)
         case .answer(let reply):
-            endSplit(split, work.nanoseconds) { $0.write(reply) }
+            guard let step = stepForChildren(of: split, answering: reply) else {
+                return endSplit(split, work.nanoseconds) { $0.write(reply) }
+            }
+            var work = work
+            work.step = step
+            take(work, of: split, now: now)
         case .end(let request):
             ask(
                 [Subrequest(request)], .same, version: split.ticket.version, row: split.row,

@@ -365,7 +365,10 @@ extension LoopCore {
         if let node = replicas.otherLeader(of: group, by: services.cluster) {
             return services.outbox.bulkLinks[node] == nil ? nil : .node(node)
         }
-        let isOnOtherLoop = shard == nil && services.cluster.isReplicatedHere(group)
+        // One of this loop may lack a slot that it is giving to a child.
+        let isOnOtherLoop =
+            services.cluster.loop(of: group) != services.settings.loopIndex
+            && services.cluster.isReplicatedHere(group)
         return isOnOtherLoop && services.cluster.leaders[group]?.leader == services.settings.nodeID
             ? .loop(services.cluster.loop(of: group)) : nil
     }
@@ -424,6 +427,12 @@ extension LoopCore {
         let waited = services.connections.waitedMilliseconds(
             requester.session, for: .leader(group), now: now)
         guard waited >= services.settings.parkMilliseconds else { return .wait(.leader(group)) }
+        // A large shard may take longer to split.
+        if waited < services.settings.unknownMilliseconds, let shard = replicas.shardIndexes[group],
+            replicas.isSplitting(shard), replicas.shards[shard].isLeader
+        {
+            return .wait(.leader(group))
+        }
         if refuseForwarded(requester) { return .accepted }
         // For a request that is sent again, ``Forwarding`` decides how long it may wait.
         if requester.sequence != nil, services.connections[requester.session].usesForwarding {

@@ -91,6 +91,7 @@ package struct LoopCore: ~Copyable {
         if hasWaitedForTurn { resumeSuspended(now: now) }
         useArrivals(now: now)
         replicas.applyCommitted(now: now, using: &services)
+        if services.cluster.finishSplits() { followShards(now: now) }
         if replicas.memory.hasNews || replicas.memory.isHalfSpent {
             replicas.continueMakingRoom(now: now, using: &services)
         }

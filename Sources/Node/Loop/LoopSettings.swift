@@ -167,4 +167,13 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case plannerForgetsMoves
     /// The planner places copies as if no node had a zone.
     case zoneIgnored
+    /// A founded shard's log is applied to the slots that the directory gives it today.
+    case childFromDirectory
+    /// A shard takes a snapshot, and drops its log, before its child has a snapshot.
+    case parentSnapshotEarly
+
+    /// Subscribers hear a child from when their node comes to it, and not from its first term.
+    case childHeardLate
+    /// Requests go on waiting in a shard whose child has their keys.
+    case waitersStayWithParent
 }

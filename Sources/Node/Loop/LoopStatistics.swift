@@ -48,6 +48,8 @@ package struct LoopStatistics: Equatable, Sendable {
     package var commandsApplied = 0
     package var snapshotsTaken = 0
     package var snapshotsInstalled = 0
+    /// Replicas that a split has made here.
+    package var splits = 0
     /// Files of snapshots that were found damaged when they were to be sent.
     package var damagedSnapshots = 0
     package var truncations = 0

@@ -9,6 +9,7 @@ extension Replicas {
     /// Brings ``ShardMemory/databases`` up to date.
     mutating func watchDatabases(of index: ShardIndex, isCatchingUp: Bool, now: Moment) {
         let machine = shards[index].machine
+        guard machine.heir == nil else { return }
         var (hasQuota, keyCount) = (false, 0)
         for database in DatabaseID.all {
             let (rule, count) = (memory.rules[database], machine.keyCount(of: database))

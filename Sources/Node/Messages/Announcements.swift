@@ -121,7 +121,10 @@ struct Announcements {
         let isNew = lines.index(of: group) == nil
         if isNew {
             let session = services.connections.open(.split, now: now)
-            services.connections[session].shardSlot = slot
+            // The first slot stays with its shard when that splits.
+            services.connections[session].shardSlot =
+                services.cluster.directory.slots(of: group).first.map { SlotID($0.lowerBound) }
+                ?? slot
             lines[group] = Line(session: session)
         }
         let position = lines.position(of: group).index

@@ -58,6 +58,8 @@ struct Audience {
     private(set) var term: Term?
     /// `notify-keyspace-events`.
     var eventClasses = EventClasses()
+    /// The slot behind the shard's last one, if its family has split, and the term in which it has left; 0 if that isn't known.
+    var lastSplit: (slot: SlotID, term: Term)?
     private var listeners: [Listener] = []
     /// The messages, events and doubts since the term began; `nil` once that is long ago, or they are too many.
     private var backlog: [UInt8]?
@@ -167,7 +169,12 @@ struct Audience {
             guard record.number > 0 else { return listeners[index].topics.remove(kind, name) }
             let place = listeners[index].topics.insert(kind, name, 0).index
             listeners[index].topics[kind, valueAt: place] = Int(UInt32(clamping: record.number))
-        case .start: start(index, from: Term(record.number))
+        case .start:
+            start(index, from: Term(record.number))
+            // The loop may not know of it.
+            if let (slot, term) = lastSplit {
+                listeners[index].feed.add(.split, number: term.rawValue, name: slot.bytes)
+            }
         case .sync where record.number > listeners[index].syncedNumber:
             listeners[index].syncedNumber = record.number
             listeners[index].feed.add(.synced, number: record.number)
@@ -187,6 +194,11 @@ struct Audience {
             var offset = 0
             while let record = FeedRecord(bytes, at: offset), let kind = record.kind {
                 offset = record.end
+                guard kind != .split else {
+                    let slot = [UInt8](copying: bytes.extracting(record.name))
+                    listeners[index].feed.add(.split, number: record.number, name: slot)
+                    continue
+                }
                 _ = listeners[index].offer(
                     kind, detail: record.detail, channel: bytes.extracting(record.name),
                     text: bytes.extracting(record.text), work: &work)
@@ -218,6 +230,20 @@ struct Audience {
                 kind, detail: detail, channel: channel, text: text, work: &work)
         }
         return count
+    }
+
+    /// Tells all loops that the slots from `slot` on are a child's from here on.
+    mutating func tellSplit(at slot: SlotID, in term: Term) {
+        lastSplit = (slot, term)
+        let name = slot.bytes
+        if var kept = backlog.take() {
+            FeedRecord.append(
+                .split, number: term.rawValue, name: name.span, text: Span(), to: &kept)
+            backlog = kept
+        }
+        for index in listeners.indices where listeners[index].isStarted {
+            listeners[index].feed.add(.split, number: term.rawValue, name: name)
+        }
     }
 
     mutating func tell(_ events: [KeyEvents.Event], in database: DatabaseID, work: inout Int) {
@@ -293,6 +319,11 @@ struct Audience {
         }
         return news
     }
+}
+
+extension SlotID {
+    /// As the name of a ``FeedRecord/Kind/split``.
+    fileprivate var bytes: [UInt8] { [UInt8(rawValue & 0xFF), UInt8(rawValue >> 8)] }
 }
 
 extension FeedChunk {

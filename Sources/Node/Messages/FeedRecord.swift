@@ -68,6 +68,9 @@ struct FeedRecord {
         case flushed = 22
         /// The term is told to its end, and the next one is `number`; 0: the rest can't be told.
         case ended = 23
+        /// The slots from that in `name`, two bytes, are another shard's. `number` is the term in which that shard has split off;
+        /// 0 if that isn't known. From ``ApplyLevel/splits`` on.
+        case split = 24
     }
 
     static let headerByteCount = 18

@@ -27,6 +27,8 @@ struct Feeds {
         var neededAt: Instant
         /// How many topics concern this shard alone.
         var topicCount = 0
+        /// Since when the feed of a child waits for the end of what its parent has to tell of its slots.
+        var heldSince: Instant?
     }
 
     private var feeds = SortedMap<GroupID, Feed>()
@@ -79,7 +81,7 @@ struct Feeds {
     // MARK: Opening and closing
 
     func mayOpen(_ group: GroupID, now: Instant) -> Bool {
-        self[group].target == nil && now >= self[group].retryAt
+        self[group].target == nil && now >= self[group].retryAt && self[group].heldSince == nil
     }
 
     /// Opens the feed at a leader, with the topics that concern it and how many clients listen to each.

@@ -40,6 +40,7 @@ extension Subscribers {
     mutating func tick(now: Instant, using services: inout LoopServices) {
         failOverdueChanges(now: now, using: &services)
         dropSlowReaders(now: now, using: &services)
+        matchSplitMarks(now: now, using: &services)
         for group in feeds.groups {
             if wideTopicCount > 0 || feeds[group].topicCount > 0 || trackedKeys.has(group)
                 || awaits(group)
@@ -76,12 +77,13 @@ extension Subscribers {
     }
 
     /// Closes a feed of which something may be lost.
-    private mutating func lose(_ group: GroupID, now: Instant, using services: inout LoopServices) {
+    mutating func lose(_ group: GroupID, now: Instant, using services: inout LoopServices) {
         close(group, isRefused: false, now: now, using: &services)
         noteGap(in: group, using: &services)
     }
 
-    private mutating func noteGap(in group: GroupID, using services: inout LoopServices) {
+    mutating func noteGap(in group: GroupID, using services: inout LoopServices) {
+        noteGapForChildren(of: group, using: &services)
         feeds[group].nextTerm = nil
         feeds[group].syncedNumber = 0
         guard services.settings.fault != .silentGap else { return }
@@ -178,6 +180,8 @@ extension Subscribers {
             let database = DatabaseID(rawValue: record.detail) ?? .sharded
             invalidate(name, in: database, of: group, writer: record.number, using: &services)
         case .flushed: invalidateFlushed(of: group, using: &services)
+        case .split:
+            takeSplitMark(name, term: Term(record.number), of: group, now: now, using: &services)
         default: break
         }
     }

@@ -2,6 +2,7 @@ import Commands
 import DequeModule
 import Primitives
 import RESP
+import Topology
 
 /// The clients of a loop that are sent something unasked: subscribers, tracked clients and monitors.
 ///
@@ -52,6 +53,10 @@ struct Subscribers: ~Copyable {
 
     private let addressOnly = AddressOnly()
     var feeds = Feeds()
+    /// Who had which slots when the feeds last followed them.
+    var slotTable = SlotTable()
+    /// By the first slot that has left.
+    var splitMarks = SortedMap<SlotID, SplitMark>()
     private(set) var topics = Topics<Topic>()
     var clients = TypedArray<SessionIndex, Client>()
     /// How many clients listen to anything.
@@ -242,6 +247,13 @@ struct Subscribers: ~Copyable {
         }
     }
 
+    /// The changes that wait for a shard's leader must wait for that of its child too.
+    mutating func extendChanges(of parent: GroupID, to child: GroupID) {
+        for index in changes.indices where changes[index].groups.contains(parent) {
+            changes[index].groups.append(child)
+        }
+    }
+
     /// Whether a change waits for the leader of the group.
     func awaits(_ group: GroupID) -> Bool { changes.contains { $0.groups.contains(group) } }
 
@@ -292,7 +304,7 @@ struct Subscribers: ~Copyable {
     }
 
     /// Whether any shard may have something for the topic, and not its home alone.
-    private static func isWide(_ kind: TopicKind, _ name: [UInt8]) -> Bool {
+    static func isWide(_ kind: TopicKind, _ name: [UInt8]) -> Bool {
         kind == .pattern || kind == .prefix || kind == .channel && EventChannel.isOne(name.span)
     }
 

@@ -65,6 +65,9 @@ extension LoopCore {
         case "io-threads": return "\(services.settings.loopCount)"
         case "cluster-balance": return services.settings.growth.isBalancing ? "yes" : "no"
         case "cluster-move-rate": return "\(services.settings.growth.moveByteCount)"
+        case "cluster-shards-per-node": return "\(services.settings.growth.shardsPerNode)"
+        case "cluster-split-size": return "\(services.settings.growth.splitByteCount)"
+        case "cluster-split-requests": return "\(services.settings.growth.splitRequestRate)"
         case "cluster-replace-after":
             return "\(services.settings.growth.absenceMilliseconds / 1000)"
         case "enable-debug-command": return services.settings.allowsDebug ? "yes" : "no"
@@ -242,6 +245,8 @@ extension LoopCore {
             compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")))
         replicas.adopt(administration.parameters.compactLimits)
         replicas.transfers.moveByteCount = number("cluster-move-rate")
+        replicas.splitLimits = SplitLimits(
+            byteCount: number("cluster-split-size"), requestRate: number("cluster-split-requests"))
         replicas.adopt(
             EventClasses(services.cluster.directory.parameters["notify-keyspace-events"] ?? ""))
         subscribers.limits = PushLimits(value(ofParameter: "client-output-buffer-limit"))

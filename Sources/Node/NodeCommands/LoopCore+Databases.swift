@@ -92,6 +92,101 @@ extension LoopCore {
         }
     }
 
+    // MARK: Parts that may have to wait
+
+    /// Begins a walk over the keys of the shards that this node leads, for a client without pending replies.
+    mutating func walk(
+        _ purpose: ScanWalk.Purpose, from cursor: ScanCursor = .beginning, filter: ScanFilter,
+        keyCount: Int = .max, for index: SessionIndex, now: Moment
+    ) -> Disposition {
+        let ticket = services.connections.reserveReply(for: Requester(index))
+        let walk = ScanWalk(
+            connection: key(of: index), sequence: ticket.sequence, version: ticket.version,
+            filter: filter, purpose: purpose, budget: ScanBudget(keyCount: keyCount),
+            cursor: cursor)
+        `continue`(.scan(walk), now: now)
+        return dispositionOfQuery(of: index)
+    }
+
+    /// Does a part now, or as soon as it can be done.
+    mutating func `continue`(_ task: UnfinishedPart.Task, now: Moment) {
+        `continue`(UnfinishedPart(task: task, since: now.boot), now: now)
+    }
+
+    /// Tries again what could not be done before.
+    mutating func continueParts(now: Moment) {
+        let parts = gathers.takeUnfinished()
+        guard !parts.isEmpty else { return }
+        for part in parts { `continue`(part, now: now) }
+        if services.isTurnSpent { gathers.rotateUnfinished() }
+    }
+
+    private mutating func `continue`(_ part: UnfinishedPart, now: Moment) {
+        let waited = now.boot.milliseconds(since: part.since)
+        let isOverdue = waited >= services.settings.parkMilliseconds
+        switch part.task {
+        case .keyCount(let number):
+            if let count = replicas.keyCount(since: part.since, now: now, using: &services) {
+                finish(gathers.finishPart(number, .count(count), using: &services))
+            } else if isOverdue {
+                services.statistics.refusals += 1
+                fail(number, leaderlessError)
+            } else {
+                gathers.keep(part)
+            }
+        case .flush(let number):
+            if !replicas.lacksLeader(services.cluster) {
+                let shardCount = replicas.flushShards(for: number, now: now, using: &services)
+                for _ in 0..<shardCount { gathers.addPart(to: number) }
+                takeReplicaEvents(now: now)
+                finish(gathers.finishPart(number, .done, using: &services))
+            } else if isOverdue {
+                services.statistics.refusals += 1
+                fail(number, leaderlessError)
+            } else {
+                gathers.keep(part)
+            }
+        case .scan(var walk):
+            switch replicas.advance(&walk, since: part.since, now: now, using: &services) {
+            case .end: answer(walk, nil)
+            case .elsewhere(let loop): services.outbox.post(.scan(walk), to: loop)
+            case .blocked where isOverdue:
+                services.statistics.refusals += 1
+                answer(walk, leaderlessError)
+            case .turnSpent: gathers.keep(UnfinishedPart(task: .scan(walk), since: now.boot))
+            case .blocked: gathers.keep(UnfinishedPart(task: .scan(walk), since: part.since))
+            }
+        }
+    }
+
+    private var leaderlessError: CommandError {
+        replicas.isStarting(services.cluster) ? replicas.startError : .clusterDown
+    }
+
+    mutating func fail(_ number: UInt64, _ error: CommandError) {
+        finish(gathers.partFailed(number, error.text, mayBeDone: false, using: &services))
+    }
+
+    private mutating func answer(_ walk: ScanWalk, _ error: CommandError?) {
+        let connection = walk.connection.connection
+        guard walk.connection.loop == services.settings.loopIndex else {
+            services.connections.writer.begin(version: walk.version)
+            walk.write(error, into: &services.connections.writer)
+            services.outbox.post(
+                .reply(
+                    connection, sequence: walk.sequence,
+                    bytes: services.connections.takeWritten()), to: walk.connection.loop)
+            return
+        }
+        let reply = services.connections.beginReply(
+            ReplyTicket(
+                session: SessionReference(
+                    index: SessionIndex(Int(connection.index)), generation: connection.generation),
+                sequence: walk.sequence, version: walk.version))
+        walk.write(error, into: &services.connections.writer)
+        services.endReply(reply)
+    }
+
     // MARK: On the plain listener: all shards
 
     /// Does a command without keys that concerns the whole database, or all databases, and of which each
@@ -103,49 +198,93 @@ extension LoopCore {
         guard services.connections[index].hasNoPendingReplies else {
             return .wait(.replies)
         }
-        var words: [[UInt8]] = []
-        for position in 0..<request.count { words.append(request.copy(position)) }
-        var locations: [KeyLocation] = []
-        let rule: Split.Rule
         do throws(CommandError) {
-            switch command {
-            case .flushall:
-                try DatabaseCommands.checkFlushMode(request)
-                locations = numberedLocations
-                if services.cluster.plainDatabaseZero.isSharded { locations += shardLocations }
-                words[0] = Array("FLUSHDB".utf8)
-                rule = .allOK
-            case .flushdb:
-                try DatabaseCommands.checkFlushMode(request)
-                locations = shardLocations
-                rule = .allOK
-            case .scan:
-                let slot = try ScanRequest(parsing: request).cursor.slot
-                locations = [KeyLocation(slot: slot, database: .sharded)]
-                rule = .page(range(of: slot))
-            case .keys:
-                locations = shardLocations
-                rule = .concatenation
-            case .randomkey:
-                locations = shardLocations
-                rule = .oneOf(SeededGenerator(seed: services.generator.next()))
-            default:
-                locations = shardLocations
-                rule = .sum
+            let (subrequests, rule) = try parts(of: command, request)
+            // Until the shards are known there is none to ask.
+            guard !subrequests.isEmpty else {
+                return waitForLeader(.directory, for: Requester(index), now: now)
             }
+            if subrequests.contains(where: \.location.database.isSharded) {
+                noteCoverage(of: request, from: index)
+            }
+            return split(subrequests, rule, row: row, for: index, now: now)
         } catch {
             return services.refuse(Requester(index), error)
         }
-        // Until the shards are known there is none to ask.
-        guard !locations.isEmpty else {
-            return waitForLeader(.directory, for: Requester(index), now: now)
+    }
+
+    private mutating func parts(
+        of command: SessionCommand, _ request: borrowing Request
+    ) throws(CommandError) -> (subrequests: [Subrequest], rule: Split.Rule) {
+        var words: [[UInt8]] = []
+        for position in 0..<request.count { words.append(request.copy(position)) }
+        var locations = command == .scan ? [] : shardLocations
+        let rule: Split.Rule
+        switch command {
+        case .flushall:
+            try DatabaseCommands.checkFlushMode(request)
+            locations =
+                numberedLocations + (services.cluster.plainDatabaseZero.isSharded ? locations : [])
+            words[0] = Array("FLUSHDB".utf8)
+            rule = .allOK
+        case .flushdb:
+            try DatabaseCommands.checkFlushMode(request)
+            rule = .allOK
+        case .scan:
+            let slots = range(of: try ScanRequest(parsing: request).cursor.slot)
+            locations = [KeyLocation(slot: slots.upperBound, database: .sharded)]
+            rule = .page(slots)
+        case .keys: rule = .concatenation
+        case .randomkey: rule = .oneOf(SeededGenerator(seed: services.generator.next()))
+        default: rule = .sum
         }
         let subrequests = locations.flatMap { location in
             let subrequest = Subrequest(location: location, words: words)
             guard case .oneOf = rule else { return [subrequest] }
             return [Subrequest(location: location, words: [Array("DBSIZE".utf8)]), subrequest]
         }
-        return split(subrequests, rule, row: row, for: index, now: now)
+        return (subrequests, rule)
+    }
+
+    /// Keeps a client's next request, which must reach all shards.
+    mutating func noteCoverage(of request: borrowing Request, from index: SessionIndex) {
+        gathers.coverages[index] = Coverage(
+            client: services.connections.reference(to: index),
+            sequence: services.connections[index].replies.next,
+            request: [UInt8](copying: request.bytes),
+            shardCount: services.cluster.directory.shards.count)
+    }
+
+    /// The request of a command whose subrequests are done, if a shard has split since they were made.
+    private mutating func requestThatMissedShards(_ split: Split) -> [UInt8]? {
+        let (index, count) = (split.ticket.session.index, services.cluster.directory.shards.count)
+        guard let coverage = gathers.coverages[index], coverage.client == split.ticket.session,
+            coverage.sequence == split.ticket.sequence
+        else { return nil }
+        guard coverage.shardCount != count else {
+            gathers.coverages[index] = nil
+            return nil
+        }
+        gathers.coverages[index]?.shardCount = count
+        return coverage.request
+    }
+
+    /// Begins a command on all shards again if one of them has split meanwhile.
+    ///
+    /// - Returns: Whether it has.
+    mutating func askShardsAgain(for split: Split, now: Moment) -> Bool {
+        var frame = RequestFrame()
+        guard let bytes = requestThatMissedShards(split),
+            let row = services.executor.parseKept(bytes.span, into: &frame),
+            case .session(let command) = services.executor.table.rows[row].kind,
+            !split.rule.mayWait,
+            let (subrequests, rule) = try? parts(
+                of: command, Request(bytes: bytes.span, frame: frame))
+        else { return false }
+        ask(
+            subrequests, rule, version: split.ticket.version, row: split.row, for: split.ticket,
+            now: now)
+        return true
     }
 
     /// Where each of the databases 0 to 15 is.
@@ -157,11 +296,12 @@ extension LoopCore {
         }
     }
 
-    /// A slot of each shard of the sharded keyspace.
+    /// The last slot of each shard. A split gives that one away, so a request for it can't be done by a shard that has lost
+    /// keys of which this loop knows nothing.
     var shardLocations: [KeyLocation] {
         services.cluster.directory.shards.keys.compactMap { group in
-            services.cluster.directory.slots(of: group).first.map {
-                KeyLocation(slot: SlotID($0.lowerBound), database: .sharded)
+            services.cluster.directory.slots(of: group).last.map {
+                KeyLocation(slot: SlotID($0.upperBound), database: .sharded)
             }
         }
     }
@@ -200,11 +340,29 @@ extension LoopCore {
             switch try StorePlan(request, command, slots: slots, own: own, asked: asked) {
             case .one(let part):
                 return split([Subrequest(part)], .same, row: row, for: index, now: now)
-            case .steps(let step): return take(step, row: row, for: index, now: now)
+            case .steps(let step):
+                noteCoverage(of: request, from: index)
+                return take(step, row: row, for: index, now: now)
             }
         } catch {
             return services.refuse(requester, error)
         }
+    }
+
+    /// What is still to be done for `SCRIPT`, `FUNCTION` or `PUBSUB` if a shard has split meanwhile.
+    mutating func stepForChildren(of split: Split, answering reply: Reply) -> PartitionStep? {
+        var frame = RequestFrame()
+        guard let bytes = requestThatMissedShards(split),
+            services.executor.parseKept(bytes.span, into: &frame) != nil
+        else { return nil }
+        let (command, slots) = (
+            services.executor.table.commands[split.row], shardLocations.map(\.slot)
+        )
+        let request = Request(bytes: bytes.span, frame: frame)
+        guard command.fullName.hasPrefix("pubsub") else {
+            return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
+        }
+        return (try? Census(request))?.step(slots: slots)
     }
 
     // MARK: Backups
@@ -280,7 +438,7 @@ extension LoopCore {
         services.connections.writer.integer(
             Int(max(replicas.shards[shard].appliedStamp, view.present)))
         services.connections.writer.integer(replicas.shards[shard].machine.shownKeyCount)
-        let ranges = services.cluster.directory.slots(of: group)
+        let ranges = replicas.shards[shard].machine.slots.ranges.map(\.slots)
         services.connections.writer.array(ranges.count * 2)
         for range in ranges {
             services.connections.writer.integer(Int(range.lowerBound))

@@ -113,7 +113,7 @@ extension LoopCore {
         guard let shard = replicas.shard(of: slot) else { return nil }
         let view = replicas.view(of: shard, now: now)
         let isReady =
-            view.isLeader && !view.isTransferring && !view.isHalted && now.boot < view.readableUntil
+            view.isLeader && !view.isPaused && !view.isHalted && now.boot < view.readableUntil
         return isReady && view.level >= ApplyLevel.messages ? replicas.shards[shard].machine : nil
     }
 
@@ -184,6 +184,7 @@ extension LoopCore {
                 return run(.census(census), for: index, now: now)
             }
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+            noteCoverage(of: request, from: index)
             return take(
                 census.step(slots: shardLocations.map(\.slot)), row: row, for: index, now: now)
         } catch {

@@ -179,6 +179,8 @@ package enum MetricsText {
         page.counter("snapshots_taken_total", statistics.snapshotsTaken, "Snapshots taken.")
         page.counter(
             "snapshots_installed_total", statistics.snapshotsInstalled, "Snapshots received.")
+        page.counter(
+            "shard_splits_total", statistics.splits, "Copies of shards that have split here.")
         page.counter("full_disks_total", statistics.fullDisks, "Times that the disk became full.")
         page.counter("hung_disks_total", statistics.hungDisks, "Times that the disk hung.")
         page.counter(

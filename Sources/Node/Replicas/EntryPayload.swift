@@ -1,5 +1,6 @@
 import Primitives
 import RESP
+import Topology
 
 /// The kind of a command in an entry. Written to the log: each has a bit that tells the first release what to do with it.
 enum EntryCommandKind: UInt8, Sendable {
@@ -24,6 +25,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case scriptTerms = 128
     /// Remove keys of the database to make room; an ``Eviction`` takes the place of the request.
     case evict = 130
+    /// Give slots to a new shard; a ``ShardSplit`` takes the place of the request. It is its entry's only command.
+    case split = 132
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.
@@ -76,6 +79,35 @@ enum EntryPayload {
             littleEndian: UInt32(RequestInParts.partHeaderByteCount + part.count),
             at: bytes.count - commandHeaderByteCount)
         RequestInParts.append(part, of: request, to: &bytes)
+    }
+
+    /// A whole payload that splits its shard.
+    static func of(_ split: ShardSplit, level: UInt16) -> [UInt8] {
+        var (plan, bytes): ([UInt8], [UInt8]) = ([], [])
+        split.encode(into: &plan)
+        begin(in: &bytes, level: level, seed: 0)
+        append(plan.span, at: .none, kind: .split, to: &bytes)
+        return end(&bytes, commandCount: 1)
+    }
+
+    /// How an entry of a shard splits it, if it does.
+    @inline(__always)
+    static func split(by entry: borrowing LogEntry) -> ShardSplit? {
+        let kindOffset = headerByteCount + 6
+        guard entry.payload.count > kindOffset,
+            entry.payload[kindOffset] == EntryCommandKind.split.rawValue, entry.kind == .command
+        else { return nil }
+        return split(in: entry.payload)
+    }
+
+    @inline(never)
+    private static func split(in payload: [UInt8]) -> ShardSplit? {
+        var offset = headerByteCount
+        guard (try? header(of: payload.span))?.commandCount == 1,
+            let command = try? command(of: payload.span, at: &offset)
+        else { return nil }
+        var reader = ByteReader(payload, in: command.request)
+        return try? ShardSplit(reading: &reader)
     }
 
     /// Raises the level of the shard with the payload.

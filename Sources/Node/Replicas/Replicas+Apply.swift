@@ -23,7 +23,8 @@ extension Replicas {
             guard !shards[index].isInBacklog, mayApply(index) else { continue }
             if budget > 0 {
                 budget -= apply(
-                    index, budget: max(1, budget / waitingCount), now: now, using: &services)
+                    index, budget: max(1, budget / max(1, waitingCount)), now: now, using: &services
+                )
                 if mayApply(index) {
                     shards[index].isInBacklog = true
                     backlog.add(index)
@@ -80,6 +81,7 @@ extension Replicas {
         !shards[index].isRetired && shards[index].appliedIndex < shards[index].raft.commitIndex
             && shards[index].machine.isReady && !hasFailed
             && shards[index].appliedIndex.next != shards[index].haltIndex
+            && (shards[index].appliedIndex.next != shards[index].splitIndex || maySplit(index))
     }
 
     /// Applies entries of one shard until they have cost `budget`.
@@ -142,6 +144,11 @@ extension Replicas {
             shards[index].hasNews = true
         case .command where shards[index].machine.kind == .directory:
             applyToDirectory(entry, index)
+        case .command where entry.index == shards[index].splitIndex:
+            guard applySplit(entry, to: index, budget: budget, now: now, using: &services) else {
+                partlyApplied.append(applying)
+                return budget
+            }
         case .command:
             cost = runCommands(of: &applying, budget: budget, now: now, using: &services)
             if let unknown = applying.unknown {
@@ -269,6 +276,10 @@ extension Replicas {
                     }
                 case .checkState:
                     beginStateCheck(of: applying.shard, at: applying.entry.index, now: now)
+                case .split:
+                    applying.number -= 1
+                    applying.unknown = "its command \(applying.number) can't be read"
+                    break commands
                 case .part: machine.takePart(bytes.extracting(command.request))
                 case .scriptTerms:
                     guard let terms = ScriptTerms(bytes.extracting(command.request)) else {
@@ -329,6 +340,7 @@ extension Replicas {
         services.executor.calls.pause()
         machine.changeCount += writeCount
         machine.writeCount += writeCount
+        if writeCount > 0 { machine.lastSlot = applying.context.slot }
         machine.writtenByteCount += applying.offset - firstOffset
         machine.mayHaveGarbage = true
         return cost
@@ -369,10 +381,7 @@ extension Replicas {
             return true
         }
         guard machine.slots.serves(command.location.slot) else {
-            if let operation {
-                services.fail(
-                    operation.ticket, "TRYAGAIN slot \(command.location.slot) has left this shard")
-            }
+            if let operation { services.fail(operation.ticket, slotHasLeft(command.location.slot)) }
             return true
         }
         let reply = services.connections.beginReply(operation?.ticket)
@@ -442,119 +451,6 @@ extension Replicas {
                 by: .replyTooLongOfWrite(services.connections.writer.byteLimit))
         }
         return found
-    }
-
-    // MARK: Fates
-
-    /// Fails the batches whose entries can't be committed any more, now that `entry` is.
-    ///
-    /// No other entry can be committed at `entry`'s index or before it. Terms never decrease along a log: so
-    /// behind `entry` there can't be one of an older term. A batch of a newer term may be overwritten too, by
-    /// an old entry that a later leader still had (Raft paper, figure 8).
-    private mutating func settleLostBatches(
-        of index: ShardIndex, before entry: LogEntry, now: Moment,
-        using services: inout LoopServices
-    ) {
-        while let oldest = shards[index].oldestProposed,
-            oldest.term < entry.term || oldest.index < entry.index
-                || oldest.index == entry.index && !oldest.isEntry(entry)
-        {
-            services.statistics.proposalsLost += 1
-            let lost = shards[index].popProposed()
-            failProposal(lost.batch, of: index, now: now, using: &services)
-        }
-    }
-
-    /// The batch's operations certainly were not done and won't be.
-    mutating func failProposal(
-        _ batch: Batch, of index: ShardIndex, now: Moment, using services: inout LoopServices
-    ) {
-        for operation in batch.operations {
-            if operation.gather != 0 {
-                add(
-                    .shardFailed(
-                        gather: operation.gather,
-                        "TRYAGAIN a shard changed its leader; nothing was done", mayBeDone: false))
-            } else {
-                failRequest(
-                    operation.ticket, slot: operation.location.slot, of: index, now: now,
-                    using: &services)
-            }
-        }
-        shards[index].resolvedOperation = max(
-            shards[index].resolvedOperation, batch.lastOperation)
-    }
-
-    /// A request was certainly not done. One that was forwarded is sent again; another one is answered once it is
-    /// known who leads.
-    mutating func failRequest(
-        _ ticket: ReplyTicket, slot: SlotID, of index: ShardIndex, now: Moment,
-        using services: inout LoopServices
-    ) {
-        if let session = services.connections.session(ticket.session),
-            services.connections[session].isForwarded
-        {
-            add(.notDone(ticket))
-        } else {
-            shards[index].failedProposals.append(
-                FailedProposal(ticket: ticket, since: now.boot, slot: slot))
-        }
-    }
-
-    /// The batch's operations may have been done and may not.
-    mutating func giveUp(on batch: Batch, of index: ShardIndex, using services: inout LoopServices)
-    {
-        for operation in batch.operations {
-            if operation.gather != 0 {
-                add(
-                    .shardFailed(
-                        gather: operation.gather, CommandError.partlyDone.text, mayBeDone: true))
-                continue
-            }
-            let error = operation.isWrite ? CommandError.unknownFate : CommandError.lostRead
-            services.fail(operation.ticket, error.text)
-        }
-        shards[index].resolvedOperation = max(
-            shards[index].resolvedOperation, batch.lastOperation)
-    }
-
-    /// Answers requests that have waited too long for their fate to be decided, or for a leader to be known.
-    mutating func failOverdue(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices {
-            while let oldest = shards[index].oldestProposed,
-                now.boot.milliseconds(since: oldest.proposedAt)
-                    >= services.settings.unknownMilliseconds
-            {
-                let batch = shards[index].popProposed().batch
-                giveUp(on: batch, of: index, using: &services)
-            }
-            answerFailedProposals(of: index, now: now, using: &services)
-        }
-    }
-
-    mutating func answerFailedProposals(
-        of index: ShardIndex, now: Moment, using services: inout LoopServices
-    ) {
-        guard !shards[index].failedProposals.isEmpty else { return }
-        var proposals: [FailedProposal] = []
-        swap(&proposals, &shards[index].failedProposals)
-        let group = shards[index].group
-        for proposal in proposals {
-            if shards[index].isLeader {
-                services.fail(
-                    proposal.ticket, "TRYAGAIN the shard changed its leader; nothing was done")
-            } else if let text = moved(slot: proposal.slot, group: group, by: services.cluster) {
-                services.statistics.redirections += 1
-                services.fail(proposal.ticket, text)
-            } else if now.boot.milliseconds(since: proposal.since)
-                >= services.settings.parkMilliseconds
-            {
-                services.statistics.refusals += 1
-                services.fail(proposal.ticket, CommandError.clusterDown.text)
-            } else {
-                shards[index].failedProposals.append(proposal)
-            }
-        }
     }
 }
 

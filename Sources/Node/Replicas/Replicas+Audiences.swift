@@ -21,6 +21,12 @@ extension Replicas {
         guard machine.kind == .shard, shards[shard].isLeader, shards[shard].raft.term == entry.term
         else { return }
         machine.audience.eventClasses = eventClasses
+        if hasSplit(shard, by: services.cluster),
+            let last = machine.slots.ranges.last?.last.rawValue,
+            last + 1 < SlotID.count, machine.audience.lastSplit?.slot != SlotID(last + 1)
+        {
+            machine.audience.lastSplit = (SlotID(last + 1), .zero)
+        }
         machine.audience.open(entry.term, fault: services.settings.fault, now: now.boot)
     }
 

@@ -48,6 +48,7 @@ extension Replicas {
         do throws(DecodingFailure) {
             try shards[index].machine.load(byteCount: services.settings.snapshotChunkByteCount)
             shards[index].machine.setSnapshotTime(shards[index].appliedStamp)
+            if shards[index].machine.isReady { indexSlots(by: services.cluster) }
         } catch {
             hasFailed = true
             services.outbox.add(

@@ -7,9 +7,12 @@ import Topology
 /// leader sees in its log how far that is, and goes on.
 extension Replicas {
     mutating func continueMoves(now: Moment, using services: inout LoopServices) {
-        guard now.boot.milliseconds(since: lastMoveAt) >= moveIntervalMilliseconds else { return }
+        let elapsed = now.boot.milliseconds(since: lastMoveAt)
+        guard elapsed >= moveIntervalMilliseconds else { return }
         lastMoveAt = now.boot
+        if awaitsChildren { followDirectory(now: now, using: &services) }
         for index in shards.indices where shards[index].isLeader {
+            watchHalves(of: index, milliseconds: elapsed)
             guard let next = nextConfiguration(of: index, now: now, using: &services) else {
                 continue
             }

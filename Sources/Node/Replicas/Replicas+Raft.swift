@@ -21,7 +21,11 @@ extension Replicas {
         }
         let machine = StateMachine(kind: recovered.group == .directory ? .directory : .shard)
         var stored: StoredSnapshot?
-        if let snapshot = recovered.snapshot {
+        let parent = recovered.snapshot.flatMap { self.parent(of: recovered.group, bornAt: $0) }
+        if let snapshot = recovered.snapshot, let parent {
+            // Its file may be missing, and the parent makes the same state again.
+            shards[parent].raft.recall(committedThrough: snapshot.index)
+        } else if let snapshot = recovered.snapshot {
             let file = JournalFile.snapshot(recovered.group, snapshot.index)
             let bytes: [UInt8]
             do {
@@ -72,6 +76,8 @@ extension Replicas {
         shards[last].countHeldBytes()
         shards[last].storedSnapshot = stored
         shards[last].recoveredIndex = raft.lastIndex
+        (shards[last].parent, shards[last].slotsSince) = (parent, shards[last].appliedIndex)
+        findSplit(after: shards[last].appliedIndex, of: last)
         if recovered.group == .directory {
             reportFormerPeers(machine.directory, recovered.entries, using: &services)
         }
@@ -160,24 +166,50 @@ extension Replicas {
         _ = shards[index].machine.directory.apply(entry.payload)
     }
 
-    /// Hosts the replicas that a newer state of the directory wants here.
-    mutating func follow(
-        _ state: DirectoryState, now: Moment, using services: inout LoopServices
-    ) {
-        for (group, record) in state.shards
-        where services.cluster.loop(of: group) == services.settings.loopIndex {
-            guard let replica = record.replica(on: services.settings.nodeID) else { continue }
-            hostWanted(
-                group, replica: replica, configuration: record.initialConfiguration, now: now,
-                using: &services)
+    /// Hosts the replicas that the directory wants here.
+    mutating func followDirectory(now: Moment, using services: inout LoopServices) {
+        let (state, node) = (services.cluster.directory, services.settings.nodeID)
+        awaitsChildren = false
+        for (group, record) in state.shards {
+            guard let replica = record.replica(on: node) else { continue }
+            let isFirst = group.isChild && record.founders.contains { $0.replica == replica }
+            host(
+                group, replica, record.initialConfiguration,
+                comingFrom: isFirst
+                    ? state.slots(of: group).first.map { SlotID($0.lowerBound) } : nil,
+                now: now, using: &services)
+        }
+        for split in state.splits.values {
+            guard let replica = split.replica(on: node) else { continue }
+            host(
+                split.child, replica, Configuration(voters: []), comingFrom: split.firstSlot,
+                now: now, using: &services)
+            // After a start no event tells that the child is there.
+            if let index = shardIndexes[split.child] {
+                services.cluster.learnLeader(nil, of: split.child, term: shards[index].raft.term)
+            }
+        }
+        for index in shards.indices
+        where !shards[index].machine.isReady && !shards[index].isRetired && !awaitsParent(index) {
+            makeReady(index, state, fault: services.settings.fault)
         }
         indexSlots(by: services.cluster)
-        for index in shards.indices
-        where !shards[index].machine.isReady && !shards[index].isRetired {
-            makeReady(index, state)
-        }
         for group in state.shards.keys where goesByHints(of: group, services.cluster) {
             services.cluster.useHint(of: group)
+        }
+    }
+
+    /// Hosts a replica if it is this loop's, unless a split at `slot` is still to make it.
+    private mutating func host(
+        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration,
+        comingFrom slot: SlotID?, now: Moment, using services: inout LoopServices
+    ) {
+        guard services.cluster.loop(of: group) == services.settings.loopIndex else { return }
+        if let slot, retired[group] == nil, isStillWithParent(group, firstSlot: slot) {
+            awaitsChildren = true
+        } else {
+            hostWanted(
+                group, replica: replica, configuration: configuration, now: now, using: &services)
         }
     }
 
@@ -189,11 +221,15 @@ extension Replicas {
         }
     }
 
-    private mutating func makeReady(_ index: ShardIndex, _ state: DirectoryState) {
+    /// A founded shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
+    private mutating func makeReady(_ index: ShardIndex, _ state: DirectoryState, fault: NodeFault?)
+    {
         let group = shards[index].group
-        guard let record = state.shards[group] else { return }
+        guard let record = state.shards[group.family] else { return }
+        let first =
+            fault == .childFromDirectory ? state.slots(of: group) : state.foundingSlots(of: group)
         let slots = ServedSlots(
-            ranges: state.slots(of: group).map {
+            ranges: first.map {
                 ServedSlots.Range(
                     first: SlotID($0.lowerBound), last: SlotID($0.upperBound),
                     epoch: record.createdEpoch)
@@ -355,7 +391,11 @@ extension Replicas {
             for entry in entries {
                 shards[index].heldByteCount += entry.byteCount
                 record(.entry(group, entry), index)
-                if group == .directory, entry.kind == .command,
+                if group != .directory {
+                    if EntryPayload.split(by: entry) != nil {
+                        noteSplit(at: entry.index, of: index)
+                    }
+                } else if entry.kind == .command,
                     (try? DirectoryCommand(decoding: entry.payload))?.changesReplicas == true
                 {
                     journal.syncOpenBatch()
@@ -365,6 +405,7 @@ extension Replicas {
             waits.shardChanged()
             services.statistics.truncations += 1
             shards[index].mustCountHeldBytes = true
+            if shards[index].splitIndex > after { shards[index].splitIndex = .zero }
             record(.truncation(group, after: after), index)
         case .persistSnapshot(let metadata):
             shards[index].mustCountHeldBytes = true

@@ -16,6 +16,7 @@ extension Replicas {
     ) -> Disposition? {
         let group = shards[shard].group
         let view = shards[shard].view
+        if view.isPaused, isSplitting(shard) { return nil }
         if view.hasLongRequest,
             mustWaitForLongRequest(requester.session, isLong: false, on: shard)
         {
@@ -172,6 +173,16 @@ extension Replicas {
         _ context: inout ExecutionContext, for ticket: ReplyTicket, isBound: Bool = false,
         isFollowed: Bool = false, now: Moment, using services: inout LoopServices
     ) -> Bool {
+        guard shards[shard].machine.slots.serves(location.slot) else {
+            // One that waits is sent elsewhere at the end of the split.
+            guard context.waiter == nil else { return false }
+            if isBound {
+                services.fail(ticket, slotHasLeft(location.slot))
+            } else {
+                failRequest(ticket, slot: location.slot, of: shard, now: now, using: &services)
+            }
+            return true
+        }
         var frame = RequestFrame()
         guard let row = services.executor.parseKept(bytes, into: &frame),
             case .read = services.executor.table.rows[row].kind(onOneShard: true)

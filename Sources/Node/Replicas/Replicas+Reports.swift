@@ -75,6 +75,7 @@ extension Replicas {
                 } : [])
         let machine = shards[index].machine
         status.byteCount = machine.memoryByteCount
+        status.halves = halves(of: index, byteCount: status.byteCount)
         status.lastTerm = shards[index].raft.lastTerm
         status.requestCount = machine.readCount &+ machine.writeCount
         status.copiedPercent = copiedPercent(of: status)

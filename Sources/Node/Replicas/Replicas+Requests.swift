@@ -12,13 +12,15 @@ extension Replicas {
     mutating func view(of shard: ShardIndex, now: Moment) -> RaftView {
         if shards[shard].viewTurn != turn {
             let standing = shards[shard].raft.standing(now: now)
+            let isSplitting = self.isSplitting(shard)
             let isReadable =
                 shards[shard].machine.isReady && shards[shard].appliedIndex >= standing.readFloor
+                && !isSplitting
             let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
             let left = min(own, told - memory.rise)
             shards[shard].view = RaftView(
                 isLeader: standing.isLeader, term: standing.term,
-                isTransferring: standing.isTransferring, isHalted: shards[shard].isHalted,
+                isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
                 lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
                 certainRoom: shards[shard].machine.memory.hasQuota ? 0 : left,
                 hasLongRequest: shards[shard].longRequest != nil,
@@ -60,7 +62,7 @@ extension Replicas {
         }
         let group = shards[shard].group
         let view = shards[shard].view
-        if view.isTransferring { return nil }
+        if view.isPaused { return nil }
         // The cluster has the level already, and the shard is about to get it.
         if view.level < ApplyLevel.newest, view.level < services.executor.level(of: row, request) {
             return nil
@@ -285,10 +287,8 @@ extension Replicas {
 
     /// A `MOVED` error to another node that is known to lead the group at the newest term.
     func moved(slot: SlotID, group: GroupID, by cluster: borrowing ClusterView) -> String? {
-        guard let leader = otherLeader(of: group, by: cluster),
-            let address = cluster.directory.nodes[leader]?.cluster
-        else { return nil }
-        return "MOVED \(slot) \(address.host):\(address.port)"
+        guard let leader = otherLeader(of: group, by: cluster) else { return nil }
+        return cluster.movedError(slot, to: leader)
     }
 }
 

@@ -66,6 +66,8 @@ extension Replicas {
         shards[index].heldByteCount = 0
         shards[index].check = StateCheck()
         shards[index].differsAfter = nil
+        shards[index].splitIndex = .zero
+        loseChildren(of: index, now: now, using: &services)
         forgetWaiters(of: index, using: &services)
         shards[index].machine.audience.close(before: nil)
         shards[index].machine.retire()
@@ -101,19 +103,19 @@ extension Replicas {
         }
     }
 
-    /// Hosts the replica that the directory wants here, unless it, or a later one, was here before.
+    /// Hosts the replica that the directory wants here, unless it, or a later one, was here before. Without `mayBeLost` it is
+    /// known that a damaged journal can't have had it.
     mutating func hostWanted(
-        _ group: GroupID, replica: ReplicaID, configuration: Configuration, now: Moment,
+        _ group: GroupID, replica: ReplicaID, configuration: Configuration, mayBeLost: Bool = true,
+        now: Moment,
         using services: inout LoopServices
     ) {
         if let index = shardIndexes[group] {
             guard shards[index].replica < replica else { return }
             retire(index, as: .movedAway, now: now, using: &services)
         }
-        if retired[group] == nil, journal.mayHaveLostGroups {
-            journal.append(.groupCreated(group, .unknown, configuration))
-            journal.append(.quarantined(group, .lost))
-            recover(retired: group, .unknown, .lost, using: &services)
+        if retired[group] == nil, mayBeLost, journal.mayHaveLostGroups {
+            noteLost(group, configuration: configuration, using: &services)
         }
         if let dead = retired[group] {
             guard
@@ -125,6 +127,15 @@ extension Replicas {
             journal.append(.groupRemoved(group))
         }
         host(new: group, replica: replica, configuration: configuration, now: now, using: &services)
+    }
+
+    /// Takes note that the journal may have held a replica of the group.
+    mutating func noteLost(
+        _ group: GroupID, configuration: Configuration, using services: inout LoopServices
+    ) {
+        journal.append(.groupCreated(group, .unknown, configuration))
+        journal.append(.quarantined(group, .lost))
+        recover(retired: group, .unknown, .lost, using: &services)
     }
 
     /// The leader of group 0 says which replica is this node's.
@@ -147,7 +158,7 @@ extension Replicas {
         _ group: GroupID, _ replica: ReplicaID, now: Moment, using services: inout LoopServices
     ) {
         guard let index = shardIndexes[group], shards[index].replica == replica,
-            !shards[index].isLeader,
+            !shards[index].isLeader, !isNeededByChild(index, using: services),
             now.boot
                 >= shards[index].raft.leaderMissedAt.advanced(
                     milliseconds: closeSilenceMilliseconds)

@@ -319,7 +319,7 @@ extension Replicas {
     }
 
     /// Takes note that a request doesn't wait any more.
-    private mutating func noteEnd(
+    mutating func noteEnd(
         of place: WaitingPlace, for ticket: ReplyTicket?, using services: inout LoopServices
     ) {
         guard let ticket else { return }
@@ -495,80 +495,6 @@ extension Replicas {
         machine.waiters.forgetClient(of: place.number)
         noteEnd(of: place, for: ticket, using: &services)
         services.fail(ticket, CommandError.unknownFate.text)
-    }
-
-    // MARK: Another leader
-
-    /// Ends all waits of earlier terms: the first entry of a term is applied. None of them was served.
-    mutating func dropWaiters(of shard: ShardIndex, now: Moment, using services: inout LoopServices)
-    {
-        let machine = shards[shard].machine
-        guard machine.hasWaiters, services.settings.fault != .waitersOutliveTerm else { return }
-        for number in machine.waiters.numbers {
-            let client = machine.waiters.client(of: number)
-            let slot = machine.waiters[number]?.slot
-            machine.waiters.drop(number)
-            guard let slot, let ticket = client.map(ReplyTicket.init(decoding:)) else { continue }
-            noteEnd(
-                of: WaitingPlace(shard: shard, number: number, isRead: false), for: ticket,
-                using: &services)
-            failRequest(ticket, slot: slot, of: shard, now: now, using: &services)
-        }
-    }
-
-    enum FormerWait {
-        case dropped
-        case mayBeServed
-        /// This leader hasn't applied all that the others have.
-        case notKnownYet
-    }
-
-    /// Looks up a request that waited with an earlier leader.
-    ///
-    /// - Parameters:
-    ///   - number: The number under which it waited.
-    ///   - shard: The shard, which this node leads.
-    /// - Returns: What has become of it.
-    func fate(ofWait number: UInt64, on shard: ShardIndex) -> FormerWait {
-        let machine = shards[shard].machine
-        if machine.waiters.wasDropped(number) { return .dropped }
-        let isUpToDate = shards[shard].view.readableUntil > .zero
-        return isUpToDate && !machine.waiters.has(number) ? .mayBeServed : .notKnownYet
-    }
-
-    /// Ends the waits of reads on a shard that isn't led here any more.
-    mutating func dropWaitingReads(now: Moment, using services: inout LoopServices) {
-        for shard in shards.indices
-        where shards[shard].machine.hasWaiters && !shards[shard].isLeader {
-            let machine = shards[shard].machine
-            for number in machine.waitingReads.numbers {
-                guard let waiter = machine.waitingReads[number],
-                    let ticket = machine.waitingReads.client(of: number).map(
-                        ReplyTicket.init(decoding:))
-                else { continue }
-                noteEnd(
-                    of: WaitingPlace(shard: shard, number: number, isRead: true), for: ticket,
-                    using: &services)
-                failRequest(ticket, slot: waiter.slot, of: shard, now: now, using: &services)
-            }
-            machine.waitingReads.removeAll()
-        }
-    }
-
-    /// The shard's state is replaced or dropped: whether requests that waited were served can't be learnt here.
-    mutating func forgetWaiters(of shard: ShardIndex, using services: inout LoopServices) {
-        let machine = shards[shard].machine
-        guard machine.hasWaiters else { return }
-        for number in machine.waiters.numbers {
-            guard
-                let ticket = machine.waiters.client(of: number).map(ReplyTicket.init(decoding:))
-            else { continue }
-            noteEnd(
-                of: WaitingPlace(shard: shard, number: number, isRead: false), for: ticket,
-                using: &services)
-            services.fail(ticket, CommandError.unknownFate.text)
-        }
-        machine.waiters.removeAll()
     }
 }
 

@@ -3,6 +3,7 @@ import Consensus
 import DequeModule
 import Journal
 import Primitives
+import Topology
 
 /// The replicas that a loop hosts: their Raft groups, their states, and the journal that keeps them on disk.
 ///
@@ -88,6 +89,14 @@ struct Replicas: ~Copyable {
     var copies = SnapshotCopies()
     var reserve = SnapshotReserve()
 
+    // Splits.
+
+    var splitLimits = SplitLimits()
+    /// The shards with ``Shard/isAboutToSplit``.
+    var aboutToSplit: [ShardIndex] = []
+    /// Whether the directory wants a replica of a child here that its parent has yet to make.
+    var awaitsChildren = false
+
     // What is done now and then.
 
     /// Whether the loop has sent itself ``CoreMessage/continueInBackground``.
@@ -119,6 +128,9 @@ struct Replicas: ~Copyable {
         for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
         for line in recovery.report.lines { services.outbox.log(.info, line) }
         for line in recovery.report.damageLines { services.outbox.log(.error, line) }
+        if journal.mayHaveLostGroups, !recovery.report.damages.isEmpty {
+            loseChildrenToDamage(using: &services)
+        }
         haltBeforeCrashedEntries(crashes, using: &services)
     }
 
@@ -145,6 +157,7 @@ struct Replicas: ~Copyable {
         sendUses(now: now, using: &services)
         continueTransfers(now: now, using: &services)
         continueMoves(now: now, using: &services)
+        continueSplits(now: now, using: &services)
         failOverdue(now: now, using: &services)
         dropWaitingReads(now: now, using: &services)
         endOverdueWaits(now: now, using: &services)
@@ -276,12 +289,14 @@ struct Replicas: ~Copyable {
         return index < 0 ? nil : ShardIndex(Int(index))
     }
 
-    /// Works out again which shard of this loop serves which slot.
+    /// Works out again which shard of this loop serves which slot. A replica may know of a split before the directory does.
     mutating func indexSlots(by cluster: borrowing ClusterView) {
         shardOfSlot = Array(repeating: -1, count: SlotID.count)
-        for (group, index) in shardIndexes where group != .directory {
-            for range in cluster.directory.slots(of: group) {
-                for slot in range { shardOfSlot[Int(slot)] = Int16(index.rawValue) }
+        for range in cluster.directory.slotTable.ranges {
+            guard let index = shardIndexes[range.shard] else { continue }
+            let (isReady, served) = (shards[index].machine.isReady, shards[index].machine.slots)
+            for slot in range.slots where !isReady || served.serves(SlotID(slot)) {
+                shardOfSlot[Int(slot)] = Int16(index.rawValue)
             }
         }
     }

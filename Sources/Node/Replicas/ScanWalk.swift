@@ -55,18 +55,20 @@ extension Replicas {
     func isStarting(_ cluster: borrowing ClusterView) -> Bool {
         guard cluster.directory.isFormed else { return true }
         for shard in shards.indices
-        where !shards[shard].isRetired && shards[shard].machine.kind == .shard {
+        where shards[shard].isOfShard {
             if !cluster.hasHadLeader(shards[shard].group) { return true }
         }
         return false
     }
 
-    /// Whether it isn't known who leads one of this loop's shards, and so who has to do what concerns all keys.
+    /// Whether it isn't known who leads one of this loop's shards, or its child, and so who has to do what concerns all keys.
     func lacksLeader(_ cluster: borrowing ClusterView) -> Bool {
         if isStarting(cluster) { return true }
         for shard in shards.indices
-        where !shards[shard].isRetired && shards[shard].machine.kind == .shard {
-            if cluster.leaders[shards[shard].group]?.leader == nil { return true }
+        where shards[shard].isOfShard {
+            if cluster.leaders[shards[shard].group]?.leader == nil || isSplitting(shard) {
+                return true
+            }
         }
         return false
     }
@@ -100,7 +102,8 @@ extension Replicas {
             case .later: return .blocked
             case .elsewhere: walk.cursor = services.cluster.cursor(after: slots)
             case .now:
-                guard let shard else { return .blocked }
+                // The directory may not know yet of a split.
+                guard let shard, self.shard(of: slots.upperBound) == shard else { return .blocked }
                 let start =
                     slots.contains(cursor.slot) ? cursor : ScanCursor(slot: slots.lowerBound)
                 if case .randomKey(var generator, let total) = walk.purpose {
@@ -165,7 +168,7 @@ extension Replicas {
     ) -> Int? {
         if isStarting(services.cluster) { return nil }
         var count = 0
-        for shard in shards.indices where shards[shard].machine.kind == .shard {
+        for shard in shards.indices where shards[shard].isOfShard {
             switch readability(of: shard, since: arrival, now: now, using: &services) {
             case .now: count += shards[shard].machine.keyspace.shownKeyCount
             case .later: return nil

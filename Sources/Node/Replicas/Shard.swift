@@ -100,7 +100,8 @@ struct FailedProposal: Sendable {
 struct RaftView: Sendable {
     var isLeader = false
     var term = Term.zero
-    var isTransferring = false
+    /// Whether requests wait, since the leader hands over or the shard splits.
+    var isPaused = false
     /// See ``Shard/isHalted``.
     var isHalted = false
     /// Whether no majority has room for new entries.
@@ -181,6 +182,16 @@ struct Shard {
     /// Set when something that `groupStatus` reports has changed.
     var hasNews = true
 
+    /// The first entry of the log that splits the shard and isn't applied yet; 0 for none.
+    var splitIndex = LogIndex.zero
+    /// Whether the leader proposes one as soon as the reads are answered that wait for a round.
+    var isAboutToSplit = false
+    /// The replica whose log has this one's first state, while it has no snapshot of its own.
+    var parent: ShardIndex?
+    /// The slots have been the same since this entry, at the latest.
+    var slotsSince = LogIndex.zero
+    var halfRates = HalfRates()
+
     /// What routing asks of ``raft``, as of turn ``viewTurn``.
     var view = RaftView()
     /// 0 when ``view`` has to be made again.
@@ -190,6 +201,11 @@ struct Shard {
 
     /// Whether the replica is stopped before an entry that has crashed this node repeatedly, or that it can't read.
     var isHalted: Bool { appliedIndex < haltIndex }
+
+    /// Whether it is the replica of a shard that exists. One of a child may be hosted while that is only planned.
+    var isOfShard: Bool {
+        machine.kind == .shard && !isRetired && !(group.isChild && raft.term == .zero)
+    }
 
     /// Whether an entry that removes expired keys is on its way.
     var isExpiring: Bool {
@@ -204,6 +220,15 @@ struct Shard {
     /// The oldest batch whose fate is open.
     var oldestProposed: ProposedBatch? {
         firstProposed < proposed.count ? proposed[firstProposed] : nil
+    }
+
+    /// The state is now that of a snapshot.
+    mutating func noteApplied(through snapshot: SnapshotMetadata) {
+        appliedIndex = snapshot.index
+        appliedTerm = snapshot.term
+        appliedStamp = max(appliedStamp, snapshot.stamp)
+        appliedConfiguration = snapshot.configuration
+        slotsSince = snapshot.index
     }
 
     /// Counts again what the log holds in memory, after entries were taken away from its end.

@@ -67,6 +67,10 @@ extension Replicas {
     ) -> Disposition {
         let group = shards[shard].group
         if offset == 0, copies.index(of: group, index) == nil {
+            // The client would take the snapshot for one of all the slots that the shard had at `index`.
+            if index < shards[shard].slotsSince, hasSplit(shard, by: services.cluster) {
+                return services.refuse(requester, CommandError(snapshotGone))
+            }
             guard let stored = shards[shard].storedSnapshot, stored.metadata.index >= index else {
                 return wantSnapshot(
                     of: group, index, for: requester, now: now, using: &services)

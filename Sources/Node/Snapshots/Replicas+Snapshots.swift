@@ -11,7 +11,7 @@ struct SnapshotTaking: Sendable {
     var pendingBlockCount = 0
     /// Whether the file has all its blocks and is only to become durable.
     var isWritten = false
-    /// Whether the disk had no room for it: the walk goes on to its end, and nothing is written.
+    /// Whether it is given up, as when the disk had no room for it: the walk goes on to its end, and nothing is written.
     var isRefused = false
 }
 
@@ -74,7 +74,8 @@ extension Replicas {
                 services.settings.limits.snapshotLogByteCount,
                 2 * (shards[index].storedSnapshot?.byteCount ?? 0))
             let byteCount = journal.logByteCount(of: group)
-            guard isWanted || pinning.contains(group) || byteCount > limit, maySnapshot(index)
+            guard isWanted || pinning.contains(group) || byteCount > limit, maySnapshot(index),
+                !isNeededByChild(index, using: services)
             else { continue }
             let weight = isWanted ? Int.max : byteCount
             if weight > longest?.byteCount ?? -1 { longest = (index, weight) }
@@ -90,6 +91,7 @@ extension Replicas {
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
             && !transfers.incoming.contains { $0.group == group }
             && !isBeingRemoved(group, applied)
+            && !(shards[index].isLeader && isSplitting(index))
     }
 
     private mutating func beginSnapshot(of index: ShardIndex, using services: inout LoopServices) {
@@ -170,6 +172,14 @@ extension Replicas {
         request(.discard(group, taking.metadata.index), .none, using: &services)
     }
 
+    /// Gives up the snapshot that is being taken, since a split waits for the end of its walk: that goes faster without the disk.
+    mutating func hurrySnapshot(using services: inout LoopServices) {
+        guard let taking, !taking.isWritten, !taking.isRefused else { return }
+        self.taking?.isRefused = true
+        journal.abandonSnapshot(taking.group, taking.metadata.index)
+        request(.discard(taking.group, taking.metadata.index), .none, using: &services)
+    }
+
     private mutating func dropTaking(of index: ShardIndex) {
         taking = nil
         shards[index].snapshotState = .none
@@ -228,7 +238,9 @@ extension Replicas {
         guard snapshot.metadata.index > shards[index].storedSnapshot?.metadata.index ?? .zero
         else { return }
         shards[index].storedSnapshot = snapshot
-        shards[index].mustRenewSnapshot = false
+        // One from before a split has the child's keys too.
+        shards[index].mustRenewSnapshot = snapshot.metadata.index < shards[index].slotsSince
+        shards[index].parent = nil
     }
 
     // MARK: Files

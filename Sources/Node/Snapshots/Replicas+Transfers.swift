@@ -258,6 +258,7 @@ extension Replicas {
                 using: &services)
         }
         if transfers.incoming.contains(where: { $0.group == group && $0.isWhole }) { return }
+        if isNeededByChild(shard, using: services) { return }
         if offset == 0, transfers.incomingIndex(of: snapshot, group) == nil {
             guard !isBeingRemoved(group, snapshot.metadata.index),
                 now.boot >= diskWatch.snapshotRetryAt
@@ -391,15 +392,14 @@ extension Replicas {
         machine.audience.close(before: nil)
         machine.install(received.reader)
         machine.setSnapshotTime(metadata.stamp)
-        shards[index].appliedIndex = metadata.index
-        shards[index].appliedTerm = metadata.term
-        shards[index].appliedStamp = max(shards[index].appliedStamp, metadata.stamp)
-        shards[index].appliedConfiguration = metadata.configuration
+        shards[index].noteApplied(through: metadata)
+        indexSlots(by: services.cluster)
         while let oldest = shards[index].oldestProposed, oldest.index <= metadata.index {
             let batch = shards[index].popProposed().batch
             giveUp(on: batch, of: index, using: &services)
         }
         handleRaftEffects(of: index, now: now, using: &services)
+        findSplit(after: metadata.index, of: index)
         if machine.kind == .directory { publishDirectory(machine.directory, using: &services) }
     }
 }

@@ -63,6 +63,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case liveVoterRetired = "live-voter-retired"
     case plannerForgetsMoves = "planner-forgets-moves"
     case zoneIgnored = "zone-ignored"
+    case childFromDirectory = "child-from-directory"
+    case parentSnapshotEarly = "parent-snapshot-early"
+    case waitersStayWithParent = "waiters-stay-with-parent"
+    case childHeardLate = "child-heard-late"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -76,6 +80,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         if [.liveVoterRetired, .plannerForgetsMoves, .zoneIgnored].contains(self) {
             return SimulationPlan.firstGrowthSeed
         }
+        let ofSplits: [Self] = [
+            .childFromDirectory, .parentSnapshotEarly, .waitersStayWithParent,
+            .childHeardLate,
+        ]
+        if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
         if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
     }
@@ -152,6 +161,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             "a move is taken back by another move, and a node drops a voter for it"
         case .plannerForgetsMoves: "the planner doesn't count the copies that are on their way"
         case .zoneIgnored: "copies are placed as if no node had a zone"
+        case .childFromDirectory: "a shard's old log is applied to the slots that it has today"
+        case .parentSnapshotEarly: "a shard drops its log before its child has a snapshot"
+        case .waitersStayWithParent: "requests go on waiting in a shard whose child has their keys"
+        case .childHeardLate: "subscribers miss the first messages of a child"
         }
     }
 
@@ -225,6 +238,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .liveVoterRetired: .node(.liveVoterRetired)
         case .plannerForgetsMoves: .node(.plannerForgetsMoves)
         case .zoneIgnored: .node(.zoneIgnored)
+        case .childFromDirectory: .node(.childFromDirectory)
+        case .parentSnapshotEarly: .node(.parentSnapshotEarly)
+        case .waitersStayWithParent: .node(.waitersStayWithParent)
+        case .childHeardLate: .node(.childHeardLate)
         }
     }
 

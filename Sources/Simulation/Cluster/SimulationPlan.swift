@@ -77,6 +77,9 @@ package struct SimulationPlan: Sendable {
     package var memory: MemoryPlan?
     /// Only in runs that are about nodes that join and leave.
     package var growth: GrowthPlan?
+    /// Only in runs that are about splits: when a shard splits, counted from when the trouble begins, and what meets it.
+    var splits: [(trouble: SplitTrouble, time: UInt64)] = []
+    package var isAboutMessages = false
 
     package static let faultCount = 10
     package static let kindCount = 3
@@ -92,10 +95,10 @@ package struct SimulationPlan: Sendable {
     package static let firstEvictionSeed: UInt64 = 2_000_001
     /// From this seed on, nodes join and leave, and copies move by themselves.
     package static let firstGrowthSeed: UInt64 = 3_000_001
+    /// From this seed on, shards split: in runs of all these kinds.
+    package static let firstSplitSeed: UInt64 = 4_000_001
 
-    package var isAboutMessages: Bool {
-        (Self.firstMessageSeed..<Self.firstEvictionSeed).contains(seed)
-    }
+    package var isAboutSplits: Bool { seed >= Self.firstSplitSeed }
 
     /// Draws the plan of `seed`.
     ///
@@ -173,11 +176,37 @@ package struct SimulationPlan: Sendable {
         weather.nanosecondsPerByte = generator.choice(of: [1, 10, 200, 1_000])
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
-        if isAboutMessages { adaptToMessages(&generator) }
-        if seed >= Self.firstGrowthSeed {
+        if isAboutSplits {
+            adaptToSplits(&generator)
+        } else if seed >= Self.firstGrowthSeed {
             adaptToGrowth(&generator)
         } else if seed >= Self.firstEvictionSeed {
             adaptToEviction(&generator)
+        } else if seed >= Self.firstMessageSeed {
+            adaptToMessages(&generator)
+        }
+    }
+
+    /// Of eight runs four are usual ones, two are about messages, one is about eviction, and in one the planner splits shards.
+    private mutating func adaptToSplits(_ generator: inout SeededGenerator) {
+        shardCount = generator.number(in: 1...3)
+        switch seed % 8 {
+        case 2, 6: adaptToMessages(&generator)
+        case 4: adaptToEviction(&generator)
+        case 0:
+            adaptToGrowth(&generator)
+            shardCount = generator.number(in: 2...5)
+            growth?.settings.shardsPerNode = 2
+        default: break
+        }
+        // An old copy is found only while a node runs that knows better (docs/decisions/0034), and splits crash them all.
+        kinds = kinds.map { $0 == .oldCopy ? .crash : $0 }
+        for number in faults.indices where faults[number].kind == .oldCopy {
+            faults[number].kind = .crash
+        }
+        let end = (isAboutMessages ? Self.messageTroubleDuration : Self.duration) - .seconds(4)
+        splits = (0..<(isAboutMessages ? 3 : 6)).map { _ in
+            (generator.choice(of: SplitTrouble.allCases), generator.time(in: 0...end))
         }
     }
 
@@ -229,6 +258,7 @@ package struct SimulationPlan: Sendable {
 
     /// A shorter run, with a calm beginning, and with more of the faults that cut a node off from a channel's home.
     private mutating func adaptToMessages(_ generator: inout SeededGenerator) {
+        isAboutMessages = true
         troublesFounding = false
         lossOfMajority = nil
         upgrades = []
@@ -292,7 +322,7 @@ extension SimulationPlan: CustomStringConvertible {
             + (plainDatabaseZero.isSharded ? ", plain database 0 is sharded" : "")
             + (partitionKinds.contains(.stream) ? ", streams" : "")
             + (partitionKinds == PartitionKind.collections ? ", collections" : "")
-            + (isAboutMessages ? ", messages" : "")
+            + (isAboutMessages ? ", messages" : "") + (isAboutSplits ? ", shards split" : "")
             + (memory.map { ", \($0)" } ?? "")
             + (growth.map { ", \($0)" } ?? "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")

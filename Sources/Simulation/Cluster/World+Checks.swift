@@ -19,8 +19,10 @@ extension World {
             let progress = host.core.progress(at: place)
             if place == host.judged.count { host.judged.append(nil) }
             guard progress != host.judged[place] else { continue }
+            let isNew = host.judged[place] == nil
             host.judged[place] = progress
             if let shown = host.core.inspect(at: place) {
+                if isNew { noteNew(shown) }
                 check(shown, of: process.nodeID, life.node)
             }
         }
@@ -192,6 +194,7 @@ extension World {
             }
             if isInDoubt == isDirectoryInDoubt ? state.epoch > directory.epoch : !isInDoubt {
                 checkPlacement(from: directory, to: state)
+                checkSlots(from: directory, to: state)
                 (directory, isDirectoryInDoubt) = (state, isInDoubt)
             }
             if state.isFormed {
@@ -228,7 +231,9 @@ extension World {
         for (group, shard) in directory.shards {
             if let found = divergence(of: group, on: shard.replicas.map(\.node)) { return found }
         }
-        if let found = divergence(of: .directory, on: directory.nodes.keys) { return found }
+        if let found = divergence(of: .directory, on: directory.nodes.keys) ?? slotDivergence {
+            return found
+        }
         let members = nodes.filter { $0.process.map { directory.nodes[$0.nodeID] != nil } ?? false }
         return members.first { $0.followedDirectory != members[0].followedDirectory }.map {
             "nodes \(members[0].index + 1) and \($0.index + 1) go by different directories"

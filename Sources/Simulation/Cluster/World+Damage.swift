@@ -202,6 +202,7 @@ extension World {
             if case .damage(let damaged)? = loss, damaged.contains(where: { $0.machine == node }) {
                 continue
             }
+            if hasLostParent(replica) { continue }
             // In periodic mode a majority may have lost what this one had committed.
             if spoiltGroups.contains(found.group) || !allowedLosses.isEmpty { continue }
             violate(

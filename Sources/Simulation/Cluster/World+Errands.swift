@@ -13,7 +13,8 @@ extension World {
         case 3..<5: changeMembers()
         case 5: quarantineSomeReplicas()
         case 6: replaceSomeNode()
-        case 7: spoilSomeReplica()
+        // The spoilt key would go along with its slot.
+        case 7 where !plan.isAboutSplits: spoilSomeReplica()
         // The scripts of a family's clients must run to their end.
         case 8 where family == nil: changeScriptWorkLimit()
         default: writeToDirectory()
@@ -63,7 +64,7 @@ extension World {
         for index in nodes.indices { post(.proposeDirectory(.setParameters(change)), to: index) }
     }
 
-    private func post(_ message: CoreMessage, to node: Int) {
+    func post(_ message: CoreMessage, to node: Int) {
         guard nodes[node].process != nil else { return }
         schedule(
             .post(life(of: node), message, from: .home, to: .loop(0)), after: .microseconds(5))

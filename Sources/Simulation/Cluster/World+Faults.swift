@@ -78,6 +78,11 @@ extension World {
         case .install(let node, let level): install(node, level: level)
         case .growth(let event): perform(event)
         case .keep(let node): request(.keep(node))
+        case .beginSplit(let trouble): beginSplit(meeting: trouble)
+        case .awaitSplit(let shard, let trouble, let count, let end):
+            awaitSplit(of: shard, trouble, count: count, until: end)
+        case .loseReplica(let group):
+            if mayLose, let lost = someReplica(where: { $0.group == group }) { quarantine([lost]) }
         case .crash, .powerCut, .isolate, .deafen, .split, .hunt, .transfer, .stallDisks,
             .rebootAll, .loseMajority, .damage, .restoreCopy, .stopMachine,
             .powerCutOfVoters:
@@ -109,7 +114,7 @@ extension World {
         case .damage(let kind, let remaining): damageDisks(kind, remaining: remaining)
         case .restoreCopy(let node, let id, let other): restoreCopy(node, id, cutOff: other)
         case .restore, .calm, .resume, .speed, .mendDisks, .giveUpCopy, .endOfBurst, .install,
-            .growth, .keep:
+            .growth, .keep, .beginSplit, .awaitSplit, .loseReplica:
             preconditionFailure("\(step) is no trouble")
         }
     }

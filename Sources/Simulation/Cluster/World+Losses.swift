@@ -289,12 +289,12 @@ extension World {
         }
         return
             "\(loss.map { "\($0)" } ?? "no loss is open"); leaving \(directory.departures.keys) for "
-            + "\(directory.departures.values.map(\.successor)); \(groups); leaders say \(statuses)"
+            + "\(directory.departures.values.map(\.successor)); \(groups); splitting \(directory.splits.keys); leaders say \(statuses)"
     }
 
     /// Whether any replica still has to reach another node.
     var isMoving: Bool {
-        loss != nil || !directory.departures.isEmpty
+        loss != nil || !directory.departures.isEmpty || !directory.splits.isEmpty
             || directory.shards.values.contains { $0.isMoving }
     }
 }

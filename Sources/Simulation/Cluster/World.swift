@@ -62,6 +62,7 @@ final class World {
     var violations: [String] = []
     var marks = Marks()
     var growthMarks = GrowthMarks()
+    var splitMarks = SplitMarks()
     /// Stretches of time in which the durability mode allows acknowledged writes to be lost.
     var allowedLosses: [ClosedRange<UInt64>] = []
     /// When all machines of a majority booted with wall clocks that had been stepped.

@@ -63,6 +63,11 @@ enum FaultStep: Sendable {
     case growth(GrowthPlan.Event)
     /// The operator takes the removal of a node back.
     case keep(NodeID)
+    case beginSplit(SplitTrouble)
+    /// See ``World/awaitSplit(of:_:count:until:)``.
+    case awaitSplit(GroupID, SplitTrouble, count: Int, until: UInt64)
+    /// Some replica of the group is quarantined.
+    case loseReplica(of: GroupID)
 }
 
 /// One cut on the path from one host to another.

@@ -28,6 +28,7 @@ package struct GrowthPlan: Sendable {
         settings.absenceMilliseconds = generator.choice(of: [2_000, 4_000])
         settings.leaveMilliseconds = generator.choice(of: [0, 2_000])
         settings.periodMilliseconds = 3_000
+        settings.shardsPerNode = 0
         settings.moveByteCount = generator.choice(of: [2 << 10, 1 << 20])
         let zoneCount = generator.choice(of: [0, 2, 3, 3])
         labels = (0..<nodeCount).map { _ in

@@ -65,7 +65,8 @@ extension World {
     func checkPlacement(from old: DirectoryState, to new: DirectoryState) {
         guard isJudged, plan.growth != nil, old.isFormed else { return }
         if let fault = PlacementCheck.fault(in: new) { violate(fault) }
-        for (before, after) in zip(old.shards.values, new.shards.values) where before != after {
+        for before in old.shards.values {
+            guard let after = new.shards[before.id], after != before else { continue }
             if after.replicas.count > before.replicas.count { growthMarks[.addition] += 1 }
             if before.coming.contains(where: { !after.names($0.replica) }) {
                 growthMarks[.cancellation] += 1

@@ -15,7 +15,10 @@ extension World {
         else { return }
         run(until: now + .seconds(1))
         tell(messages) { messages.start { $0 != .inspector } }
-        calm(messages) { handOver(count: 6) }
+        calm(messages) {
+            handOver(count: 6)
+            if plan.isAboutSplits { split(count: 3) }
+        }
 
         beginTrouble()
         run(until: now + SimulationPlan.messageTroubleDuration)
@@ -73,6 +76,14 @@ extension World {
                 transfer(group, from: leader.node, to: target)
             }
             run(until: now + .milliseconds(200))
+        }
+    }
+
+    private func split(count: Int) {
+        messages?.burstUntil = now + UInt64(count) * .milliseconds(800)
+        for _ in 0..<count {
+            beginSplit(meeting: .none)
+            run(until: now + .milliseconds(800))
         }
     }
 

@@ -355,8 +355,16 @@ class Remove(Repeated):
         self.is_asked = self.is_asked or world.target.remove(self.node)
 
 
+class Split(Remove):
+    lane = "shards"
+    says = "Shards split, until there is one more for each node."
+
+    def strike(self, world):
+        self.is_asked = self.is_asked or world.target.split(self.node)
+
+
 FAULTS = {
     "isolate": Isolate, "halves": Halves, "one-way": OneWay, "bridge": Bridge, "ring": Ring, "alone": Alone,
     "one-link": OneLink, "no-clients": NoClients, "loss": Loss, "disorder": Disorder, "delay": Delay,
     "slow-link": SlowLink, "resets": Resets, "kill": Kill, "pause": Pause, "restart": Restart, "power-cut": PowerCut,
-    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove}
+    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split}

@@ -97,7 +97,7 @@ class Martlet:
     needs_majority = True
 
     def __init__(self, hosts, durability, moves_copies=False):
-        self.hosts = hosts
+        self.hosts, self.shards_per_node = hosts, 3
         # Short waits, so that copies move within a run: also those of a node that another fault keeps away.
         copies = ["--cluster.replicas", 3, "--cluster.join-delay", "1s", "--cluster.leave-delay", "1s",
                   "--cluster.replace-after", "5s", "--cluster.balance-period", "10s"]
@@ -134,6 +134,19 @@ class Martlet:
         report = json.loads(body)
         inside(number, lambda: ask("/removals", body=json.dumps({"node": report["node"]})))
         return any(leaving["node"] == report["node"] for leaving in report.get("leaving", []))
+
+    def split(self, number):
+        """Has a node raise the number of shards for each node; whether the cluster has taken that."""
+        def configure():
+            with contextlib.suppress(OSError, Closed), RawClient(address_of(number), PLAIN_PORT, timeout=2) as client:
+                return client.run("CONFIG", "SET", "cluster-shards-per-node", self.shards_per_node + 1) == b"+OK\r\n"
+            return False
+        is_taken = inside(number, configure)
+        self.shards_per_node += is_taken
+        return is_taken
+
+    def shard_count(self):
+        return len(json.loads(inside(1, lambda: ask("/topology", timeout=30))[1])["shards"])
 
     @staticmethod
     def state(host):

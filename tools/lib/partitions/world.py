@@ -42,6 +42,8 @@ class World:
         self.active = []
         # The nodes that have left the cluster and were started empty, in their order.
         self.renewed = []
+        # At the end of a run in which copies move.
+        self.shard_count = None
         self.is_over = threading.Event()
 
     def host(self, number):
@@ -207,7 +209,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
             made.wait_well()
             made.end = time.monotonic()
             if options:
-                tell(f"{len(made.renewed)} nodes have left and joined again")
+                made.shard_count = made.target.shard_count()
+                tell(f"{len(made.renewed)} nodes have left and joined again, and there are {made.shard_count} shards")
             tell("all faults are over and the cluster is well: every key is read once more")
             outcome = workload.settle(seconds)
             made.revive()   # notes who has ended meanwhile

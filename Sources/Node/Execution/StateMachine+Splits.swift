@@ -1,0 +1,75 @@
+import Keyspace
+import Primitives
+
+/// The state of a child, while it is taken from its parent's.
+struct Heir {
+    let machine: StateMachine
+    var cursor: Keyspace.SplitCursor
+}
+
+/// Dividing a shard's state (docs/decisions/0053).
+extension StateMachine {
+    /// Gives up the slots from `slot` on, with their whole databases. The keys of the others may be read meanwhile.
+    func beginSplit(at slot: SlotID, hashSecret: UInt64) {
+        let child = StateMachine(kind: .shard)
+        let (lower, upper) = slots.halves(at: slot)
+        child.compactLimits = compactLimits
+        child.makeReady(hashSecret: hashSecret, slots: upper)
+        slots = lower
+        for number in numberedDatabases.indices
+        where DatabaseID.whole(number).slot.map(upper.serves) == true {
+            swap(&numberedDatabases[number].keyspace, &child.numberedDatabases[number].keyspace)
+        }
+        // Nothing is evicted or sampled until the counts are right again.
+        memory.databases.removeAll()
+        heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
+    }
+
+    /// Goes on for about so many keys.
+    ///
+    /// - Returns: Whether the child's keys are complete.
+    func continueSplit(keyCount: Int) -> Bool {
+        guard var heir else { return true }
+        defer { self.heir = heir }
+        return keyspace.continueSplit(&heir.cursor, into: &heir.machine.keyspace, limit: keyCount)
+    }
+
+    /// Makes the heir the state of `child`, which has none.
+    func endSplit(into child: StateMachine) {
+        guard let heir = heir.take()?.machine else { return }
+        swap(&child.keyspace, &heir.keyspace)
+        for (own, given) in zip(child.numberedDatabases, heir.numberedDatabases) {
+            swap(&own.keyspace, &given.keyspace)
+        }
+        child.compactLimits = compactLimits
+        child.slots = heir.slots
+        child.waiters = waiters.heir()
+        (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
+        child.memory.toldRoundCount = memory.toldRoundCount
+        (child.isReady, child.mayHaveGarbage) = (true, true)
+    }
+
+    /// Drops the heir, if there is one; the memory is freed later, in slices.
+    func dropHeir() {
+        guard let heir = heir.take()?.machine else { return }
+        keyspace.bury(&heir.keyspace)
+        for database in heir.numberedDatabases { keyspace.bury(&database.keyspace) }
+        mayHaveGarbage = true
+    }
+
+    /// About what the smaller half would take in memory after a split at `slot`.
+    func lesserByteCount(ofSplitAt slot: SlotID, from generator: inout SeededGenerator) -> Int {
+        func byteCount(of half: ServedSlots) -> Int {
+            var sum = 0
+            for range in half.ranges {
+                sum += keyspace.estimatedByteCount(of: range.slots, from: &generator)
+            }
+            for database in DatabaseID.all where database.slot.map(half.serves) == true {
+                sum += memoryByteCount(of: database)
+            }
+            return sum
+        }
+        let (lower, upper) = slots.halves(at: slot)
+        return min(byteCount(of: lower), byteCount(of: upper))
+    }
+}

@@ -1,0 +1,125 @@
+import Commands
+import Primitives
+
+/// Requests that were sent, and whose fate can't be learned.
+extension Forwarding {
+    /// Gives up requests that were sent and whose answers take too long.
+    mutating func failOverdue(now: Moment, using services: inout LoopServices) {
+        // It looks at every client.
+        guard now.boot.milliseconds(since: lastOverdueCheckAt) >= 100 else { return }
+        lastOverdueCheckAt = now.boot
+        for session in services.connections.indices
+        where services.connections[session].isStandaloneClient
+            && services.connections[session].isOpen
+            && !services.connections[session].hasNoPendingReplies
+        {
+            clients[session].requests.forget(
+                before: services.connections[session].replies.head)
+            for channel in clients[session].channels.indices
+            where isOverdue(channel, of: session, now: now, services) {
+                giveUp(channel, of: session, now: now, using: &services)
+            }
+        }
+    }
+
+    private mutating func isOverdue(
+        _ channel: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
+    ) -> Bool {
+        let group = clients[session].channels[channel].group
+        guard case .node(let node) = clients[session].channels[channel].target else {
+            return false
+        }
+        let isDeposed = services.cluster.leaders[group]?.leader.map { $0 != node } ?? false
+        let deposedSince =
+            isDeposed ? clients[session].channels[channel].deposedSince ?? now.boot : nil
+        clients[session].channels[channel].deposedSince = deposedSince
+        for record in clients[session].requests.indices
+        where clients[session].requests[record].group == group
+            && isUnanswered(record, of: session, services)
+        {
+            guard case .sent(_, let since) = clients[session].requests[record].state else {
+                continue
+            }
+            // One that waits to be served may take as long as it likes, but not with a leader of the past.
+            guard let since = clients[session].requests[record].waits ? deposedSince : since
+            else { continue }
+            // A long reply to an earlier request may take its time.
+            let lastSign = max(since, clients[session].channels[channel].lastReplyAt)
+            let silence = now.boot.milliseconds(since: lastSign)
+            let patience =
+                clients[session].requests[record].byteCount / slowLinkBytesPerMillisecond
+            let limit = isDeposed ? deposedMilliseconds : services.settings.unknownMilliseconds
+            guard silence >= limit + patience else { return false }
+            // A leader that takes long over a large reply may have lost its place by that alone. What it has taken away is
+            // nowhere but in this reply.
+            return silence >= services.settings.unknownMilliseconds + patience
+                || clients[session].requests[record].waits
+                || !services.executor.handsOut(
+                    clients[session].requests.request(clients[session].requests[record]))
+        }
+        return false
+    }
+
+    /// The link to a node is lost: what it had and did not answer may or may not be done.
+    mutating func linkLost(to node: NodeID, now: Moment, using services: inout LoopServices) {
+        for session in services.connections.indices
+        where services.connections[session].isStandaloneClient
+            && services.connections[session].isOpen
+        {
+            for channel in clients[session].channels.indices
+            where clients[session].channels[channel].target == .node(node) {
+                giveUp(channel, of: session, now: now, using: &services)
+            }
+        }
+    }
+
+    /// Ends a channel's attempt. The fate of its writes is unknown, but for one that waited to be served: the next
+    /// leader may know that it wasn't. Its reads are sent again, but not those
+    /// before a write, answered or not, or before an answered read: they could see a state that is too new.
+    /// Nor is a read sent again that was lost with several leaders: it may be what crashed them.
+    private mutating func giveUp(
+        _ channel: Int, of session: SessionIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let fault = services.settings.fault
+        let group = clients[session].channels[channel].group
+        let attempt = clients[session].channels[channel].attempt
+        clients[session].channels[channel].isOver = true
+        var open: [Int] = []
+        var lastBarrier = -1
+        for record in clients[session].requests.indices
+        where clients[session].requests[record].group == group {
+            let isUnanswered = isUnanswered(record, of: session, services)
+            if clients[session].requests[record].isWrite || !isUnanswered,
+                fault != .lostReadSentAgain
+            {
+                lastBarrier = record
+            }
+            guard case .sent(let number, _) = clients[session].requests[record].state,
+                number.attempt == attempt, isUnanswered
+            else { continue }
+            open.append(record)
+        }
+        for record in open {
+            let isWrite = clients[session].requests[record].isWrite
+            clients[session].requests.noteLoss(at: record)
+            let isLostTooOften = clients[session].requests[record].lossCount >= lossLimit
+            guard !clients[session].requests[record].waits,
+                isWrite || record < lastBarrier || isLostTooOften,
+                fault != .unknownForwardSentAgain
+            else {
+                setRefused(record, of: session, now: now, using: &services)
+                continue
+            }
+            let error: CommandError =
+                isWrite ? .unknownFate : isLostTooOften ? .readLostTooOften : .lostRead
+            fail(record, of: session, error, using: &services)
+        }
+    }
+}
+
+/// A read that was lost so often is given up.
+private let lossLimit = 3
+/// A link that takes a request more slowly than this counts as broken: 2 MiB a second.
+private let slowLinkBytesPerMillisecond = 2 << 10
+/// How long the answer of a leader may take once another one is known.
+private let deposedMilliseconds = 1000

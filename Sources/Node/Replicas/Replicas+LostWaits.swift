@@ -1,0 +1,104 @@
+import Commands
+import Consensus
+import Keyspace
+import Primitives
+
+/// Requests that waited with another leader, or for keys that have gone to another shard. Their clients' nodes ask again.
+extension Replicas {
+    /// Ends all waits of earlier terms: the first entry of a term is applied. None of them was served.
+    mutating func dropWaiters(of shard: ShardIndex, now: Moment, using services: inout LoopServices)
+    {
+        let machine = shards[shard].machine
+        guard machine.hasWaiters, services.settings.fault != .waitersOutliveTerm else { return }
+        for number in machine.waiters.numbers {
+            drop(
+                WaitingPlace(shard: shard, number: number, isRead: false), now: now,
+                using: &services)
+        }
+    }
+
+    /// Ends the waits for slots that a split has taken from the shard.
+    mutating func dropWaitersOfChild(
+        of shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let machine = shards[shard].machine
+        for isRead in [false, true] {
+            for number in isRead ? machine.waitingReads.numbers : machine.waiters.numbers {
+                let waiter = isRead ? machine.waitingReads[number] : machine.waiters[number]
+                guard let slot = waiter?.slot, !machine.slots.serves(slot) else { continue }
+                drop(
+                    WaitingPlace(shard: shard, number: number, isRead: isRead), now: now,
+                    using: &services)
+            }
+        }
+    }
+
+    /// Ends the wait of a request that nothing has served.
+    private mutating func drop(
+        _ place: WaitingPlace, now: Moment, using services: inout LoopServices
+    ) {
+        func take(from queue: inout WaiterQueue) -> (SlotID, ReplyTicket)? {
+            defer { queue.drop(place.number) }
+            guard let slot = queue[place.number]?.slot, let client = queue.client(of: place.number)
+            else { return nil }
+            return (slot, ReplyTicket(decoding: client))
+        }
+        let machine = shards[place.shard].machine
+        guard
+            let (slot, ticket) = place.isRead
+                ? take(from: &machine.waitingReads) : take(from: &machine.waiters)
+        else { return }
+        noteEnd(of: place, for: ticket, using: &services)
+        failRequest(ticket, slot: slot, of: place.shard, now: now, using: &services)
+    }
+
+    enum FormerWait {
+        case dropped
+        case mayBeServed
+        /// This leader hasn't applied all that the others have.
+        case notKnownYet
+    }
+
+    /// Looks up a request that waited with an earlier leader.
+    ///
+    /// - Parameters:
+    ///   - number: The number under which it waited.
+    ///   - shard: The shard, which this node leads.
+    /// - Returns: What has become of it.
+    func fate(ofWait number: UInt64, on shard: ShardIndex) -> FormerWait {
+        let machine = shards[shard].machine
+        if machine.waiters.wasDropped(number) { return .dropped }
+        let isUpToDate = shards[shard].view.readableUntil > .zero
+        return isUpToDate && !machine.waiters.has(number) ? .mayBeServed : .notKnownYet
+    }
+
+    /// Ends the waits of reads on a shard that isn't led here any more.
+    mutating func dropWaitingReads(now: Moment, using services: inout LoopServices) {
+        for shard in shards.indices
+        where shards[shard].machine.hasWaiters && !shards[shard].isLeader {
+            let machine = shards[shard].machine
+            for number in machine.waitingReads.numbers {
+                drop(
+                    WaitingPlace(shard: shard, number: number, isRead: true), now: now,
+                    using: &services)
+            }
+            machine.waitingReads.removeAll()
+        }
+    }
+
+    /// The shard's state is replaced or dropped: whether requests that waited were served can't be learnt here.
+    mutating func forgetWaiters(of shard: ShardIndex, using services: inout LoopServices) {
+        let machine = shards[shard].machine
+        guard machine.hasWaiters else { return }
+        for number in machine.waiters.numbers {
+            guard
+                let ticket = machine.waiters.client(of: number).map(ReplyTicket.init(decoding:))
+            else { continue }
+            noteEnd(
+                of: WaitingPlace(shard: shard, number: number, isRead: false), for: ticket,
+                using: &services)
+            services.fail(ticket, CommandError.unknownFate.text)
+        }
+        machine.waiters.removeAll()
+    }
+}

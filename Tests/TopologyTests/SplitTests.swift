@@ -1,0 +1,159 @@
+import Primitives
+import Testing
+import Topology
+
+@Suite("Splits in the directory") struct SplitTests {
+    private static let (first, child) = (GroupID(1), GroupID(10001))
+
+    @Test("a planned child has no slots until it is confirmed, and then the upper ones")
+    func confirming() throws {
+        var cluster = GrowingCluster(3, shardCount: 2)
+        #expect(cluster.apply(.confirmSplit(child: Self.child)) != .applied)
+        #expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))) == .applied)
+        #expect(cluster.directory.shard(of: SlotID(100)) == Self.first)
+        #expect(cluster.apply(.confirmSplit(child: Self.child)) == .applied)
+        #expect(cluster.apply(.confirmSplit(child: Self.child)) == .unchanged)
+        let directory = cluster.directory
+        #expect(directory.slots(of: Self.first) == [0...99])
+        #expect(directory.slots(of: Self.child) == [100...8191])
+        #expect(directory.foundingSlots(of: Self.first) == [0...8191])
+        #expect(directory.slotEpoch(of: SlotID(100)) == directory.epoch)
+        let (old, new) = (
+            try #require(directory.shards[Self.first]), try #require(directory.shards[Self.child])
+        )
+        #expect(new.replicas.map(\.node) == old.replicas.map(\.node))
+        #expect(!new.replicas.contains { old.names($0.replica) })
+        #expect(new.initialConfiguration.members.isEmpty)
+    }
+
+    @Test("a family stays on one loop, however many a node has")
+    func numbers() {
+        var cluster = GrowingCluster(3, shardCount: 3)
+        for (shard, slot): (UInt32, UInt16) in [(2, 8000), (10002, 9000), (2, 7000)] {
+            #expect(cluster.apply(.splitShard(GroupID(shard), at: SlotID(slot))) == .applied)
+            for split in cluster.directory.splits.values {
+                cluster.apply(.confirmSplit(child: split.child))
+            }
+        }
+        #expect(cluster.directory.shards.keys.map(\.rawValue) == [1, 2, 3, 10002, 20002, 30002])
+        for count in 1...64 { #expect(GroupID(30002).loop(of: count) == 2 % count) }
+    }
+
+    @Test("a shard either splits or moves, and keeps a slot")
+    func refusals() throws {
+        var cluster = GrowingCluster(3, shardCount: 2)
+        let spare = cluster.add()
+        for slot: UInt16 in [0, 8192] {
+            #expect(cluster.apply(.splitShard(Self.first, at: SlotID(slot))) != .applied)
+        }
+        #expect(cluster.apply(.splitShard(GroupID(7), at: SlotID(5))) != .applied)
+        #expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))) == .applied)
+        #expect(
+            cluster.apply(.splitShard(Self.first, at: SlotID(50)))
+                == .refused("shard 1 is being split"))
+        for (shard, outcome) in [
+            (1, DirectoryOutcome.refused("shard 1 is being split")), (2, .applied),
+        ] {
+            let record = try #require(cluster.directory.shards[GroupID(UInt32(shard))])
+            #expect(
+                cluster.apply(
+                    .moveReplica(record.id, leaving: record.replicas[0].replica, to: spare))
+                    == outcome)
+        }
+        #expect(cluster.apply(.splitShard(GroupID(2), at: SlotID(9000))) != .applied)
+    }
+
+    @Test("a plan is kept in format 6, and only a plan needs that")
+    func format() throws {
+        var cluster = GrowingCluster(3, shardCount: 2)
+        cluster.apply(.splitShard(Self.first, at: SlotID(100)))
+        let bytes = cluster.directory.encode()
+        #expect(try bytes[0] == 6 && DirectoryState(decoding: bytes) == cluster.directory)
+        for count in bytes.indices {
+            #expect(throws: DecodingFailure.self) {
+                try DirectoryState(decoding: Array(bytes[..<count]))
+            }
+        }
+        cluster.apply(.confirmSplit(child: Self.child))
+        #expect(cluster.directory.encode()[0] == 4)
+        #expect(try DirectoryState(decoding: cluster.directory.encode()) == cluster.directory)
+    }
+
+    @Test(
+        "there are three shards for each node, split before copies move",
+        arguments: [(5, 16), (6, 18), (30, 90)])
+    func count(nodeCount: Int, shardCount: Int) throws {
+        var cluster = GrowingCluster(3)
+        cluster.facts.shardsPerNode = 3
+        for _ in 3..<nodeCount { cluster.add() }
+        for _ in 0..<2 {
+            cluster.split()
+            cluster.settle()
+        }
+        #expect(cluster.directory.shards.count == shardCount)
+        let widths = cluster.directory.slotTable.ranges.map(\.slots.count)
+        #expect(try #require(widths.max()) <= 2 * #require(widths.min()))
+        #expect(cluster.copyCounts.allSatisfy { (8...10).contains($0) })
+    }
+
+    @Test(
+        "nothing splits for nodes that all have every shard, with balancing off, below the level, or without a sound copy"
+    )
+    func calm() {
+        func splits(
+            _ count: Int, level: UInt16 = ApplyLevel.splits,
+            _ change: (inout GrowingCluster) -> Void = { _ in }
+        ) -> Int {
+            var cluster = GrowingCluster(3, shardCount: 1, level: level)
+            cluster.facts.shardsPerNode = 3
+            for _ in 3..<count { cluster.add() }
+            change(&cluster)
+            return cluster.plan.splits.count
+        }
+        #expect(splits(4) == 1)
+        #expect(splits(3) == 0)
+        #expect(splits(4, level: ApplyLevel.growth) == 0)
+        #expect(splits(4) { $0.facts.isBalancing = false } == 0)
+        #expect(splits(5) { $0.facts.nodes[GrowingCluster.node(2)]?.presence = .unfit } == 0)
+        #expect(splits(4) { $0.facts.nodes[GrowingCluster.node(4)]?.presence = .new } == 0)
+    }
+
+    @Test("a split that is stuck keeps only its own shard from moving")
+    func stuck() {
+        var cluster = GrowingCluster(3, shardCount: 4)
+        cluster.apply(.splitShard(Self.first, at: SlotID(100)))
+        cluster.add()
+        cluster.facts.isSplitting = true
+        #expect(cluster.plan.starting.isEmpty)
+        cluster.facts.isSplitting = false
+        #expect(cluster.settle() > 0 && !cluster.moves.contains { $0.shard == Self.first })
+    }
+
+    @Test("a large or a hot shard splits once for a report")
+    func wishes() {
+        var cluster = GrowingCluster(3, shardCount: 4)
+        cluster.halves[1] = ShardHalves(middle: SlotID(2048), areLarge: true, areBusy: false)
+        cluster.halves[2] = ShardHalves(middle: SlotID(6144), areLarge: false, areBusy: true)
+        cluster.hotShards = [3]
+        #expect(cluster.plan.splits.map(\.reason) == [.size])
+        cluster.split()
+        cluster.hotShards = [2, 3]
+        #expect(cluster.plan.splits.map(\.reason) == [.heat])
+        cluster.split()
+        #expect(cluster.directory.shards.keys.map(\.rawValue) == [1, 2, 3, 4, 10001, 10002])
+    }
+
+    @Test("a shard is hot if it has many requests, and too many for an even spread")
+    func heat() {
+        func hotShards(_ rates: [Int]) -> [Int] {
+            var loads = ShardLoads()
+            let shards = rates.indices.map { GroupID(UInt32($0 + 1)) }
+            for (shard, rate) in zip(shards, rates) { loads.add(requestCount: rate, of: shard) }
+            loads.endPeriod(milliseconds: 1000, shards: shards)
+            return rates.indices.filter { loads.isHot(shards[$0], from: 50_000, nodeCount: 3) }
+        }
+        #expect(hotShards(Array(repeating: 60_000, count: 16)) == [])
+        #expect(hotShards([40_000, 10, 10]) == [])
+        #expect(hotShards([10, 60_000, 10]) == [1])
+    }
+}
