@@ -123,6 +123,13 @@ package struct Balance {
                 ![.away, .lost].contains(nodes[successor].presence)
             else { continue }
             for shard in nodes[node].shards where !shards[shard].barred.contains(successor) {
+                // Such a move would never end, and keep the others waiting.
+                guard
+                    shards[shard].facts != nil
+                        || shards[shard].barred.contains(where: {
+                            ![.away, .lost].contains(nodes[$0].presence)
+                        })
+                else { continue }
                 move(shard, from: node, to: successor, .replacement)
             }
         }

@@ -20,6 +20,20 @@ import Topology
         #expect(cluster.apply(.leaveNode(Self.node(3), successor: nil)) == .applied)
     }
 
+    @Test("a successor isn't kept waiting by shards of which no copy is left")
+    func withoutCopy() throws {
+        var cluster = GrowingCluster(4)
+        let new = cluster.add()
+        for number in 1...3 { cluster.facts.nodes[Self.node(number)]?.presence = .away }
+        cluster.apply(.leaveNode(Self.node(1), successor: new))
+        let moves = cluster.plan.moves.filter { $0.reason == .replacement }
+        #expect(moves.count == 8)
+        #expect(
+            moves.allSatisfy {
+                cluster.directory.shards[$0.shard]?.replica(on: Self.node(4)) != nil
+            })
+    }
+
     @Test("a node that was given up can't be made to stay, by any way")
     func givenUp() {
         var cluster = GrowingCluster(5)

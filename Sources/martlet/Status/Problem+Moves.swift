@@ -11,7 +11,8 @@ extension StatusReport {
                     what: "\(node.shownName) was given up, and runs again with its old data folder",
                     advice:
                         "Stop it. Start an empty server, and let that take its place: martlet cluster "
-                        + "replace \(commandName(of: node)) NEW-ID")
+                        + "replace \(commandName(of: node)) NEW-ID. Shards may count on it again: if some have no leader then, "
+                        + "martlet cluster recover")
             }
             let name = shownName(departure.node)
             if let obstacle = departure.obstacle {

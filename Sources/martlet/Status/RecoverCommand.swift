@@ -84,7 +84,7 @@ struct ClusterRecoverCommand: ParsableCommand {
             - shards without a leader go on with the copies that are left. Confirmed writes that only the servers above
               had are lost;
             - never start these servers again with their old data folders.
-            """
+            """ + (report.withoutCopyText.map { "\n\n" + $0 } ?? "")
     }
 
     private func isConfirmed() -> Bool {
@@ -96,7 +96,10 @@ struct ClusterRecoverCommand: ParsableCommand {
         let begin = Date()
         while true {
             let report = try waitFor { try await client.report() }
-            if report.cluster.formed, report.leaderlessCount == 0 { return }
+            if report.cluster.formed, report.leaderlessCount == report.withoutCopy.count {
+                guard let text = report.withoutCopyText else { return }
+                throw CommandFailure(.unavailable, "the other shards go on. " + text)
+            }
             guard Date().timeIntervalSince(begin) < Self.patience else {
                 throw CommandFailure(
                     .unavailable,
@@ -109,6 +112,23 @@ struct ClusterRecoverCommand: ParsableCommand {
 }
 
 extension StatusReport {
+    /// Shards whose nodes are all gone.
+    var withoutCopy: [Shard] {
+        let alive = nodes.filter(\.isAlive).map(\.id)
+        return shards.filter { shard in
+            !shard.replicas.contains { alive.contains($0.node) }
+                && shard.leader.map(alive.contains) != true
+        }
+    }
+
+    var withoutCopyText: String? {
+        let gone = withoutCopy
+        guard !gone.isEmpty else { return nil }
+        return
+            "No copy is left of these shards: \(gone.map { "\($0.id)" }.joined(separator: ", ")). Their keys can't be used "
+            + "again without one of their servers: else restore a backup into a new cluster."
+    }
+
     /// Shards, and the directory, that no live node leads.
     var leaderlessCount: Int {
         let alive = nodes.filter(\.isAlive).map(\.id)
