@@ -199,7 +199,7 @@ struct StreamNames {
     }
 
     /// Bytes of memory, with an array's header.
-    var memoryByteCount: Int { bytes.isEmpty ? 0 : 32 + bytes.capacity }
+    var memoryByteCount: Int { bytes.isEmpty ? 0 : 32 + bytes.count }
 
     // MARK: Read snapshots
 

@@ -355,7 +355,7 @@ package struct StreamGroup: ~Copyable {
         var byteCount = MemoryLayout<StreamGroup>.size + nameByteCount + consumers.memoryByteCount
         byteCount += pendingEntries.memoryByteCount + deliveries.memoryByteCount
         if !queue.isEmpty { byteCount += queue.value.memoryByteCount }
-        byteCount += (order.capacity + leaving.capacity) * MemoryLayout<UInt32>.size
+        byteCount += (order.count + leaving.count) * MemoryLayout<UInt32>.size
         for number in 0..<consumers.count where !consumers[number].isEmpty {
             byteCount += MemoryLayout<GroupMember>.size
             byteCount += consumers[number].value.pendingIDs.memoryByteCount
