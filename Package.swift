@@ -70,7 +70,7 @@ let package = Package(
         .systemLibrary(
             name: "CLibuv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
         .systemLibrary(
-            name: "CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+            name: "CCrypto", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(
             name: "CXXHash", pkgConfig: "libxxhash", providers: [.apt(["libxxhash-dev"])]),
         .target(name: "CPrimitives"),
@@ -81,7 +81,7 @@ let package = Package(
         core("HTTP", []),
         core("Keyspace", ["Primitives", "RESP", "CPrimitives", "CXXHash"]),
         core("Lua", ["Primitives", "RESP", "CLua"]),
-        core("Commands", ["Primitives", "RESP", "Keyspace", "Lua"]),
+        core("Commands", ["Primitives", "RESP", "Keyspace", "Lua", "CCrypto"]),
         core("Consensus", ["Primitives", deque]),
         core("Gossip", ["Primitives"]),
         core("Topology", ["Primitives"]),
@@ -99,7 +99,8 @@ let package = Package(
                 "Journal", "Node",
             ]),
         .target(
-            name: "EventLoop", dependencies: ["Primitives", "CLibuv", "CCrashMarker"],
+            name: "EventLoop",
+            dependencies: ["Primitives", "CLibuv", "CCrashMarker", "CCrypto", deque],
             swiftSettings: strict),
         .target(
             name: "Runtime",
@@ -142,7 +143,7 @@ let package = Package(
             name: "FuzzTargets",
             dependencies: [
                 "Primitives", "RESP", "HTTP", "Keyspace", "Commands", "Consensus", "Gossip",
-                "Topology", "Journal", "Node", "Runtime", "Client", "Lua",
+                "Topology", "Journal", "Node", "Runtime", "Client", "Lua", "EventLoop", "CCrypto",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
         tests("FuzzTests", ["FuzzTargets", "Primitives"], exclude: ["Corpus"]),

@@ -1,4 +1,4 @@
-import Client
+package import Client
 import EventLoop
 import Glibc
 package import Primitives
@@ -8,13 +8,13 @@ import RESP
 package struct ClusterAccess: Sendable {
     /// Cluster listeners of nodes; the others are learned.
     package var addresses: [Address]
-    package var password: String?
+    package var server: ServerAccess
     /// How much is read or written a second; `nil`: as much as goes.
     package var byteCountPerSecond: Int?
 
-    package init(addresses: [Address], password: String?, byteCountPerSecond: Int?) {
+    package init(addresses: [Address], server: ServerAccess, byteCountPerSecond: Int?) {
         self.addresses = addresses
-        self.password = password
+        self.server = server
         self.byteCountPerSecond = byteCountPerSecond
     }
 }
@@ -49,7 +49,7 @@ final class ClusterCaller {
             throw .unavailable(error.description)
         }
         var settings = ClusterClient.Settings()
-        settings.password = access.password
+        settings.access = access.server
         // A node may have to read from a slow disk, or to write all that is unanswered.
         settings.attemptMilliseconds = 20_000
         settings.requestMilliseconds = 60_000
@@ -277,7 +277,7 @@ final class ClusterCaller {
         }
         if error.hasPrefix("NOAUTH") {
             return .refused(
-                "the cluster wants its password, and got none or another: --password-file or REDISCLI_AUTH"
+                "the cluster wants its password, and got none or another: --password-file or REDISCLI_AUTH, and --user"
             )
         }
         if error.hasSuffix("go through the cluster listener") {

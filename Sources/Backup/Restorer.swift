@@ -1,3 +1,4 @@
+import Commands
 import Glibc
 import Keyspace
 import Primitives
@@ -9,6 +10,8 @@ package enum Restorer {
         package var summary: BackupSummary
         /// Parameters that the cluster has not taken over, with its reasons.
         package var refusedParameters: [String]
+        /// The same for users.
+        package var refusedUsers: [String]
         /// How many keys the cluster has evicted meanwhile, by rules that the backup doesn't replace.
         package var evictedKeyCount: Int
     }
@@ -64,7 +67,39 @@ package enum Restorer {
             $0 + $1.value - before[$1.key, default: $1.value]
         }
         refused += try setParameters(checked.header.parameters, caller, where: isLate)
-        return Outcome(summary: summary, refusedParameters: refused, evictedKeyCount: evicted)
+        let users = try setUsers(in: checked.header.parameters, caller, except: access.server.user)
+        return Outcome(
+            summary: summary, refusedParameters: refused, refusedUsers: users,
+            evictedKeyCount: evicted)
+    }
+
+    /// Leaves `default` as it is, and the user that the restore runs as: nobody is locked out by it.
+    ///
+    /// - Returns: Those that were not restored, and why.
+    private static func setUsers(
+        in parameters: [String], _ caller: ClusterCaller, except own: String?
+    ) throws(BackupFailure) -> [String] {
+        var refused: [String] = []
+        for position in stride(from: 0, to: parameters.count - 1, by: 2)
+        where parameters[position] == BackupCommands.userParameter {
+            guard let words = [UInt8](hexadecimalDigits: parameters[position + 1].utf8)?.sizedWords,
+                let name = words.first.map(UserName.init)
+            else { throw .damaged("in a user") }
+            if name == .standard || own?.utf8.elementsEqual(name.bytes) == true {
+                let rules = words.dropFirst().filter { $0.first != UInt8(ascii: "#") }
+                    .map { String(decoding: $0, as: UTF8.self) }
+                refused.append(
+                    "\(name): it stays as it is, so that nobody is locked out. Beside its passwords it had: "
+                        + rules.joined(separator: " "))
+                continue
+            }
+            let start =
+                ["ACL", "SETUSER"].map { Array($0.utf8) } + [name.bytes, Array("reset".utf8)]
+            if case .error(let error) = try caller.ask(start + words.dropFirst(), slot: SlotID(0)) {
+                refused.append("\(name): \(error)")
+            }
+        }
+        return refused
     }
 
     /// Before any key: a cluster of a lower level refuses them.
@@ -119,7 +154,9 @@ package enum Restorer {
     ) throws(BackupFailure) -> [String] {
         var refused: [String] = []
         for position in stride(from: 0, to: parameters.count - 1, by: 2)
-        where parameters[position] != DatabaseID.kindSetting && isWanted(parameters[position]) {
+        where ![DatabaseID.kindSetting, BackupCommands.userParameter].contains(parameters[position])
+            && isWanted(parameters[position])
+        {
             let reply = try caller.ask(
                 ["CONFIG", "SET", parameters[position], parameters[position + 1]]
                     .map { Array($0.utf8) }, slot: SlotID(0))

@@ -1,3 +1,4 @@
+package import Client
 package import Primitives
 
 /// What to measure, and how.
@@ -26,7 +27,7 @@ package struct BenchPlan: Sendable {
     package var fillsKeys = true
     /// The servers' processes, whose CPU time is measured.
     package var serverPIDs: [Int32] = []
-    package var password: String?
+    package var access = ServerAccess()
     package var seed: UInt64 = 1
 
     package init(addresses: [Address]) { self.addresses = addresses }

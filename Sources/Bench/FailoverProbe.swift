@@ -1,4 +1,4 @@
-import Client
+package import Client
 import EventLoop
 import Glibc
 package import Primitives
@@ -17,7 +17,7 @@ package final class FailoverProbe {
         self.plan = plan
         self.loop = loop
         var settings = ClusterClient.Settings()
-        settings.password = plan.password
+        settings.access = plan.access
         client = ClusterClient(loop: loop, seeds: plan.addresses, settings: settings)
         timer = LoopTimer(loop: loop)
     }
@@ -90,7 +90,7 @@ package final class FailoverProbe {
         for slot in probed {
             let writer = ProbeWriter(
                 key: Self.key(in: slot), slot: slot, loop: loop, seeds: plan.addresses,
-                password: plan.password)
+                access: plan.access)
             writers.append(writer)
             writer.start(everyMilliseconds: plan.intervalMilliseconds) { [unowned self] in
                 fail($0)
@@ -146,7 +146,7 @@ package struct FailoverPlan: Sendable {
     package var intervalMilliseconds = 5
     package var millisecondsBefore = 1000
     package var millisecondsAfter = 4000
-    package var password: String?
+    package var access = ServerAccess()
 
     package init(addresses: [Address], victim: Address) {
         self.addresses = addresses

@@ -1,3 +1,4 @@
+import Client
 import EventLoop
 import Primitives
 import RESP
@@ -37,7 +38,7 @@ final class LoadConnection {
         node.connectionCount += 1
         do throws(SystemError) {
             let addresses = try generator.loop.resolveNow(node.address)
-            let socket = try TCPConnection(loop: generator.loop)
+            let socket = try generator.plan.access.socket(on: generator.loop, for: node.address)
             socket.onReceive = { [unowned self] _, bytes in receive(bytes) }
             socket.onWritable = { [unowned self] _ in sendRest() }
             socket.onEnd = { [unowned self] _, error in
@@ -73,10 +74,10 @@ final class LoadConnection {
                 .unreachable("\(node.address) can't be reached: \(error.reason)"))
         }
         socket?.resume()
-        guard let password = generator.plan.password else { return becomeReady() }
+        guard let login = generator.plan.access.login else { return becomeReady() }
         awaitsPassword = true
         var request: [UInt8] = []
-        request.append(request: [[UInt8]("AUTH".utf8), [UInt8](password.utf8)])
+        request.append(request: login)
         let bytes = request
         guard socket?.send(bytes.span) == bytes.count else {
             return generator.fail(.unreachable("\(node.address) takes no bytes"))

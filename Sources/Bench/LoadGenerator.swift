@@ -57,7 +57,7 @@ package final class LoadGenerator {
         self.loop = loop
         values = ValuePool(valueByteCount: plan.valueByteCount)
         var settings = ClusterClient.Settings()
-        settings.password = plan.password
+        settings.access = plan.access
         client = ClusterClient(loop: loop, seeds: plan.addresses, settings: settings)
         generator = SeededGenerator(seed: plan.seed)
         meter = try RoundMeter(pids: plan.serverPIDs)

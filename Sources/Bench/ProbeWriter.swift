@@ -16,11 +16,11 @@ final class ProbeWriter {
     private(set) var longestGap: UInt64 = 0
     private(set) var calmGap: UInt64 = 0
 
-    init(key: String, slot: SlotID, loop: Loop, seeds: [Address], password: String?) {
+    init(key: String, slot: SlotID, loop: Loop, seeds: [Address], access: ServerAccess) {
         self.key = key
         self.slot = slot
         var settings = ClusterClient.Settings()
-        settings.password = password
+        settings.access = access
         client = ClusterClient(loop: loop, seeds: seeds, settings: settings)
         timer = LoopTimer(loop: loop)
     }

@@ -206,6 +206,14 @@ int martlet_lua_check_command(lua_State *L) {
   bool is_known = engine->run.host.has_command(engine->run.host.context, name);
   martlet_lua_running = engine;
   if (!is_known) return martlet_lua_raise(L, "ERR Invalid command passed to redis.acl_check_cmd()");
-  lua_pushboolean(L, true);
+  martlet_lua_verdict verdict = {.is_allowed = true};
+  if (engine->run.host.check) {
+    write_request(L);
+    martlet_lua_running = NULL;
+    verdict = engine->run.host.check(engine->run.host.context, output_of(engine));
+    martlet_lua_running = engine;
+    spend(engine, verdict.work);
+  }
+  lua_pushboolean(L, verdict.is_allowed);
   return 1;
 }

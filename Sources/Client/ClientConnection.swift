@@ -31,13 +31,16 @@ package final class ClientConnection {
     /// - Parameters:
     ///   - loop: Where it lives.
     ///   - address: The node; a name is looked up, which blocks the loop.
+    ///   - access: Whether with TLS.
     /// - Throws: ``ClientError/unreachable(_:reason:)`` when the attempt can't even begin.
-    package init(loop: Loop, address: Address) throws(ClientError) {
+    package init(loop: Loop, address: Address, access: ServerAccess = ServerAccess())
+        throws(ClientError)
+    {
         self.address = address
         self.loop = loop
         do throws(SystemError) {
             let addresses = try loop.resolveNow(address)
-            socket = try TCPConnection(loop: loop)
+            socket = try access.socket(on: loop, for: address)
             try socket.connect(to: addresses[0]) { [weak self] error in self?.didConnect(error) }
         } catch {
             throw .unreachable(address, reason: error.reason)

@@ -14,7 +14,7 @@ package final class ClusterClient {
         package var requestMilliseconds = 15_000
         /// The pause before a refused request is tried again.
         package var pauseMilliseconds = 5
-        package var password: String?
+        package var access = ServerAccess()
         package init() {}
     }
 
@@ -33,7 +33,7 @@ package final class ClusterClient {
     /// - Parameters:
     ///   - loop: Where it lives.
     ///   - seeds: At least one node to ask for the cluster; the others are learned.
-    ///   - settings: Time limits and the password.
+    ///   - settings: Time limits, and how to be let in.
     package init(loop: Loop, seeds: [Address], settings: Settings = Settings()) {
         precondition(!seeds.isEmpty, "a client needs an address")
         self.loop = loop
@@ -105,6 +105,8 @@ package final class ClusterClient {
                 finishRefresh(.success(found))
             } else if candidates.count == 1, case .failure(let error) = result {
                 finishRefresh(.failure(error))
+            } else if candidates.count == 1, case .success(.error(let error)) = result {
+                finishRefresh(.failure(.refused(error)))
             } else {
                 ask(candidates.dropFirst())
             }
@@ -146,11 +148,11 @@ package final class ClusterClient {
             return connection
         }
         connections.removeAll { !$0.isUsable }
-        let connection = try ClientConnection(loop: loop, address: address)
+        let connection = try ClientConnection(loop: loop, address: address, access: settings.access)
         connections.append(connection)
-        if let password = settings.password {
+        if let login = settings.access.login {
             // A refusal shows in the replies to the requests that follow.
-            connection.send([[UInt8]("AUTH".utf8), [UInt8](password.utf8)]) { _ in }
+            connection.send(login) { _ in }
         }
         return connection
     }

@@ -24,9 +24,13 @@ package enum BackupCommands {
             "BACKUP.WRITE database key:string offset:integer records [LAST]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
-            flags: [.admin, .noScript, .denyOOM, .coordinates],
+            flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
             body: .session(.backupWrite), wholeBody: .write(write)),
     ]
+
+    /// Stands among the parameters of `BACKUP.CLUSTER` for each user. Its value has the arguments of `ACL SETUSER`, each behind its
+    /// length, in hexadecimal digits.
+    package static let userParameter = "acl-user"
 
     /// The database that a word names: `sharded`, or the number of a whole one.
     package static func database(_ word: Span<UInt8>) throws(CommandError) -> DatabaseID {

@@ -48,11 +48,7 @@ package enum CommandReplies {
     private static func find(
         _ name: Span<UInt8>, _ table: borrowing CommandTable
     ) -> Command? {
-        var bar = 0
-        while bar < name.count, name[bar] != UInt8(ascii: "|") { bar += 1 }
-        guard let index = table.find(name.extracting(0..<bar)) else { return nil }
-        if bar == name.count { return table[index] }
-        return table[index].subcommand(name.extracting(bar + 1..<name.count))
+        table.row(named: name).map { table.rows[$0] }
     }
 
     // MARK: INFO

@@ -1,3 +1,5 @@
+package import RESP
+
 /// All commands, found by name in a few nanoseconds.
 package struct CommandTable: Sendable {
     package static let standard = CommandTable(
@@ -7,7 +9,7 @@ package struct CommandTable: Sendable {
             SessionCommands.rows, TransactionCommands.rows, AdminCommands.rows, BackupCommands.rows,
             ListCommands.rows, SetCommands.rows, SortedSetCommands.rows, BitmapCommands.rows,
             HyperLogLogCommands.rows, GeoCommands.rows, SortCommands.rows, DumpCommands.rows,
-            ScriptCommands.rows, MessageCommands.rows,
+            ScriptCommands.rows, MessageCommands.rows, UserCommands.rows,
         ].flatMap { $0 })
 
     /// The longest name there may be.
@@ -36,10 +38,19 @@ package struct CommandTable: Sendable {
 
     private let commands: [Command]
     private var buckets: [Bucket]
+    /// All commands, then the subcommands of each. A command's *row* is its place here.
+    package let rows: [Command]
+    /// For each command, the rows of its subcommands.
+    package private(set) var subcommandRows: [Range<Int>] = []
 
     init(_ commands: [Command]) {
         precondition(commands.count * 2 < Self.bucketCount, "\(commands.count) commands")
         self.commands = commands
+        rows = commands + commands.flatMap(\.subcommands)
+        for command in commands {
+            let first = subcommandRows.last?.upperBound ?? commands.count
+            subcommandRows.append(first..<first + command.subcommands.count)
+        }
         buckets = Array(repeating: Bucket(), count: Self.bucketCount)
         for (index, command) in commands.enumerated() {
             guard let name = Self.pack([UInt8](command.name.utf8).span) else {
@@ -58,6 +69,27 @@ package struct CommandTable: Sendable {
 
     package subscript(index: Int) -> Command {
         _read { yield commands[index] }
+    }
+
+    /// The row that `name` names: a word, or container and subcommand with a bar between them.
+    func row(named name: Span<UInt8>) -> Int? {
+        var bar = 0
+        while bar < name.count, name[bar] != UInt8(ascii: "|") { bar += 1 }
+        guard let index = find(name.extracting(0..<bar)) else { return nil }
+        return bar == name.count ? index : row(of: name.extracting((bar + 1)...), in: index)
+    }
+
+    /// The row of the command, or of the subcommand, that `request` is for.
+    package func row(of request: borrowing Request) -> Int? {
+        guard let index = find(request[0]) else { return nil }
+        return subcommandRows[index].isEmpty || request.count < 2
+            ? index : row(of: request[1], in: index)
+    }
+
+    private func row(of subcommand: Span<UInt8>, in container: Int) -> Int? {
+        commands[container].subcommandIndex(subcommand).map {
+            subcommandRows[container].lowerBound + $0
+        }
     }
 
     // MARK: Hot path

@@ -36,7 +36,7 @@ package enum DestinationOption: String, Sendable {
     }
 
     /// The values of other options are skipped: a pattern may be the word `store`.
-    private func valueCount(after word: Span<UInt8>) -> Int {
+    func valueCount(after word: Span<UInt8>) -> Int {
         guard self == .sort else { return 0 }
         if word.equalsIgnoringCase("limit") { return 2 }
         return word.equalsIgnoringCase("by") || word.equalsIgnoringCase("get") ? 1 : 0

@@ -48,6 +48,7 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case sunsubscribe
     case pubsub
     case monitor
+    case acl
     /// `HELP` of a container.
     case help
 }

@@ -13,8 +13,6 @@ enum SessionCommands {
             "AUTH [username]@6.0.0 password", "Authenticates the connection.",
             since: "1.0.0", group: .connection, complexity: "O(N) for N passwords of the user.",
             flags: [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy],
-            differs: "The one user is `default`, with the password `security.password`; `CONFIG"
-                + " SET` has no `requirepass`.",
             body: .session(.auth)),
         Command(
             "PING [message]", "Answers `PONG`, or the given message.",

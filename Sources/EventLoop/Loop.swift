@@ -15,6 +15,9 @@ import CLibuv
     private(set) lazy var resolver = Resolver(loop: handle)
     private var turnHook: TurnHook?
     private var closer: ConnectionCloser?
+    private(set) var handshakes: HandshakeQueue?
+    /// Memory for what TLS makes of one read.
+    var plainBytes: [UInt8] = []
     private var mailbox: Mailbox<@Sendable (Loop) -> Void>?
 
     package init() throws(SystemError) {
@@ -25,6 +28,7 @@ import CLibuv
             for piece in work { piece(self) }
         }
         closer = try ConnectionCloser(loop: self)
+        handshakes = try HandshakeQueue(loop: self)
     }
 
     deinit {
@@ -61,6 +65,7 @@ import CLibuv
         mailbox = nil
         turnHook = nil
         closer = nil
+        handshakes = nil
         unsafe uv_walk(
             raw,
             { handle, _ in

@@ -8,9 +8,17 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     /// What was tried, with the file or address that it concerns.
     package let operation: String
 
+    /// What has ended a connection, where that is not the system.
+    package private(set) var tlsFailure: TLSFailure?
+
     package init(code: Int32, operation: String) {
         self.code = code
         self.operation = operation
+    }
+
+    init(_ failure: TLSFailure) {
+        self.init(code: EPROTO, operation: "TLS")
+        tlsFailure = failure
     }
 
     /// The error that the system call just before has left in `errno`.
@@ -19,7 +27,13 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 
     /// The system's text for ``code``.
-    package var reason: String { unsafe String(cString: uv_strerror(-code)) }
+    package var reason: String {
+        if let tlsFailure {
+            "TLS: \(tlsFailure)"
+        } else {
+            unsafe String(cString: uv_strerror(-code))
+        }
+    }
 
     /// Whether there was no room for what was to be written.
     package var isFull: Bool { code == ENOSPC || code == EDQUOT }

@@ -2,13 +2,13 @@ import CLibuv
 import Glibc
 package import Primitives
 
-/// One TCP connection, without delay (`TCP_NODELAY`) and with keep-alive.
+/// One TCP connection, without delay (`TCP_NODELAY`) and with keep-alive; perhaps with TLS.
 ///
 /// The callbacks are set once by its owner. None is called from within a method of the connection,
 /// so that they may be called while the owner's state is being changed.
 @safe package final class TCPConnection: LoopObject {
     /// How much of what the socket didn't take at once is kept until it does.
-    private static let heldByteCount = 64 << 10
+    static let heldByteCount = 64 << 10
 
     /// For its owner's use.
     package var tag: UInt64 = 0
@@ -19,7 +19,13 @@ package import Primitives
     /// The peer closed it, or it failed; not called when the owner closed it.
     package var onEnd: ((TCPConnection, SystemError?) -> Void)?
 
-    private let loop: Loop
+    /// A client's handshake of TLS is over.
+    package var onEstablished: (() -> Void)?
+
+    let loop: Loop
+    var tls: TLSLayer?
+    /// Whether the owner takes what comes.
+    private(set) var isWanted = false
     private var onConnect: ((SystemError?) -> Void)?
     private let write = UnsafeMutablePointer<uv_write_t>.allocate(capacity: 1)
     private let connect = UnsafeMutablePointer<uv_connect_t>.allocate(capacity: 1)
@@ -112,17 +118,23 @@ package import Primitives
     }
 
     private func didConnect(_ status: Int32) {
-        guard let completion = onConnect else { return }
-        onConnect = nil
         guard isOpen else { return }
-        if status < 0 {
+        guard status >= 0 else {
             close()
-            completion(SystemError(code: -status, operation: "connect"))
-        } else {
-            tune()
-            completion(nil)
+            return completeConnecting(SystemError(code: -status, operation: "connect"))
         }
+        tune()
+        if let tls { beginHandshake(tls) } else { completeConnecting(nil) }
     }
+
+    func completeConnecting(_ error: SystemError?) {
+        let completion = onConnect
+        onConnect = nil
+        completion?(error)
+    }
+
+    /// Whether it has neither ended nor been closed.
+    var isAlive: Bool { isOpen && !endedByItself }
 
     /// The other end; `nil` when it is gone.
     package var remoteAddress: Address? {
@@ -148,8 +160,23 @@ package import Primitives
 
     /// Starts reading, or goes on after ``pause()``.
     package func resume() {
-        guard isOpen, !isReading else { return }
-        isReading = true
+        isWanted = true
+        if let tls { queueStep(tls) } else { updateReading() }
+    }
+
+    package func pause() {
+        isWanted = false
+        updateReading()
+    }
+
+    func updateReading() {
+        let reads = !endedByItself && tls?.reads(forOwner: isWanted) ?? isWanted
+        guard isOpen, reads != isReading else { return }
+        isReading = reads
+        guard reads else {
+            unsafe uv_read_stop(stream)
+            return
+        }
         unsafe uv_read_start(
             stream,
             { handle, _, buffer in
@@ -169,12 +196,6 @@ package import Primitives
             })
     }
 
-    package func pause() {
-        guard isOpen, isReading else { return }
-        isReading = false
-        unsafe uv_read_stop(stream)
-    }
-
     private func didRead(_ byteCount: Int) {
         guard byteCount >= 0 else {
             let isEnd = Int32(byteCount) == UV_EOF.rawValue
@@ -184,7 +205,11 @@ package import Primitives
         guard byteCount > 0, isOpen, !endedByItself else { return }
         let bytes = unsafe UnsafeRawBufferPointer(rebasing: loop.readBuffer[..<byteCount])
         unsafe bytes.withMemoryRebound(to: UInt8.self) { bytes in
-            onReceive?(self, unsafe bytes.span)
+            if let tls {
+                receive(unsafe bytes.span, through: tls)
+            } else {
+                onReceive?(self, unsafe bytes.span)
+            }
         }
     }
 
@@ -193,6 +218,10 @@ package import Primitives
     /// Less than all means that the socket is full (``onWritable`` follows), or that the connection
     /// has ended (``onEnd`` follows, or the owner closed it).
     package func send(_ bytes: Span<UInt8>) -> Int {
+        if let tls { send(bytes, through: tls) } else { sendAsItIs(bytes) }
+    }
+
+    func sendAsItIs(_ bytes: Span<UInt8>, holding heldByteCount: Int = heldByteCount) -> Int {
         guard isOpen, unsafe held == nil, bytes.count > 0 else { return 0 }
         return unsafe bytes.withUnsafeBufferPointer { bytes in
             var buffer = unsafe uv_buf_t(UnsafeRawBufferPointer(bytes))
@@ -203,7 +232,8 @@ package import Primitives
             }
             let sent = Int(max(status, 0))
             guard sent < bytes.count else { return sent }
-            return unsafe sent + hold(UnsafeBufferPointer(rebasing: bytes[sent...]))
+            return unsafe sent
+                + hold(UnsafeBufferPointer(rebasing: bytes[sent...].prefix(heldByteCount)))
         }
     }
 
@@ -211,7 +241,7 @@ package import Primitives
     package var isFlushing: Bool { unsafe held != nil }
 
     private func hold(_ bytes: UnsafeBufferPointer<UInt8>) -> Int {
-        let byteCount = min(bytes.count, Self.heldByteCount)
+        let byteCount = bytes.count
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: byteCount, alignment: 16)
         unsafe copy.copyMemory(
             from: UnsafeRawBufferPointer(start: bytes.baseAddress, count: byteCount))
@@ -233,7 +263,8 @@ package import Primitives
         if status < 0 {
             end(SystemError(code: -status, operation: "write"))
         } else {
-            onWritable?(self)
+            if let session = tls?.session { sendOutput(of: session) }
+            if !isFlushing { onWritable?(self) }
         }
     }
 
@@ -245,20 +276,28 @@ package import Primitives
         guard isOpen else { return }
         onReceive = nil
         onWritable = nil
+        finishTLS()
         unsafe uv_shutdown(shutdown, stream) { _, _ in }
         resume()
     }
 
     /// Closes it, and ``onEnd`` isn't called any more.
     package override func close() {
+        if isAlive { finishTLS() }
         endedByItself = false
         super.close()
+    }
+
+    private func finishTLS() {
+        guard let session = tls?.session else { return }
+        session.finish()
+        sendOutput(of: session)
     }
 
     /// Closes it after it has ended; ``onEnd`` follows.
     func closeEnded() { super.close() }
 
-    private func end(_ error: SystemError?) {
+    func end(_ error: SystemError?) {
         guard isOpen, !endedByItself else { return }
         endedByItself = true
         failure = error
@@ -267,7 +306,13 @@ package import Primitives
     }
 
     override func didClose() {
-        if endedByItself { onEnd?(self, failure) }
+        if endedByItself, onConnect != nil {
+            completeConnecting(failure ?? SystemError(TLSFailure("it has closed the connection")))
+        } else if endedByItself {
+            onEnd?(self, failure)
+        }
+        tls = nil
+        onEstablished = nil
         onReceive = nil
         onWritable = nil
         onEnd = nil

@@ -24,6 +24,9 @@ package import RESP
         package var workLimit: Int
         /// Only for a planted bug: the script gets one more argument of so many bytes, which moves its tables.
         package var padding: Int?
+        /// For `redis.acl_check_cmd`: whether the user may send a request, and the units that it took to find out. `nil` for a
+        /// user who may send all.
+        package var check: ((Span<UInt8>) -> (isAllowed: Bool, work: Int))?
 
         package init(
             _ program: LuaProgram, function: Int, keyCount: Int, seed: UInt64, workLimit: Int
@@ -137,7 +140,7 @@ package import RESP
         let hasRoom = reply.bytes.count < reply.byteLimit
         let version = reply.isDiscarding || !hasRoom ? 0 : Int32(reply.version.rawValue)
         let result = withoutActuallyEscaping(call) { call in
-            var host = Host(engine: self, call: call)
+            var host = Host(engine: self, call: call, check: job.check)
             return unsafe withUnsafeMutablePointer(to: &host) { host in
                 unsafe words.withUnsafeBufferPointer { words in
                     var request = unsafe martlet_lua_request(
@@ -163,9 +166,10 @@ package import RESP
     private struct Host {
         let engine: LuaEngine
         let call: Call
+        let check: ((Span<UInt8>) -> (isAllowed: Bool, work: Int))?
 
         static func functions(_ host: UnsafeMutablePointer<Host>) -> martlet_lua_host {
-            unsafe martlet_lua_host(
+            var functions = unsafe martlet_lua_host(
                 context: host,
                 call: { context, request, version in
                     unsafe Host.at(context).pointee.answer(request.buffer, version: version)
@@ -175,9 +179,17 @@ package import RESP
                     let engine = unsafe Host.at(context).pointee.engine
                     return unsafe engine.hasCommand(name.span, engine.level)
                 },
+                check: { context, request in
+                    let request = unsafe request.buffer
+                    let verdict = unsafe Host.at(context).pointee.check?(request.span)
+                    return martlet_lua_verdict(
+                        is_allowed: verdict?.isAllowed ?? true, work: Int64(verdict?.work ?? 0))
+                },
                 log: { context, level, text in
                     unsafe Host.at(context).pointee.log(text.buffer, level: level)
                 })
+            if unsafe host.pointee.check == nil { unsafe functions.check = nil }
+            return unsafe functions
         }
 
         private static func at(_ context: UnsafeMutableRawPointer?) -> UnsafeMutablePointer<Host> {

@@ -114,6 +114,8 @@ package enum LoopEffect: Sendable {
     case snapshot(SnapshotRequest)
     /// Kept apart: a message is large, and every effect would be as large as it, to be copied in every turn.
     indirect case post(CoreMessage, to: CoreID)
+    /// Use these `tls-…` parameters, then call ``LoopCore/tlsChanged(ticket:_:failure:)``.
+    case changeTLS(ticket: UInt64, [ParameterValue])
     /// Give the memory that the process has freed back to the system.
     case releaseFreeMemory
     case log(LogLevel, String)
@@ -190,8 +192,10 @@ package enum CoreMessage: Sendable {
     case cluster(ClusterID)
     /// Whether clients may be served; until it is told, they may.
     case standing(Standing)
-    /// The change of parameters that the loop asked for is made: the directory has it from this epoch on.
-    case parametersChanged(ticket: UInt64, epoch: UInt64)
+    /// The directory has caught up with its leader, for the first time since the start.
+    case usersAreCurrent(DirectoryState)
+    /// The change that the loop asked for is made: the directory has it from this epoch on. `count` is the reply, if not `OK`.
+    case parametersChanged(ticket: UInt64, epoch: UInt64, count: Int?)
     /// The change was not made, or may not have been.
     case parametersRefused(ticket: UInt64, String)
 
@@ -222,8 +226,8 @@ package enum CoreMessage: Sendable {
     case condition(diskMilliseconds: Int, memory: MemoryUse)
     /// What the loop did for clients; once a second.
     case activity(LoopActivity)
-    /// Set these parameters for the whole cluster; answered with the same ticket.
-    case changeParameters(ticket: UInt64, [ParameterValue])
+    /// Set parameters or change users for the whole cluster; answered with the same ticket.
+    case changeDirectory(ticket: UInt64, DirectoryWish)
 
     // Between loops and home, either way.
 

@@ -25,6 +25,8 @@ package enum ApplyLevel {
     package static let growth: UInt16 = 7
     /// Shards split: the plan in the directory, the entry in a shard's log, and its record in feeds.
     package static let splits: UInt16 = 8
+    /// Users in the directory, and scripts with their user's rights in the log. No node is left whose links aren't sealed.
+    package static let users: UInt16 = 9
     /// The highest that this build knows.
-    package static let newest: UInt16 = 8
+    package static let newest: UInt16 = 9
 }

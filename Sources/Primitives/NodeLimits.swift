@@ -39,3 +39,13 @@ package struct RequestLimits: Equatable, Sendable {
 
     package init() {}
 }
+
+extension RequestLimits {
+    /// For requests that were accepted once, whatever the settings say now.
+    package static var unlimited: RequestLimits {
+        var limits = RequestLimits()
+        limits.argumentCount = .max
+        limits.bulkByteCount = .max
+        return limits
+    }
+}

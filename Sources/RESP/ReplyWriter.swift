@@ -275,7 +275,7 @@ extension [UInt8] {
 
     /// Appends a string with its line in front, all at once.
     @inline(__always)
-    fileprivate mutating func append(bulk value: Span<UInt8>) {
+    package mutating func append(bulk value: Span<UInt8>) {
         guard value.count < 100_000 else {
             return append(longBulk: value)
         }

@@ -1,7 +1,6 @@
 import CCrypto
-import Primitives
 
-/// What is taken from libcrypto: HMAC and HKDF over SHA-256, and AES-256-GCM.
+/// What is taken from libcrypto: HMAC and HKDF over SHA-256, X25519, and AES-256-GCM.
 enum Crypto {
     static let digestByteCount = 32
     static let keyByteCount = 32
@@ -23,6 +22,37 @@ enum Crypto {
     /// A key of 32 bytes by HKDF-SHA256 (RFC 5869), whose output is one block here.
     static func deriveKey(secret: [UInt8], salt: [UInt8], purpose: String) -> [UInt8] {
         authenticate(Array(purpose.utf8) + [1], key: authenticate(secret, key: salt))
+    }
+
+    /// The public half of an X25519 key (RFC 7748), whose private half is 32 random bytes.
+    static func publicKey(of privateKey: [UInt8]) -> [UInt8] {
+        let key = unsafe EVP_PKEY_new_raw_private_key(
+            EVP_PKEY_X25519, nil, privateKey, privateKey.count)
+        defer { unsafe EVP_PKEY_free(key) }
+        var (bytes, count) = ([UInt8](repeating: 0, count: keyByteCount), keyByteCount)
+        let isDone = unsafe key != nil && EVP_PKEY_get_raw_public_key(key, &bytes, &count) == 1
+        precondition(isDone, "libcrypto refuses X25519")
+        return bytes
+    }
+
+    /// What only the two ends know; `nil` when the other end's key is one that would make it known to all.
+    static func agree(privateKey: [UInt8], with publicKey: [UInt8]) -> [UInt8]? {
+        let own = unsafe EVP_PKEY_new_raw_private_key(
+            EVP_PKEY_X25519, nil, privateKey, privateKey.count)
+        let other = unsafe EVP_PKEY_new_raw_public_key(
+            EVP_PKEY_X25519, nil, publicKey, publicKey.count)
+        let exchange = unsafe EVP_PKEY_CTX_new(own, nil)
+        defer {
+            unsafe EVP_PKEY_CTX_free(exchange)
+            unsafe EVP_PKEY_free(other)
+            unsafe EVP_PKEY_free(own)
+        }
+        var (bytes, count) = ([UInt8](repeating: 0, count: keyByteCount), keyByteCount)
+        let isDone =
+            unsafe EVP_PKEY_derive_init(exchange) == 1
+            && EVP_PKEY_derive_set_peer(exchange, other) == 1
+            && EVP_PKEY_derive(exchange, &bytes, &count) == 1
+        return isDone ? bytes : nil
     }
 
     /// Whether both are the same, in a time that doesn't tell where they differ.
@@ -88,41 +118,5 @@ enum Crypto {
             count = isGenuine ? plainByteCount : 0
         }
         return isGenuine ? plain : nil
-    }
-}
-
-/// The cluster's secret, from which a key is derived for each purpose.
-package struct ClusterSecret: Sendable {
-    private let bytes: [UInt8]
-
-    package init(_ bytes: [UInt8]) { self.bytes = bytes }
-
-    /// The same secret with a byte-order mark, or without the one that it has. Other nodes may have it so in their files, and
-    /// nobody sees the difference.
-    var twin: ClusterSecret {
-        let markByteCount = ByteOrderMark.byteCount(in: bytes.span)
-        return ClusterSecret(
-            markByteCount > 0 ? Array(bytes.dropFirst(markByteCount)) : ByteOrderMark.bytes + bytes)
-    }
-
-    /// Proves the secret in the handshake of peer links.
-    var linkKey: [UInt8] {
-        Crypto.deriveKey(secret: bytes, salt: [], purpose: "martlet peer link 1")
-    }
-
-    /// The same for equal passwords, as people see them; without the secret, no guess can be tried on it. Never 0.
-    func mark(ofPassword password: [UInt8]?) -> UInt64 {
-        func visible(_ text: [UInt8]) -> [UInt8] {
-            Array(text.dropFirst(ByteOrderMark.byteCount(in: text.span)))
-        }
-        let key = Crypto.deriveKey(
-            secret: visible(bytes), salt: [], purpose: "martlet password mark 1")
-        let digest = Crypto.authenticate(visible(password ?? []), key: key)
-        return max(1, digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
-    }
-
-    /// Seals the gossip packets of the process that drew `salt`.
-    func gossipKey(salt: [UInt8]) -> [UInt8] {
-        Crypto.deriveKey(secret: bytes, salt: salt, purpose: "martlet gossip 1")
     }
 }

@@ -6,23 +6,28 @@ import Primitives
 /// ```
 /// | byte count of type and body, u32 | CRC-32C of type and body, u32 | type, u8 | body |
 /// ```
+/// On a link with a ``LinkSeal`` the checksum is 0, and isn't looked at.
 package enum FrameCoding {
     static let headerByteCount = 8
     /// The most bytes of a frame's type and body: the largest write with room to spare.
     package static let byteLimit = 128 << 20
 
     /// Appends `frame` as it is sent.
-    package static func append(_ frame: PeerFrame, to bytes: inout [UInt8]) {
+    package static func append(_ frame: PeerFrame, isSealed: Bool = false, to bytes: inout [UInt8])
+    {
         bytes.reserveCapacity(bytes.count + headerByteCount + 1 + frame.body.count)
-        append(headerOf: frame, to: &bytes)
+        append(headerOf: frame, isSealed: isSealed, to: &bytes)
         bytes += frame.body
     }
 
     /// Appends what comes before the frame's body.
-    static func append(headerOf frame: PeerFrame, to bytes: inout [UInt8]) {
+    static func append(headerOf frame: PeerFrame, isSealed: Bool, to bytes: inout [UInt8]) {
         precondition(frame.body.count < byteLimit, "a frame of \(frame.body.count) bytes")
-        let crc = crc32c(
-            frame.body.span, continuing: crc32c([frame.type.rawValue].span))
+        let crc =
+            isSealed
+            ? 0
+            : crc32c(
+                frame.body.span, continuing: crc32c([frame.type.rawValue].span))
         bytes.append(littleEndian: UInt32(frame.body.count + 1))
         bytes.append(littleEndian: crc)
         bytes.append(frame.type.rawValue)
@@ -33,6 +38,16 @@ package enum FrameCoding {
 package enum FrameFailure: Error, Equatable, Sendable {
     case badLength(Int)
     case badChecksum
+    /// A record of a sealed link is not the next one of the other end.
+    case forged
+
+    var text: String {
+        switch self {
+        case .badLength(let byteCount): "it sent a frame of \(byteCount) bytes"
+        case .badChecksum: "it sent a frame whose checksum is wrong"
+        case .forged: "what it sent was changed on its way"
+        }
+    }
 }
 
 /// Cuts the bytes of a link into frames.
@@ -42,7 +57,9 @@ package struct FrameDecoder: Sendable {
     /// How many frames of an unknown type were skipped: later versions may have more types.
     package private(set) var unknownCount = 0
 
-    package init() {}
+    private let isSealed: Bool
+
+    package init(isSealed: Bool = false) { self.isSealed = isSealed }
 
     /// Appends the frames that `bytes` complete.
     ///
@@ -78,7 +95,9 @@ package struct FrameDecoder: Sendable {
         var whole: [UInt8] = []
         swap(&whole, &partial)
         let content = FrameCoding.headerByteCount
-        guard crc32c(whole.span.extracting(content...)) == whole.span.littleEndianWord(at: 4)
+        guard
+            isSealed
+                || crc32c(whole.span.extracting(content...)) == whole.span.littleEndianWord(at: 4)
         else { throw .badChecksum }
         let type = FrameType(rawValue: whole[content])
         whole.removeFirst(content + 1)
@@ -106,7 +125,9 @@ package struct FrameDecoder: Sendable {
             let end = start + (try Self.byteCount(of: header))
             guard end <= bytes.count else { break }
             let content = bytes.extracting(start..<end)
-            guard crc32c(content) == header.littleEndianWord(at: 4) else { throw .badChecksum }
+            guard isSealed || crc32c(content) == header.littleEndianWord(at: 4) else {
+                throw .badChecksum
+            }
             if let type = FrameType(rawValue: content[0]) {
                 frames.append(
                     PeerFrame(type: type, body: [UInt8](copying: content.extracting(1...))))

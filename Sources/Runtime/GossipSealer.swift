@@ -1,3 +1,4 @@
+import EventLoop
 import Gossip
 
 /// Seals gossip packets (docs/decisions/0003-gossip-sealing.md).
@@ -14,6 +15,8 @@ package struct GossipSealer: PacketSealing {
     static let cacheLimit = 64
 
     private let secret: ClusterSecret
+    /// What it opens with.
+    private let accepted: [ClusterSecret]
     private let drawSalt: @Sendable () -> [UInt8]
     private var own: SaltedKey
     private var packetCount: UInt64
@@ -25,15 +28,20 @@ package struct GossipSealer: PacketSealing {
         let key: [UInt8]
     }
 
-    /// `drawSalt` gives 16 random bytes, unlike those of any other process or time.
-    package init(secret: ClusterSecret, drawSalt: @escaping @Sendable () -> [UInt8]) {
-        self.init(secret: secret, packetCount: 0, drawSalt: drawSalt)
+    /// It seals with the first of `secrets`. `drawSalt` gives 16 random bytes, unlike those of any other process or time.
+    package init(secrets: [ClusterSecret], drawSalt: @escaping @Sendable () -> [UInt8]) {
+        self.init(secrets: secrets, packetCount: 0, drawSalt: drawSalt)
+    }
+
+    init(secrets: [ClusterSecret]) {
+        self.init(secrets: secrets) { SystemRandom.bytes(Self.saltByteCount) }
     }
 
     init(
-        secret: ClusterSecret, packetCount: UInt64, drawSalt: @escaping @Sendable () -> [UInt8]
+        secrets: [ClusterSecret], packetCount: UInt64, drawSalt: @escaping @Sendable () -> [UInt8]
     ) {
-        self.secret = secret
+        secret = secrets[0]
+        accepted = secrets + secrets.map(\.twin)
         self.drawSalt = drawSalt
         self.packetCount = packetCount
         let salt = drawSalt()
@@ -63,7 +71,7 @@ package struct GossipSealer: PacketSealing {
         }
         let place = known.lastIndex { $0.salt == salt }
         let keys =
-            place.map { [known[$0].key] } ?? [secret, secret.twin].map { $0.gossipKey(salt: salt) }
+            place.map { [known[$0].key] } ?? accepted.map { $0.gossipKey(salt: salt) }
         for key in keys {
             let plain = Crypto.open(
                 Array(sealed[Self.headerByteCount...]), key: key, nonce: Self.nonce(count),

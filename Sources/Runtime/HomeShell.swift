@@ -1,4 +1,5 @@
 import EventLoop
+import Gossip
 import Journal
 import Node
 import Primitives
@@ -104,11 +105,26 @@ final class HomeShell {
 
     func admit(_ peer: LinkIdentity, now: Moment) -> Admission {
         let admission = core.admit(peer.node, starts: peer.starts, now: now, into: &effects)
-        let own = shell.context.passwordMark
         if admission == .admitted, peer.passwordMark != 0 {
-            core.compared(password: peer.passwordMark == own, with: peer.node, into: &effects)
+            let own = shell.secrets.map {
+                $0.mark(ofPassword: shell.context.configuration.password)
+            }
+            core.compared(
+                password: own.contains(peer.passwordMark), with: peer.node, into: &effects)
         }
         return admission
+    }
+
+    /// The shell has taken over their secrets.
+    func use(_ credentials: NodeCredentials, hasOtherSecrets: Bool) {
+        if hasOtherSecrets { core.sealer = GossipSealer(secrets: shell.secrets) }
+        var shown = Credentials()
+        shown.secretMarks = credentials.secrets.map { ClusterSecret($0).mark }
+        shown.tlsMode = credentials.tls.mode
+        shown.certificateEnd = credentials.context?.validity?.end
+        shown.problem = credentials.problem
+        shown.isUnlocked = shell.context.configuration.unlocksDefaultUser
+        core.credentials = shown
     }
 
     func linkEnded(from node: NodeID, _ start: ProcessStart) {

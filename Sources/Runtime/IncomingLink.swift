@@ -21,6 +21,8 @@ final class IncomingLink {
     private var isAsking = false
     private(set) var agreement: LinkAgreement?
     private var decoder = FrameDecoder()
+    /// `nil` from an earlier release.
+    private var seal: LinkSeal?
 
     init(
         shell: LoopShell, number: Int, connection: TCPConnection, place: ConnectionPlaces.Place,
@@ -121,8 +123,11 @@ final class IncomingLink {
             let remainder = handshake?.remainder ?? []
             agreement = proposal
             self.proposal = nil
+            seal = handshake?.makeSeal()
+            decoder = FrameDecoder(isSealed: seal != nil)
             handshake = nil
             shell.admitted(self)
+            secretsChanged(haveLostOne: false)
             deliver(remainder.span)
         }
     }
@@ -132,16 +137,33 @@ final class IncomingLink {
         var frames: [PeerFrame] = []
         var failure: FrameFailure?
         do throws(FrameFailure) {
-            try decoder.receive(bytes, into: &frames)
+            if let seal {
+                try seal.open(bytes) { plain throws(FrameFailure) in
+                    try decoder.receive(plain, into: &frames)
+                }
+            } else {
+                try decoder.receive(bytes, into: &frames)
+            }
         } catch {
             failure = error
         }
         for frame in frames { shell.received(frame, from: node) }
-        switch failure {
-        case nil: break
-        case .badLength(let byteCount)?: ended("it sent a frame of \(byteCount) bytes")
-        case .badChecksum?: ended("it sent a frame whose checksum is wrong")
+        if let failure {
+            ended(failure.text)
+        } else if let seal, seal.hasNewProofs {
+            seal.hasNewProofs = false
+            if !seal.isProven(by: shell.secrets) { ended(LinkLimits.noCommonSecret) }
         }
+    }
+
+    /// Shows the other end the node's secrets, or ends if that has none of them.
+    func secretsChanged(haveLostOne: Bool) {
+        guard seal?.isProven(by: shell.secrets) ?? !haveLostOne else {
+            return ended(LinkLimits.noCommonSecret)
+        }
+        var output: [UInt8] = []
+        seal?.prove(shell.secrets, into: &output)
+        _ = connection.send(output.span)
     }
 
     /// `why`: `nil` when the other end closed an idle connection.

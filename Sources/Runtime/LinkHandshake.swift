@@ -24,7 +24,10 @@ package struct LinkAgreement: Equatable, Sendable {
 /// A message is a byte count (u16), a type (u8) and a body. A hello may end in more than its receiver
 /// knows. Each proof covers both hellos completely, and so both challenges. The role in it keeps one end's
 /// proof from being sent back as the other's. The initiator proves first: a stranger who connects gets no
-/// proof that guessed secrets could be tried on. What follows on the connection is not authenticated further.
+/// proof that guessed secrets could be tried on.
+///
+/// A challenge is the public half of a fresh X25519 key. From ``sealedProtocol`` on, all that follows on the connection is
+/// sealed with what the two keys agree on: who learns the secret later can't read it.
 package struct LinkHandshake: Sendable {
     package enum Role: UInt8, Sendable {
         case initiator = 1
@@ -46,6 +49,7 @@ package struct LinkHandshake: Sendable {
     }
 
     static let challengeByteCount = 32
+    static let sealedProtocol: UInt16 = 2
     /// Far above what a hello has, with room for later versions' additions.
     static let bodyLimit = 8192
     private static let magic: UInt32 = 0x4B4C_544D
@@ -53,28 +57,30 @@ package struct LinkHandshake: Sendable {
     private let role: Role
     private var identity: LinkIdentity
     private let expectedNode: NodeID?
-    private var key: [UInt8]
-    private let twinKey: [UInt8]
-    private let challenge: [UInt8]
+    /// Those that the other end may prove; once it has, that one is the first.
+    private var secrets: [ClusterSecret]
+    private let privateKey: [UInt8]
+    private var peerKey: [UInt8] = []
+    /// Once both have proven the secret, unless the link is not to be sealed.
+    private var sealKey: [UInt8]?
     private var ownHello: [UInt8] = []
     private var phase = Phase.awaitingHello
     /// Who the other end says that it is, proven or not.
     private(set) var claimedNode: NodeID?
     private var input: [UInt8] = []
 
-    /// `challenge`: 32 random bytes, drawn for this handshake. An acceptor takes on the link kind
-    /// that the initiator names, and which of the secret's twins it uses.
+    /// `privateKey`: 32 random bytes, drawn for this handshake. An initiator proves the first of `secrets`. An acceptor takes
+    /// on the link kind that the initiator names, and which of the secrets or their twins it uses.
     package init(
-        role: Role, identity: LinkIdentity, expectedNode: NodeID?, secret: ClusterSecret,
-        challenge: [UInt8]
+        role: Role, identity: LinkIdentity, expectedNode: NodeID?, secrets: [ClusterSecret],
+        privateKey: [UInt8]
     ) {
-        precondition(challenge.count == Self.challengeByteCount, "\(challenge.count) bytes")
+        precondition(privateKey.count == Self.challengeByteCount, "\(privateKey.count) bytes")
         self.role = role
         self.identity = identity
         self.expectedNode = expectedNode
-        key = secret.linkKey
-        twinKey = secret.twin.linkKey
-        self.challenge = challenge
+        self.secrets = role == .initiator ? [secrets[0]] : secrets + secrets.map(\.twin)
+        self.privateKey = privateKey
     }
 
     /// Appends the initiator's first message; an acceptor waits for it.
@@ -112,6 +118,11 @@ package struct LinkHandshake: Sendable {
 
     /// What arrived after the handshake's last message: the first bytes of the frames.
     package var remainder: [UInt8] { input }
+
+    /// For what follows an agreement; `nil` with an earlier release. Call it once.
+    package func makeSeal() -> LinkSeal? {
+        sealKey.map { LinkSeal(key: $0, role: role, secret: secrets[0]) }
+    }
 
     /// Lets the initiator in.
     package mutating func admit(into output: inout [UInt8]) {
@@ -160,17 +171,15 @@ package struct LinkHandshake: Sendable {
             return nil
         case (.awaitingProof(let peer, let peerHello), .proof):
             let prover: Role = role == .initiator ? .acceptor : .initiator
-            if !Crypto.areEqual(body, proof(by: prover, peerHello: peerHello)) {
-                guard role == .acceptor else { throw .wrongSecret }
-                key = twinKey
-                guard Crypto.areEqual(body, proof(by: prover, peerHello: peerHello)) else {
-                    throw .wrongSecret
-                }
+            while !Crypto.areEqual(body, proof(by: prover, peerHello: peerHello)) {
+                guard secrets.count > 1 else { throw .wrongSecret }
+                secrets.removeFirst()
             }
+            let version = min(identity.protocols.upperBound, peer.protocols.upperBound)
+            if version >= Self.sealedProtocol { sealKey = try agreeOnKey(peerHello: peerHello) }
             phase = role == .acceptor ? .awaitingAdmission(peerHello: peerHello) : .over
             return LinkAgreement(
-                peer: peer,
-                protocolVersion: min(identity.protocols.upperBound, peer.protocols.upperBound),
+                peer: peer, protocolVersion: version,
                 applyLevel: min(identity.applyLevels.upperBound, peer.applyLevels.upperBound))
         case (.awaitingProof(_, let peerHello), .refusal):
             let code = body.first ?? 0
@@ -198,7 +207,7 @@ package struct LinkHandshake: Sendable {
                 throw DecodingFailure(what: "magic number and role", offset: 0)
             }
             var identity = try LinkIdentity(reading: &reader)
-            _ = try reader.skip(Self.challengeByteCount, "challenge")
+            peerKey = try reader.readBytes(Self.challengeByteCount, "challenge")
             if reader.remainingByteCount >= 8 {
                 identity.passwordMark = try reader.read(UInt64.self, "password mark")
             }
@@ -228,7 +237,7 @@ package struct LinkHandshake: Sendable {
         ownHello.append(littleEndian: Self.magic)
         ownHello.append(role.rawValue)
         identity.encode(into: &ownHello)
-        ownHello += challenge
+        ownHello += Crypto.publicKey(of: privateKey)
         if role == .initiator, identity.passwordMark != 0 {
             ownHello.append(littleEndian: identity.passwordMark)
         }
@@ -236,11 +245,26 @@ package struct LinkHandshake: Sendable {
     }
 
     private func proof(by prover: Role, peerHello: [UInt8]) -> [UInt8] {
-        let hellos = role == .initiator ? [ownHello, peerHello] : [peerHello, ownHello]
-        var transcript: [UInt8] = []
-        transcript.append(sized: prover == .initiator ? "initiator" : "acceptor")
-        for hello in hellos { transcript.append(sized: hello) }
-        return Crypto.authenticate(transcript, key: key)
+        let said = transcript(prover == .initiator ? "initiator" : "acceptor", peerHello: peerHello)
+        return Crypto.authenticate(said, key: secrets[0].linkKey)
+    }
+
+    private func agreeOnKey(peerHello: [UInt8]) throws(HandshakeFailure) -> [UInt8] {
+        guard let agreed = Crypto.agree(privateKey: privateKey, with: peerKey) else {
+            throw .malformed("a key that hides nothing")
+        }
+        return Crypto.deriveKey(
+            secret: agreed + secrets[0].linkKey, salt: transcript("seal", peerHello: peerHello),
+            purpose: "martlet link seal 1")
+    }
+
+    private func transcript(_ purpose: String, peerHello: [UInt8]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(sized: purpose)
+        for hello in role == .initiator ? [ownHello, peerHello] : [peerHello, ownHello] {
+            bytes.append(sized: hello)
+        }
+        return bytes
     }
 
     private func send(_ type: MessageType, _ body: [UInt8], into output: inout [UInt8]) {

@@ -8,9 +8,8 @@ struct LoopContext: Sendable {
     let configuration: NodeConfiguration
     let folder: DataFolder
     let state: RunState
-    let secret: ClusterSecret
-    /// See ``LinkIdentity/passwordMark``.
-    let passwordMark: UInt64
+    /// Those of the start; never none.
+    let secrets: [ClusterSecret]
     let bootID: UInt64
     /// Drawn at random at each start of the node.
     let processID: UInt64

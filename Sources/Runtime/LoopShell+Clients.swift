@@ -49,7 +49,15 @@ extension LoopShell {
             needsEndOfTurn = true
             flush(id)
         }
-        connection.onEnd = { [unowned self] _, _ in clientEnded(id) }
+        connection.onEnd = { [unowned self] _, error in
+            if let failure = error?.tlsFailure {
+                core.noteTLSFailure()
+                linkFailed("a client at \(remote.host)", "TLS: \(failure)", now: eventTime().boot)
+            }
+            clientEnded(id)
+        }
+        connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
+        connection.offerTLS { [unowned self] in tlsOffer }
         connection.resume()
     }
 

@@ -5,7 +5,7 @@ import Topology
 
 extension LoopShell {
     /// The protocol versions of this version of Martlet.
-    static let protocols: ClosedRange<UInt16> = 1...1
+    static let protocols: ClosedRange<UInt16> = 1...LinkHandshake.sealedProtocol
 
     /// A new handshake, in the name of this loop.
     func handshake(_ role: LinkHandshake.Role, kind: LinkKind, expecting node: NodeID?)
@@ -16,10 +16,23 @@ extension LoopShell {
         var identity = LinkIdentity(
             protocols: Self.protocols, applyLevels: applyLevels, cluster: cluster,
             node: nodeID, starts: starts, loop: UInt16(index), kind: kind)
-        identity.passwordMark = context.passwordMark
+        identity.passwordMark = secrets[0].mark(ofPassword: context.configuration.password)
         return LinkHandshake(
-            role: role, identity: identity, expectedNode: node, secret: context.secret,
-            challenge: SystemRandom.bytes(LinkHandshake.challengeByteCount))
+            role: role, identity: identity, expectedNode: node, secrets: secrets,
+            privateKey: SystemRandom.bytes(LinkHandshake.challengeByteCount))
+    }
+
+    /// Goes by other secrets and certificates. Clients that are connected keep what they have.
+    func use(_ credentials: NodeCredentials, now: Moment) {
+        tlsOffer = credentials.offer
+        core.adopt(credentials.tls)
+        let former = secrets
+        if !credentials.secrets.isEmpty { secrets = credentials.secrets.map(ClusterSecret.init) }
+        home?.use(credentials, hasOtherSecrets: secrets != former)
+        guard secrets != former else { return }
+        let haveLostOne = !former.allSatisfy(secrets.contains)
+        for link in links { link.secretsChanged(haveLostOne: haveLostOne, now: now.boot) }
+        for link in incoming { link.secretsChanged(haveLostOne: haveLostOne) }
     }
 
     /// Makes links to the nodes that are new, and ends those to the ones that are gone.

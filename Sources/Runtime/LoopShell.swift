@@ -31,6 +31,9 @@ final class LoopShell {
     var links: [OutgoingLink] = []
     var incoming: [IncomingLink] = []
     var incomingCount = 0
+    /// It uses the first.
+    var secrets: [ClusterSecret]
+    var tlsOffer = TLSOffer(nil)
     /// Of this node's process; empty until they are on disk.
     var starts = StartHistory()
     private var failures = FailureLog()
@@ -82,6 +85,7 @@ final class LoopShell {
         hugePages = context.loopCount == 1 ? HugePages() : nil
         self.core = core
         servingLoopCount = context.loopCount
+        secrets = context.secrets
     }
 
     /// Starts the disk threads, the clock and the core.
@@ -129,6 +133,7 @@ final class LoopShell {
         timer.start(
             milliseconds: Self.tickMilliseconds, repeatMilliseconds: Self.tickMilliseconds
         ) { [unowned self] in tick() }
+        use(context.configuration.credentials, now: eventTime())
         core.start(now: eventTime())
     }
 
@@ -207,6 +212,9 @@ final class LoopShell {
             case .folder(let measures): home?.measured(measures)
             case .request(let wish, let reply): reply(home?.request(wish))
             case .metrics(let reply): reply(core.metrics())
+            case .credentials(let credentials): use(credentials, now: now)
+            case .tlsChanged(let ticket, let name, let failure):
+                core.tlsChanged(ticket: ticket, name, failure: failure)
             case .wake: break
             }
         }
@@ -308,6 +316,10 @@ final class LoopShell {
         case .disk(let request): perform(request, now: now)
         case .snapshot(let request): snapshots?.submit(request)
         case .post(let message, let target): post(message, to: target, now: now)
+        case .changeTLS(let ticket, let values):
+            context.configuration.changeTLS(values) { [mailbox = mailboxes[index]] in
+                mailbox.post(.tlsChanged(ticket: ticket, values[0].name, failure: $0))
+            }
         case .releaseFreeMemory: context.trimmer.start(log: context.configuration.log)
         case .log(let level, let text): context.log(level, text)
         case .stop(let reason): abandon(.stopped(reason))

@@ -130,9 +130,7 @@ struct LoopThread: Sendable {
                 settings: settings, identity: context.folder.identity,
                 newNodeID: NodeID(max(SystemRandom.number(), 1)),
                 processSeed: context.processID, seed: SystemRandom.number(),
-                sealer: GossipSealer(secret: context.secret) {
-                    SystemRandom.bytes(GossipSealer.saltByteCount)
-                }, now: now)
+                sealer: GossipSealer(secrets: context.secrets), now: now)
         } catch {
             let path = context.folder.path
             switch error {
@@ -167,6 +165,9 @@ struct LoopThread: Sendable {
         settings.stateCheckMilliseconds = configuration.stateCheckMilliseconds
         settings.allowsDebug = configuration.allowsDebug
         settings.password = configuration.password
+        settings.unlocksDefaultUser = configuration.unlocksDefaultUser
+        settings.userPatienceMilliseconds = 2000
+        settings.drawSecret = { SystemRandom.bytes($0) }
         settings.serverVersion = configuration.serverVersion
         settings.host = context.host
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }

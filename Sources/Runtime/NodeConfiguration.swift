@@ -1,6 +1,7 @@
 package import Consensus
 package import Node
 package import Primitives
+package import Topology
 
 /// All that a node is started with; nothing is read from anywhere else.
 package struct NodeConfiguration: Sendable {
@@ -15,8 +16,13 @@ package struct NodeConfiguration: Sendable {
     package var advertised: AdvertisedAddresses
 
     package var clusterName: String
-    /// `nil` in a cluster that has no other node: then no other node can prove it.
-    package var secret: [UInt8]?
+    /// Until ``NodeRuntime/use(_:)``.
+    package var credentials = NodeCredentials()
+    /// Has `tls-…` parameters take the place of settings, by ``NodeRuntime/use(_:)``, then says why not, or `nil`. Must not block.
+    package var changeTLS:
+        @Sendable ([ParameterValue], @escaping @Sendable (String?) -> Void) -> Void = {
+            $1("this node has no files")
+        }
     package var seeds: [Address] = []
     /// Whether a new node without seeds becomes a cluster of its own.
     package var foundsAlone = true
@@ -42,6 +48,7 @@ package struct NodeConfiguration: Sendable {
     package var stateCheckMilliseconds = 600_000
     package var allowsDebug = false
     package var password: [UInt8]?
+    package var unlocksDefaultUser = false
     package var serverVersion = "0.1.0"
 
     /// Whether SIGTERM and SIGINT stop the node cleanly.

@@ -47,7 +47,7 @@ package final class NodeRuntime: Sendable {
         }
         var configuration = configuration
         limitMemory(&configuration, loopCount: folder.journalCount)
-        let secret = ClusterSecret(configuration.secret ?? SystemRandom.bytes(32))
+        let secrets = configuration.credentials.secrets
         let bootID: UInt64
         do throws(SystemError) {
             bootID = try SystemClock.bootID()
@@ -56,7 +56,7 @@ package final class NodeRuntime: Sendable {
         }
         let context = LoopContext(
             configuration: configuration, folder: folder, state: RunState(),
-            secret: secret, passwordMark: secret.mark(ofPassword: configuration.password),
+            secrets: (secrets.isEmpty ? [SystemRandom.bytes(32)] : secrets).map(ClusterSecret.init),
             bootID: bootID,
             processID: SystemRandom.number(), crashRecorder: crashRecorder(configuration, folder),
             descriptorCount: try allowDescriptors(configuration, loopCount: folder.journalCount),
@@ -178,6 +178,11 @@ package final class NodeRuntime: Sendable {
     /// node has ended.
     package func history(_ reply: @escaping @Sendable (ActivityHistory, Instant) -> Void) {
         mailboxes[0].post(.history(reply))
+    }
+
+    /// Has the node go by other secrets and certificates.
+    package func use(_ credentials: NodeCredentials) {
+        for mailbox in mailboxes { mailbox.post(.credentials(credentials)) }
     }
 
     /// The data folder was measured: the node tells the others how much room it has.

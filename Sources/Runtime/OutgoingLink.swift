@@ -159,10 +159,7 @@ final class OutgoingLink {
 
     private func received(_ bytes: Span<UInt8>, on connection: TCPConnection) {
         guard case .shakingHands(let current, _) = state, current === connection else {
-            // Nothing is ever sent this way once the link is up.
-            if case .up(let current) = state, current === connection {
-                fail("unexpected bytes", now: SystemClock.now().boot)
-            }
+            if case .up(let current) = state, current === connection { takeProofs(bytes) }
             return
         }
         var output: [UInt8] = []
@@ -182,10 +179,35 @@ final class OutgoingLink {
             }
             return
         }
+        let remainder = handshake?.remainder ?? []
+        queue = SendQueue(seal: handshake?.makeSeal())
         handshake = nil
         state = .up(connection)
         backoffMilliseconds = LinkLimits.backoffMilliseconds
         shell.linkChanged(self)
+        queue.prove(shell.secrets)
+        if !remainder.isEmpty { takeProofs(remainder.span) }
+    }
+
+    /// Nothing else comes this way once the link is up.
+    private func takeProofs(_ bytes: Span<UInt8>) {
+        let now = SystemClock.now().boot
+        guard let seal = queue.seal else { return fail("unexpected bytes", now: now) }
+        do throws(FrameFailure) {
+            try seal.open(bytes) { plain throws(FrameFailure) in throw .badLength(plain.count) }
+        } catch {
+            return fail(error.text, now: now)
+        }
+        if !seal.isProven(by: shell.secrets) { fail(LinkLimits.noCommonSecret, now: now) }
+    }
+
+    /// Shows the other end the node's secrets, or ends if that has none of them.
+    func secretsChanged(haveLostOne: Bool, now: Instant) {
+        guard isUp || handshake != nil else { return }
+        guard queue.seal?.isProven(by: shell.secrets) ?? !haveLostOne else {
+            return fail(LinkLimits.noCommonSecret, now: now)
+        }
+        queue.prove(shell.secrets)
     }
 
     private func didEnd(_ connection: TCPConnection, _ error: SystemError?) {
@@ -231,4 +253,5 @@ enum LinkLimits {
     static let backoffMaxMilliseconds = 1000
     /// How long sent bytes may go unacknowledged before the connection counts as broken.
     static let unacknowledgedMilliseconds = 3000
+    static let noCommonSecret = "it has shown none of the secrets that this node has now"
 }

@@ -9,7 +9,19 @@ struct SendQueue {
     private var pieces: Deque<[UInt8]> = []
     /// How many bytes of the first piece have left.
     private var sentByteCount = 0
-    private(set) var byteCount = 0
+    private var plainByteCount = 0
+    /// `nil` on a link to an earlier release.
+    let seal: LinkSeal?
+    /// Records that the socket has not taken yet, from ``sealedStart`` on.
+    private var sealed: [UInt8] = []
+    private var sealedStart = 0
+
+    init(seal: LinkSeal? = nil) { self.seal = seal }
+
+    var byteCount: Int { plainByteCount + sealed.count - sealedStart }
+
+    /// Shows the other end which secrets this one has.
+    mutating func prove(_ secrets: [ClusterSecret]) { seal?.prove(secrets, into: &sealed) }
 
     mutating func append(_ frame: PeerFrame) {
         let isLong = frame.body.count > Self.longByteCount
@@ -19,31 +31,57 @@ struct SendQueue {
         let last = pieces.count - 1
         let before = pieces[last].count
         if isLong {
-            FrameCoding.append(headerOf: frame, to: &pieces[last])
+            FrameCoding.append(headerOf: frame, isSealed: seal != nil, to: &pieces[last])
         } else {
-            FrameCoding.append(frame, to: &pieces[last])
+            FrameCoding.append(frame, isSealed: seal != nil, to: &pieces[last])
         }
-        byteCount += pieces[last].count - before
+        plainByteCount += pieces[last].count - before
         guard isLong else { return }
         pieces.append(frame.body)
-        byteCount += frame.body.count
+        plainByteCount += frame.body.count
     }
 
     /// Sends as much as the socket takes.
     mutating func flush(to connection: TCPConnection) {
-        while byteCount > 0, let piece = pieces.first {
-            let count = connection.send(piece.span.extracting(sentByteCount...))
-            sentByteCount += count
-            byteCount -= count
-            guard sentByteCount == piece.count else { return }
+        while sendSealed(to: connection), plainByteCount > 0 {
+            let (offered, taken) = handOnFirst(to: connection)
+            sentByteCount += taken
+            plainByteCount -= taken
+            guard taken == offered else { return }
+            guard sentByteCount == pieces[0].count else { continue }
             sentByteCount = 0
-            if pieces.count == 1, piece.count <= Self.longByteCount {
+            if pieces.count == 1, pieces[0].count <= Self.longByteCount {
                 // Its memory is used for the next frames.
                 pieces[0].removeAll(keepingCapacity: true)
-                return
+            } else {
+                pieces.removeFirst()
             }
-            pieces.removeFirst()
         }
+    }
+
+    /// Seals or sends the next bytes of the first piece.
+    private mutating func handOnFirst(to connection: TCPConnection) -> (offered: Int, taken: Int) {
+        let piece = pieces[0]
+        let rest = piece.span.extracting(sentByteCount...)
+        guard let seal else { return (rest.count, connection.send(rest)) }
+        let part = rest.extracting(first: Self.longByteCount)
+        seal.seal(part, into: &sealed)
+        return (part.count, part.count)
+    }
+
+    /// - Returns: Whether no record is left.
+    private mutating func sendSealed(to connection: TCPConnection) -> Bool {
+        if sealed.isEmpty { return true }
+        sealedStart += Self.send(sealed, from: sealedStart, to: connection)
+        guard sealedStart == sealed.count else { return false }
+        sealed.removeAll(keepingCapacity: true)
+        sealedStart = 0
+        return true
+    }
+
+    private static func send(_ bytes: [UInt8], from start: Int, to connection: TCPConnection) -> Int
+    {
+        connection.send(bytes.span.extracting(start...))
     }
 
     private static let longByteCount = 256 << 10

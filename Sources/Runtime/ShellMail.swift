@@ -47,6 +47,9 @@ enum ShellMail: Sendable {
     case metrics(@Sendable (LoopReport) -> Void)
     /// To loop 0: send the request on. Call this with the reason if it is refused, else with `nil`.
     case request(ClusterWish, @Sendable (String?) -> Void)
+    case credentials(NodeCredentials)
+    /// The answer to a ``LoopEffect/changeTLS(ticket:_:)`` whose first parameter has this name.
+    case tlsChanged(ticket: UInt64, String, failure: String?)
     /// Take another turn.
     case wake
 }

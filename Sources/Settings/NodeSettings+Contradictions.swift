@@ -13,6 +13,7 @@ extension NodeSettings {
         checkCluster(refuse)
         checkListeners(refuse)
         checkTiming(refuse)
+        checkTLS(refuse)
         return problems
     }
 
@@ -83,6 +84,14 @@ extension NodeSettings {
             refuse(
                 "raft.election-timeout", "", durationText(electionMilliseconds),
                 "at least three times raft.heartbeat (\(durationText(heartbeatMilliseconds)))")
+        }
+    }
+
+    private func checkTLS(_ refuse: Refusal) {
+        guard tls.mode != .off else { return }
+        for (key, path) in [("tls.cert-file", tls.certificatePath), ("tls.key-file", tls.keyPath)]
+        where path == nil {
+            refuse(key, "", "no value", "a file, since tls.mode is \"\(tls.modeName)\"")
         }
     }
 

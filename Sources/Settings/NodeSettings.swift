@@ -40,6 +40,9 @@ package struct NodeSettings: Equatable, Sendable {
     package var clusterName = "martlet"
     /// What the nodes of a cluster prove to each other; `nil` in a cluster that has no other node.
     package var secret: String?
+    /// The file that it is from, and what that has below it: secrets that are taken too.
+    package var secretPath: String?
+    package var otherSecrets: [String] = []
     package var seeds: [Address] = []
     /// Whether somebody has said that this node is a cluster of its own.
     package var isStandalone = false
@@ -50,6 +53,8 @@ package struct NodeSettings: Equatable, Sendable {
     package var password: String?
     package var isInsecure = false
     package var allowsDebug = false
+    package var unlocksDefaultUser = false
+    package var tls = TLSSettings()
 
     package var limits = NodeLimits()
     /// What ``NodeLimits/memoryByteCount`` is to be; `nil`: it follows from the machine's memory.

@@ -13,6 +13,7 @@ package struct Setting: Sendable {
         case secret(Path<String?>, lengths: ClosedRange<Int>)
         case path(Path<String>)
         case optionalPath(Path<String?>)
+        case optionalText(Path<String?>)
         case integer(Path<Int>, ClosedRange<Int>)
         /// A number of bytes, or a text with Redis's units (`"64mb"`).
         case byteCount(Path<Int>, ClosedRange<Int>)
@@ -85,7 +86,8 @@ package struct Setting: Sendable {
         switch kind {
         case .byteCount, .optionalByteCount: "bytes, or with kb, mb, gb (1024s)"
         case .milliseconds: "ms, s, m or h"
-        case .text, .secret, .path, .optionalPath, .integer, .flag, .choice, .databaseRules,
+        case .text, .secret, .path, .optionalPath, .optionalText, .integer, .flag, .choice,
+            .databaseRules,
             .listener,
             .optionalListener, .optionalAddress, .optionalHost, .addresses:
             nil
@@ -101,6 +103,8 @@ package struct Setting: Sendable {
             "a text of \(lengths.lowerBound) to \(lengths.upperBound) bytes, or \"file:PATH\""
         case .path, .optionalPath:
             "a path as text"
+        case .optionalText:
+            "a text"
         case .integer(_, let range):
             "an integer from \(range.lowerBound) to \(range.upperBound)"
         case .byteCount(_, let range):
@@ -136,7 +140,8 @@ package struct Setting: Sendable {
         switch kind {
         case .text(let path, _, _), .path(let path), .choice(let path, _), .databaseRules(let path):
             quoted(settings[keyPath: path])
-        case .secret(let path, _), .optionalPath(let path), .optionalHost(let path):
+        case .secret(let path, _), .optionalPath(let path), .optionalText(let path),
+            .optionalHost(let path):
             settings[keyPath: path].map(quoted)
         case .integer(let path, _): "\(settings[keyPath: path])"
         case .byteCount(let path, _): byteLiteral(settings[keyPath: path])

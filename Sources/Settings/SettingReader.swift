@@ -35,10 +35,14 @@ extension Setting {
             }
             settings[keyPath: path] = text
         case .secret(let path, let lengths):
-            settings[keyPath: path] = try secret(found, lengths: lengths, files: files)
+            let (secret, file) = try secret(found, lengths: lengths, files: files)
+            settings[keyPath: path] = secret
+            if path == \.secret {
+                (settings.secretPath, settings.otherSecrets) = (file?.path, file?.others ?? [])
+            }
         case .path(let path):
             settings[keyPath: path] = try nonEmpty(found)
-        case .optionalPath(let path):
+        case .optionalPath(let path), .optionalText(let path):
             settings[keyPath: path] = try nonEmpty(found)
         case .integer(let path, let range):
             guard case .integer(let value) = found, range.contains(value) else {
@@ -91,7 +95,8 @@ extension Setting {
                     ? []
                     : text.split(separator: ",", omittingEmptySubsequences: false)
                         .map { FoundValue.text(String($0)) })
-        case .text, .secret, .path, .optionalPath, .byteCount, .optionalByteCount, .milliseconds,
+        case .text, .secret, .path, .optionalPath, .optionalText, .byteCount, .optionalByteCount,
+            .milliseconds,
             .choice, .databaseRules, .listener, .optionalListener, .optionalAddress, .optionalHost:
             .text(text)
         }
@@ -154,27 +159,19 @@ extension Setting {
 
     private func secret(
         _ found: FoundValue, lengths: ClosedRange<Int>, files: SettingsFiles
-    ) throws(RefusedValue) -> String {
+    ) throws(RefusedValue) -> (String, file: (path: String, others: [String])?) {
         let text = try text(found)
         guard text.hasPrefix("file:") else {
             guard lengths.contains(text.utf8.count) else { throw refused(found) }
-            return text
+            return (text, nil)
         }
         let path = String(text.dropFirst("file:".count))
-        let content: String
         do throws(FileFailure) {
-            content = try files.read(path)
+            let file = try SecretFile(path, lengths: lengths, files: files)
+            return (file.first, (path, file.others))
         } catch {
-            throw RefusedValue(found: "the file \(path), which can't be read (\(error.reason))")
+            throw RefusedValue(found: error.reason)
         }
-        let lines = content.split(whereSeparator: \.isNewline)
-        let first = lines.first { !$0.utf8.elementsEqual(ByteOrderMark.bytes) }
-        let secret = first.map(String.init) ?? ""
-        guard lengths.contains(secret.utf8.count) else {
-            throw RefusedValue(
-                found: "the file \(path), whose first line has \(secret.utf8.count) bytes")
-        }
-        return secret
     }
 }
 

@@ -8,7 +8,8 @@ extension Setting {
     /// All settings, in the order in which files and documentation show them. A key without a
     /// section stands first, because TOML has no way back out of a section.
     package static let all: [Setting] =
-        top + node + listen + advertise + plain + cluster + security + limits + raft + journal + log
+        top + node + listen + advertise + plain + cluster + security + tls + limits + raft + journal
+        + log
 
     /// What each section is about.
     package static func summary(ofSection section: String) -> String {
@@ -21,6 +22,8 @@ extension Setting {
         case "cluster": "The cluster that this node founds or joins. The same on every node."
         case "plain": "The plain listener, for ordinary Redis clients."
         case "security": "Access to this node."
+        case "tls":
+            "TLS for clients, on the listeners that they use anyway. Read again on SIGHUP; see docs/security.md."
         case "limits":
             "Limits for clients. The defaults are those of Redis, where it has the same limit."
         case "raft": "Consensus among a shard's replicas. The same on every node."
@@ -96,8 +99,7 @@ extension Setting {
         Setting(
             "listen.peer", .listener(\.peerListen),
             """
-            Other nodes, by TCP and UDP on the same port. Keys and values are sent by TCP, \
-            which is not encrypted: use a private network.
+            Other nodes, by TCP and UDP on the same port. All of it is encrypted, with keys from cluster.secret.
             """),
         Setting(
             "listen.admin", .listener(\.adminListen),
@@ -164,12 +166,13 @@ extension Setting {
             .text(\.clusterName, lengths: 1...64, characters: "letters, digits, '.', '_' and '-'"),
             "The cluster's name. A node never joins a cluster of another name."),
         Setting(
-            "cluster.secret", .secret(\.secret, lengths: 16...1024),
+            "cluster.secret", .secret(\.secret, lengths: SecretFile.lengths),
             absence: "none: a node on its own, that others can't join",
             example: "\"file:/etc/martlet/secret\"",
             """
             A shared secret, the same on every node. Nodes authenticate each other with it. "file:PATH" reads \
-            it from a file, without the line's end. Needed as soon as there are seeds.
+            it from a file, without the line's end; secrets in further lines are accepted too, and the file is read again when \
+            it changes. Needed as soon as there are seeds.
             """),
         Setting(
             "cluster.seeds", .addresses(\.seeds),
@@ -247,7 +250,15 @@ extension Setting {
         Setting(
             "security.password", .secret(\.password, lengths: 1...512),
             absence: "none: clients need no password", example: "\"file:/etc/martlet/password\"",
-            "The password for AUTH and HELLO. \"file:PATH\" reads it from a file."),
+            """
+            The password of the user default, for AUTH and HELLO, until ACL SETUSER takes it away. "file:PATH" reads it from a file.
+            """),
+        Setting(
+            "security.unlock", .flag(\.unlocksDefaultUser),
+            """
+            On this node the user default has all rights and security.password, whatever ACL SETUSER has made of it. For an \
+            operator who is locked out.
+            """),
         Setting(
             "security.insecure", .flag(\.isInsecure),
             """
@@ -259,6 +270,58 @@ extension Setting {
             Let clients plant faults with DEBUG, to see what becomes of them: never where data matters \
             (Redis: enable-debug-command).
             """),
+    ]
+
+    private static let tls: [Setting] = [
+        Setting(
+            "tls.mode", .choice(\.tls.modeName, TLSSettings.Mode.allCases.map(\.rawValue)),
+            """
+            "allowed": clients may speak TLS or not. "required": new connections must; on the admin listener those from other \
+            machines, and on the metrics listener none.
+            """),
+        Setting(
+            "tls.cert-file", .optionalPath(\.tls.certificatePath), absence: "none",
+            example: "\"/etc/martlet/node.crt\"",
+            """
+            This node's certificate in PEM, and those of its issuers behind it. It must be for the names by which clients \
+            connect, and for advertise.host. The files of this section are read again when they change.
+            """),
+        Setting(
+            "tls.key-file", .optionalPath(\.tls.keyPath), absence: "none",
+            example: "\"/etc/martlet/node.key\"",
+            "Its private key, in PEM."),
+        Setting(
+            "tls.key-file-pass", .secret(\.tls.keyPassword, lengths: 1...1023), absence: "none",
+            example: "\"file:/etc/martlet/key-password\"",
+            "The password of that key, if it is encrypted."),
+        Setting(
+            "tls.ca-cert-file", .optionalPath(\.tls.authorityPath), absence: "none",
+            example: "\"/etc/martlet/ca.crt\"",
+            "Who may sign the certificates of clients, in PEM."),
+        Setting(
+            "tls.ca-cert-dir", .optionalPath(\.tls.authorityFolder), absence: "none",
+            example: "\"/etc/martlet/ca\"",
+            "The same as a folder, prepared by `openssl rehash`."),
+        Setting(
+            "tls.auth-clients", .choice(\.tls.clientCheckName, TLSSettings.clientCheckNames),
+            """
+            Whether clients with TLS must show a certificate. "auto": yes if one of the two settings above is given. \
+            "optional": one that they show must be valid.
+            """),
+        Setting(
+            "tls.protocols", .optionalText(\.tls.protocols), absence: "TLSv1.2 TLSv1.3",
+            example: "\"TLSv1.3\"",
+            "The versions that clients may use."),
+        Setting(
+            "tls.ciphers", .optionalText(\.tls.ciphers), absence: "the system's",
+            example: "\"DEFAULT:!MEDIUM\"",
+            "Ciphers up to TLS 1.2, as `openssl ciphers` takes them."),
+        Setting(
+            "tls.ciphersuites", .optionalText(\.tls.cipherSuites), absence: "the system's",
+            example: "\"TLS_AES_256_GCM_SHA384\"", "Ciphers of TLS 1.3, with colons between them."),
+        Setting(
+            "tls.prefer-server-ciphers", .flag(\.tls.prefersServerCiphers),
+            "Whether the order of these decides, and not the client's."),
     ]
 
     private static let limits: [Setting] = [

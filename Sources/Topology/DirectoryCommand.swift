@@ -47,6 +47,8 @@ package enum DirectoryCommand: Equatable, Sendable {
     case splitShard(GroupID, at: SlotID)
     /// The planned child has a leader, and gets its slots.
     case confirmSplit(child: GroupID)
+    /// What `ACL SETUSER` and `DELUSER` do. Proposed only at the level ``ApplyLevel/users``.
+    case changeUsers(UserChange)
 
     /// The ``ApplyLevel`` that brought the command.
     package var level: UInt16 {
@@ -54,6 +56,7 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .setLevels, .giveUpNode: ApplyLevel.negotiated
         case .describeNode, .leaveNode, .keepNode, .cancelMove, .addReplica: ApplyLevel.growth
         case .splitShard, .confirmSplit: ApplyLevel.splits
+        case .changeUsers: ApplyLevel.users
         default: ApplyLevel.first
         }
     }
@@ -90,6 +93,7 @@ package enum DirectoryCommand: Equatable, Sendable {
         case addReplica = 19
         case splitShard = 20
         case confirmSplit = 21
+        case changeUsers = 22
     }
 
     package func encode() -> [UInt8] {
@@ -177,6 +181,9 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .confirmSplit(let child):
             bytes.append(Kind.confirmSplit.rawValue)
             bytes.append(littleEndian: child.rawValue)
+        case .changeUsers(let change):
+            bytes.append(Kind.changeUsers.rawValue)
+            change.encode(into: &bytes)
         }
         return bytes
     }
@@ -255,6 +262,7 @@ package enum DirectoryCommand: Equatable, Sendable {
             self = .splitShard(shard, at: try reader.readSlot())
         case .confirmSplit:
             self = .confirmSplit(child: GroupID(try reader.read(UInt32.self, "shard")))
+        case .changeUsers: self = .changeUsers(try UserChange(reading: &reader))
         }
         try reader.expectEnd("end of directory command")
     }

@@ -1,6 +1,6 @@
 package import Primitives
 
-/// The directory of a cluster: its nodes, shards, slots and parameters. Every replica of group 0 reaches
+/// The directory of a cluster: its nodes, shards, slots, parameters and users. Every replica of group 0 reaches
 /// the same state by applying its log.
 package struct DirectoryState: Equatable, Sendable {
     /// 0 until the cluster is created.
@@ -31,7 +31,8 @@ package struct DirectoryState: Equatable, Sendable {
     package internal(set) var departures = SortedMap<NodeID, NodeDeparture>()
     /// What `CONFIG SET` has set, by name.
     package internal(set) var parameters = SortedMap<String, String>()
-    /// The last change of ``parameters`` that each node asked for.
+    package internal(set) var users = SortedMap<UserName, UserRecord>()
+    /// The last change of ``parameters`` or ``users`` that each node asked for.
     package internal(set) var parameterChanges = SortedMap<NodeID, ParameterChangeMark>()
 
     package init() {}
@@ -42,6 +43,7 @@ package struct DirectoryState: Equatable, Sendable {
     package var foundingVoterCount: Int { founders.count }
     /// The ``ApplyLevel`` of a release that can read this state.
     package var formatLevel: UInt16 {
+        if !users.isEmpty { return max(level, ApplyLevel.users) }
         if !splits.isEmpty { return max(level, ApplyLevel.splits) }
         if hasGrowth { return max(level, ApplyLevel.growth) }
         let hasLevels = nodes.values.contains { $0.level != ApplyLevel.first }
@@ -102,6 +104,7 @@ package struct DirectoryState: Equatable, Sendable {
         case .addReplica(let shard, let node): return addReplica(of: shard, to: node)
         case .splitShard(let shard, let slot): return split(shard, at: slot)
         case .confirmSplit(let child): return confirmSplit(into: child)
+        case .changeUsers(let users): return change(users)
         }
     }
 
@@ -243,10 +246,11 @@ package struct DirectoryState: Equatable, Sendable {
 
     // MARK: Snapshots
 
-    /// The version of ``encode()``'s bytes, and those before: of a directory without planned splits, of one without labels and
+    /// The version of ``encode()``'s bytes, and those before: of a directory without users, of one without planned splits either, of one without labels and
     /// orderly departures either, of one without levels, and of one without parameters. Each directory has the oldest that can
     /// hold it.
-    private static let formatVersion: UInt8 = 6
+    private static let formatVersion: UInt8 = 7
+    private static let formatWithoutUsers: UInt8 = 6
     private static let formatWithoutSplits: UInt8 = 5
     private static let formatWithoutGrowth: UInt8 = 4
     private static let formatWithoutLevels: UInt8 = 3
@@ -255,8 +259,10 @@ package struct DirectoryState: Equatable, Sendable {
     /// The whole state, for a snapshot of group 0. Equal states have equal bytes.
     package func encode() -> [UInt8] {
         let version =
-            if !splits.isEmpty {
+            if !users.isEmpty {
                 Self.formatVersion
+            } else if !splits.isEmpty {
+                Self.formatWithoutUsers
             } else if hasGrowth {
                 Self.formatWithoutSplits
             } else if formatLevel != ApplyLevel.first {
@@ -290,7 +296,8 @@ package struct DirectoryState: Equatable, Sendable {
             for node in nodes.values { bytes.append(littleEndian: node.level) }
         }
         if version >= Self.formatWithoutSplits { encodeGrowth(into: &bytes) }
-        if version == Self.formatVersion { encodeSplits(into: &bytes) }
+        if version >= Self.formatWithoutUsers { encodeSplits(into: &bytes) }
+        if version == Self.formatVersion { encodeUsers(into: &bytes) }
         return bytes
     }
 
@@ -333,7 +340,8 @@ package struct DirectoryState: Equatable, Sendable {
             }
         }
         if version >= Self.formatWithoutSplits { try decodeGrowth(&reader) }
-        if version == Self.formatVersion { try decodeSplits(&reader) }
+        if version >= Self.formatWithoutUsers { try decodeSplits(&reader) }
+        if version == Self.formatVersion { try decodeUsers(&reader) }
         try reader.expectEnd("end of directory")
     }
 }

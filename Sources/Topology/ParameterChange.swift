@@ -11,7 +11,7 @@ package struct ParameterValue: Equatable, Sendable {
     }
 }
 
-/// Identifies a change of parameters that a node asked for, so that it is made once.
+/// Identifies a change of parameters or users that a node asked for, so that it is made once.
 package struct ParameterChangeMark: Equatable, Sendable {
     /// Drawn at random by each process of the node.
     package var process: UInt64
@@ -28,12 +28,12 @@ package struct ParameterChangeMark: Equatable, Sendable {
         process == other.process && number >= other.number
     }
 
-    func encode(into bytes: inout [UInt8]) {
+    package func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: process)
         bytes.append(littleEndian: number)
     }
 
-    init(reading reader: inout ByteReader) throws(DecodingFailure) {
+    package init(reading reader: inout ByteReader) throws(DecodingFailure) {
         process = try reader.read(UInt64.self, "process")
         number = try reader.read(UInt64.self, "change")
     }

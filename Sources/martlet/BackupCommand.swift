@@ -1,5 +1,6 @@
 import ArgumentParser
 import Backup
+import Client
 import FoundationEssentials
 import Glibc
 import Primitives
@@ -15,6 +16,11 @@ struct ClusterAccessOptions: ParsableArguments {
             "A file with the cluster's password. Without it, REDISCLI_AUTH of the environment counts.",
             valueName: "file"), completion: .file())
     var passwordFile: String?
+
+    @Option(help: "Whose password that is, if not the default user's. The user needs all rights.")
+    var user: String?
+
+    @OptionGroup(title: "TLS") var tls: TLSOptions
 
     @Option(
         help: ArgumentHelp(
@@ -37,7 +43,9 @@ struct ClusterAccessOptions: ParsableArguments {
             }
         }
         return ClusterAccess(
-            addresses: [address], password: try password(), byteCountPerSecond: byteCount)
+            addresses: [address],
+            server: ServerAccess(user: user, password: try password(), tls: try tls.client()),
+            byteCountPerSecond: byteCount)
     }
 
     private func password() throws -> String? {
@@ -165,6 +173,9 @@ struct RestoreCommand: ParsableCommand {
             }
             for refusal in outcome.refusedParameters {
                 Console.error("martlet: not restored: parameter \(refusal)")
+            }
+            for refusal in outcome.refusedUsers {
+                Console.error("martlet: not restored: user \(refusal)")
             }
             Console.print(text(of: outcome.summary))
             guard outcome.evictedKeyCount == 0 else {

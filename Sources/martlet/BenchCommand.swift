@@ -1,5 +1,6 @@
 import ArgumentParser
 import Bench
+import Client
 import FoundationEssentials
 import Primitives
 
@@ -27,8 +28,17 @@ struct BenchCommand: ParsableCommand {
         @Option(help: "What to authenticate with.")
         var password: String?
 
+        @Option(help: "Whose password that is, if not the default user's.")
+        var user: String?
+
+        @OptionGroup(title: "TLS") var tls: TLSOptions
+
         @Flag(help: "Write JSON and nothing else.")
         var json = false
+
+        func access() throws -> ServerAccess {
+            ServerAccess(user: user, password: password, tls: try tls.client())
+        }
 
         func addresses() throws -> [Address] {
             guard let cluster else { return [Address(host: host, port: port)] }
@@ -92,7 +102,7 @@ struct BenchCommand: ParsableCommand {
             try reportingFailures {
                 var plan = BenchPlan(addresses: try server.addresses())
                 plan.isCluster = server.cluster != nil
-                plan.password = server.password
+                plan.access = try server.access()
                 plan.workload = command
                 plan.clientCount = clients
                 plan.pipeline = pipeline
@@ -197,7 +207,7 @@ struct BenchCommand: ParsableCommand {
                 plan.intervalMilliseconds = interval
                 plan.millisecondsBefore = try milliseconds(before)
                 plan.millisecondsAfter = try milliseconds(after)
-                plan.password = server.password
+                plan.access = try server.access()
                 let report = try measuring { () throws(BenchFailure) in
                     try FailoverProbe.run(plan)
                 }

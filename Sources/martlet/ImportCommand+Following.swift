@@ -1,4 +1,5 @@
 import Backup
+import Client
 import EventLoop
 import FoundationEssentials
 import Glibc
@@ -17,8 +18,14 @@ extension ImportCommand {
         }
         var source = try backingUp { () throws(BackupFailure) in try SourceAccess(url: file) }
         if let sourcePasswordFile {
-            source.password = try ClusterAccessOptions.password(
+            source.server.password = try ClusterAccessOptions.password(
                 in: sourcePasswordFile, option: "--source-password-file")
+        }
+        if file.hasPrefix("rediss://") {
+            source.server.tls = try TLSClient(
+                options: "--source-", cacert: sourceCacert, cert: sourceCert, key: sourceKey,
+                sni: sourceSni,
+                insecure: sourceInsecure)
         }
         let access = try options.access()
         let orders = try TypedOrders()

@@ -22,7 +22,7 @@ struct ImportCommand: ParsableCommand {
 
     @Argument(
         help: ArgumentHelp(
-            "A dump.rdb, what 'redis-cli --rdb' has written, or redis://[user:password@]host:port.",
+            "A dump.rdb, what 'redis-cli --rdb' has written, or redis://[user:password@]host:port; rediss:// for TLS.",
             valueName: "file-or-server"), completion: .file())
     var file: String
 
@@ -51,11 +51,37 @@ struct ImportCommand: ParsableCommand {
         completion: .file())
     var sourcePasswordFile: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "As --cacert, for a server that is named as rediss://.", valueName: "file"),
+        completion: .file())
+    var sourceCacert: String?
+
+    @Option(help: ArgumentHelp("As --cert, likewise.", valueName: "file"), completion: .file())
+    var sourceCert: String?
+
+    @Option(help: ArgumentHelp("As --key, likewise.", valueName: "file"), completion: .file())
+    var sourceKey: String?
+
+    @Option(help: ArgumentHelp("As --sni, likewise.", valueName: "name"))
+    var sourceSni: String?
+
+    @Flag(help: "As --insecure, likewise.")
+    var sourceInsecure = false
+
     @Flag(help: "Put database 0 where clients of Redis Cluster find it: on the cluster listener.")
     var sharded = false
 
     func run() throws {
         try reportingFailures {
+            let hasTLS =
+                sourceInsecure
+                || [sourceCacert, sourceCert, sourceKey, sourceSni].contains { $0 != nil }
+            guard !hasTLS || file.hasPrefix("rediss://") else {
+                throw CommandFailure(
+                    .usage,
+                    "the --source- options of TLS are for a server named as rediss://host:port")
+            }
             if file.hasPrefix("redis://") || file.hasPrefix("rediss://") { return try follow() }
             guard file != "-" else {
                 throw CommandFailure(

@@ -85,12 +85,13 @@ import Testing
     func address(url: String, address: String, user: String?, password: String?) throws {
         let access = try SourceAccess(url: url)
         #expect(
-            "\(access.address)" == address && access.user == user && access.password == password)
+            "\(access.address)" == address && access.server.user == user
+                && access.server.password == password)
     }
 
     @Test(
         "refuses other addresses, and never shows their passwords",
-        arguments: ["rediss://:hidden@old", "redis://:hidden@old/3", "redis://:hidden@"])
+        arguments: ["redis://:hidden@old/3", "redis://:hidden@"])
     func wrongAddress(url: String) {
         let failure = #expect(throws: BackupFailure.self) { try SourceAccess(url: url) }
         #expect(failure?.description.contains("hidden") == false)

@@ -36,6 +36,12 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case dump
     /// What a script gives to cjson, cmsgpack, struct and Lua's patterns, and its own text.
     case script
+    /// The records of a sealed link.
+    case seal
+    /// What a client sends to a server with TLS.
+    case tls
+    /// The rules of `ACL SETUSER`, and requests under them.
+    case rules
 
     /// Runs one input.
     ///
@@ -60,6 +66,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .blockTree: try BlockTreeFuzz.run(&input)
         case .dump: try DumpFuzz.run(&input)
         case .script: try ScriptFuzz.run(&input)
+        case .seal: try SealFuzz.run(&input)
+        case .tls: try TLSFuzz.run(&input)
+        case .rules: try RulesFuzz.run(&input)
         }
     }
 
@@ -82,6 +91,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .blockTree: BlockTreeFuzz.seeds
         case .dump: DumpFuzz.seeds
         case .script: ScriptFuzz.seeds
+        case .seal: SealFuzz.seeds
+        case .tls: TLSFuzz.seeds
+        case .rules: RulesFuzz.seeds
         }
     }
 }

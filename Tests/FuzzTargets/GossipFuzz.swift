@@ -48,7 +48,7 @@ enum GossipFuzz {
     }
 
     private static func sealer(salt: UInt8) -> GossipSealer {
-        GossipSealer(secret: secret) { [UInt8](repeating: salt, count: 16) }
+        GossipSealer(secrets: [secret]) { [UInt8](repeating: salt, count: 16) }
     }
 
     static let record = MemberRecord(

@@ -97,8 +97,8 @@ enum HandshakeFuzz {
         _ role: LinkHandshake.Role, challenge: UInt8? = nil
     ) -> LinkHandshake {
         LinkHandshake(
-            role: role, identity: identity(role), expectedNode: nil, secret: secret,
-            challenge: [UInt8](repeating: challenge ?? role.rawValue, count: 32))
+            role: role, identity: identity(role), expectedNode: nil, secrets: [secret],
+            privateKey: [UInt8](repeating: challenge ?? role.rawValue, count: 32))
     }
 
     private static func identity(_ role: LinkHandshake.Role) -> LinkIdentity {

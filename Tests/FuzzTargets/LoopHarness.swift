@@ -122,7 +122,8 @@ final class LoopHarness {
         case .snapshot(let request): waitingSnapshots.append(request)
         case .post(let message, .loop): core.received(message, from: .loop(0), now: now)
         case .stop(let reason): stopReason = reason
-        case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory, .log:
+        case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory,
+            .changeTLS, .log:
             break
         }
     }

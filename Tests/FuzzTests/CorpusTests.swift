@@ -23,11 +23,13 @@ import Testing
         }
     }
 
-    @Test("for scripts holds with bytes that are changed, dropped and doubled", arguments: 0..<4)
-    func changed(seed: Int) {
+    @Test(
+        "holds with bytes that are changed, dropped and doubled",
+        arguments: [FuzzTarget.script, .seal, .tls, .rules], 0..<4)
+    func changed(target: FuzzTarget, seed: Int) {
         var generator = SeededGenerator(seed: UInt64(seed))
-        let seeds = FuzzTarget.script.seeds
-        for _ in 0..<1500 {
+        let seeds = target.seeds
+        for _ in 0..<(target == .tls ? 300 : 1500) {
             var bytes = seeds[generator.below(seeds.count)]
             for _ in 0...generator.below(4) {
                 let place = 1 + generator.below(bytes.count - 1)
@@ -38,7 +40,7 @@ import Testing
                 default: bytes.remove(at: place)
                 }
             }
-            #expect(throws: Never.self, "\(bytes)") { try FuzzTarget.script.run(bytes) }
+            #expect(throws: Never.self, "\(bytes)") { try target.run(bytes) }
         }
     }
 

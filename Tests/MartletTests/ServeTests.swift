@@ -38,7 +38,8 @@ struct ServeTests {
         #expect(node.advertised.peer == Address(host: "p", port: 5))
         #expect(node.advertised.admin == Address(host: "a", port: 6))
         #expect(node.clusterName == "n")
-        #expect(node.secret == Array("0123456789abcdef".utf8))
+        let credentials = try CredentialWatch(loaded) { _, _ in }.current
+        #expect(credentials.secrets == [Array("0123456789abcdef".utf8)])
         #expect(node.seeds.map(\.port) == [7, 8])
         #expect(node.shardCount == 9)
         #expect(node.replicaCount == 5)

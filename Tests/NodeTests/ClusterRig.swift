@@ -441,7 +441,7 @@ final class ClusterRig {
         case .frame(let target, let frame, _):
             largestFrameByteCount = max(largestFrameByteCount, frame.body.count)
             frames.append((node, Int(target.rawValue) - 1, loop, frame))
-        case .releaseFreeMemory: break
+        case .releaseFreeMemory, .changeTLS: break
         case .tellWhenSent(let target): core(node, loop: loop).core.linkIsFree(to: target, now: now)
         case .stop(let reason): machines[node].stops.append(reason)
         case .log(_, let text): machines[node].log.append(text)

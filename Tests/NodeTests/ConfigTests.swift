@@ -19,7 +19,7 @@ import Topology
                 .setParameters(
                     ParameterChange(node: LoopRig.node, mark: mark, values: values))), to: 0)
         rig.advance(milliseconds: 100)
-        rig.post(.parametersChanged(ticket: ticket, epoch: rig.directoryEpoch), to: 0)
+        rig.post(.parametersChanged(ticket: ticket, epoch: rig.directoryEpoch, count: nil), to: 0)
     }
 
     @Test("SET is answered once this loop uses the value, and the next request waits") func order()
@@ -37,7 +37,9 @@ import Topology
         #expect(
             change.values == [ParameterValue("maxmemory", "1024"), ParameterValue("timeout", "7")])
         // The home is ahead of this loop: the answer waits for the directory.
-        rig.post(.parametersChanged(ticket: change.ticket, epoch: rig.directoryEpoch + 1), to: 0)
+        rig.post(
+            .parametersChanged(ticket: change.ticket, epoch: rig.directoryEpoch + 1, count: nil),
+            to: 0)
         #expect(rig.takeReceived(client.id) == "")
         carryOut(rig, number: 1)
         rig.advance(milliseconds: 20)

@@ -252,7 +252,8 @@ final class HomeWorld {
     func setParameter(_ name: String, _ value: String, ticket: UInt64, of index: Int) {
         act(index) {
             $0.received(
-                .changeParameters(ticket: ticket, [ParameterValue(name, value)]), from: .loop(0),
+                .changeDirectory(ticket: ticket, .parameters([ParameterValue(name, value)])),
+                from: .loop(0),
                 now: $1, into: &$2)
         }
     }
@@ -353,13 +354,14 @@ final class HomeWorld {
         case .standing(let standing): machines[index].standing = standing
         case .currentReplica(let group, let replica, _):
             if group == .directory { machines[index].replica = replica }
-        case .parametersChanged(let ticket, _): machines[index].parameterAnswers[ticket] = "OK"
+        case .parametersChanged(let ticket, _, _): machines[index].parameterAnswers[ticket] = "OK"
         case .parametersRefused(let ticket, let text):
             machines[index].parameterAnswers[ticket] = text
         case .dropReplica(_, let replica): machines[index].dropped.append(replica)
         case .directory, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
             .continueInBackground,
-            .relayed, .changeParameters, .formerPeers, .formerDirectory, .contradiction, .condition,
+            .relayed, .changeDirectory, .usersAreCurrent, .formerPeers, .formerDirectory,
+            .contradiction, .condition,
             .activity,
             .goOn:
             break

@@ -62,7 +62,8 @@ import Topology
         func hold(_ value: String, ticket: UInt64) {
             world.act(on: 0) {
                 $0.received(
-                    .changeParameters(ticket: ticket, [ParameterValue("hold-level", value)]),
+                    .changeDirectory(
+                        ticket: ticket, .parameters([ParameterValue("hold-level", value)])),
                     from: .loop(0), now: $1, into: &$2)
             }
             world.run(milliseconds: 1000)

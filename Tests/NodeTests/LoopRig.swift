@@ -238,7 +238,7 @@ final class LoopRig {
     /// The changes of parameters that clients have asked for.
     var changes: [(ticket: UInt64, values: [ParameterValue])] {
         homePosts.compactMap { message in
-            if case .changeParameters(let ticket, let values) = message {
+            if case .changeDirectory(let ticket, .parameters(let values)) = message {
                 (ticket, values)
             } else {
                 nil
@@ -414,6 +414,7 @@ final class LoopRig {
         case .post(let message, .home): homePosts.append(message)
         case .log(_, let text): log.append(text)
         case .releaseFreeMemory: purgeCount += 1
+        case .changeTLS: break
         case .pauseClient, .resumeClient, .frame, .tellWhenSent, .stop: break
         }
     }

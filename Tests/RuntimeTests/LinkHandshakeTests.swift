@@ -25,8 +25,8 @@ import Topology
         secret: ClusterSecret = secret, challenge: UInt8 = 0x11
     ) -> LinkHandshake {
         LinkHandshake(
-            role: .initiator, identity: identity, expectedNode: NodeID(node), secret: secret,
-            challenge: [UInt8](repeating: challenge, count: 32))
+            role: .initiator, identity: identity, expectedNode: NodeID(node), secrets: [secret],
+            privateKey: [UInt8](repeating: challenge, count: 32))
     }
 
     private static func acceptor(
@@ -34,8 +34,8 @@ import Topology
         challenge: UInt8 = 0x22
     ) -> LinkHandshake {
         LinkHandshake(
-            role: .acceptor, identity: identity, expectedNode: nil, secret: secret,
-            challenge: [UInt8](repeating: challenge, count: 32))
+            role: .acceptor, identity: identity, expectedNode: nil, secrets: [secret],
+            privateKey: [UInt8](repeating: challenge, count: 32))
     }
 
     private struct Outcome {
@@ -44,6 +44,7 @@ import Topology
         /// All that each of them sent.
         var sentByInitiator: [UInt8] = []
         var sentByAcceptor: [UInt8] = []
+        var seals: [LinkSeal?] = []
     }
 
     private static func receive(
@@ -93,7 +94,44 @@ import Topology
                     toInitiator, by: &initiator, chunk: chunk, into: &toAcceptor)
             }
         }
+        outcome.seals = [initiator.makeSeal(), acceptor.makeSeal()]
         return outcome
+    }
+
+    @Test(
+        "ends of this release agree on a seal that no other handshake has, and earlier ones on none"
+    )
+    func seal() throws {
+        func run(_ protocols: ClosedRange<UInt16>, challenge: UInt8 = 0x11) -> [LinkSeal?] {
+            Self.run(
+                Self.initiator(Self.identity(node: 1, protocols: 1...2), challenge: challenge),
+                Self.acceptor(Self.identity(node: 2, protocols: protocols))
+            ).seals
+        }
+        #expect(run(1...1).allSatisfy { $0 == nil })
+        let seals = run(1...2)
+        var (record, opened): ([UInt8], [UInt8]) = ([], [])
+        let text = Array("text".utf8)
+        try #require(seals[0]).seal(text.span, into: &record)
+        let sent = record
+        try #require(seals[1]).open(sent.span) { opened.append(copying: $0) }
+        #expect(opened == text)
+        let other = try #require(run(1...2, challenge: 0x55)[1])
+        #expect(throws: FrameFailure.forged) { try other.open(sent.span) { _ in } }
+    }
+
+    @Test("an acceptor takes each of its secrets, and an initiator proves only its first")
+    func severalSecrets() throws {
+        let other = ClusterSecret(Array("another".utf8))
+        func end(_ role: LinkHandshake.Role, _ secrets: [ClusterSecret]) -> LinkHandshake {
+            LinkHandshake(
+                role: role, identity: Self.identity(node: UInt64(role.rawValue)), expectedNode: nil,
+                secrets: secrets, privateKey: [UInt8](repeating: role.rawValue, count: 32))
+        }
+        let taken = Self.run(end(.initiator, [other]), end(.acceptor, [Self.secret, other]))
+        #expect(try taken.initiator?.get().peer.node == NodeID(2))
+        let refused = Self.run(end(.initiator, [Self.secret, other]), end(.acceptor, [other]))
+        #expect(refused.acceptor == .failure(.wrongSecret))
     }
 
     @Test("both ends learn who the other is", arguments: [1, 2, 7, 1000])
@@ -271,11 +309,16 @@ import Topology
         var output: [UInt8] = []
         var initiator = Self.initiator()
         initiator.start(into: &output)
+        // The public X25519 key of 32 bytes 0x11, by `openssl pkey`.
+        let challenge: [UInt8] = [
+            123, 78, 144, 155, 190, 127, 254, 68, 196, 101, 162, 32, 3, 125, 96, 142,
+            227, 88, 151, 211, 30, 249, 114, 240, 127, 116, 137, 44, 176, 247, 63, 19,
+        ]
         let expected: [UInt8] =
             [84, 0, 1, 0x4D, 0x54, 0x4C, 0x4B, 1, 1, 0, 1, 0, 1, 0, 1, 0]
             + [77, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]
             + [1, 0, 0, 0, 0, 0, 0, 0, 0xE8, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, 0, 1]
-            + [UInt8](repeating: 0x11, count: 32)
+            + challenge
         #expect(output == expected)
     }
 }

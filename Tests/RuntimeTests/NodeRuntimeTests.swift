@@ -198,7 +198,7 @@ import Topology
     func wrongSecret() throws {
         let folder = try TemporaryFolder()
         var configurations = try TestNode.cluster(of: 3, folder: folder.path, loopCount: 1)
-        configurations[2].secret = Array("not the secret".utf8)
+        configurations[2].credentials.secrets = [Array("not the secret".utf8)]
         let nodes = try configurations.map { try NodeRuntime.start($0) }
         // All three must promise, so that a cluster with the stranger in its list never begins.
         let reply = try TestNode.ask(nodes[0], "SET a 1", patienceMilliseconds: 1500)

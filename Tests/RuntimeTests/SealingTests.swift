@@ -10,7 +10,7 @@ import Testing
     private static func sealer(
         salt: UInt8, secret: ClusterSecret = secret, packetCount: UInt64 = 0
     ) -> GossipSealer {
-        GossipSealer(secret: secret, packetCount: packetCount) {
+        GossipSealer(secrets: [secret], packetCount: packetCount) {
             [UInt8](repeating: salt, count: GossipSealer.saltByteCount)
         }
     }
@@ -38,6 +38,15 @@ import Testing
         #expect(receiver.open(packet, context: []) == nil)
     }
 
+    @Test("a node seals with its first secret, and opens with all")
+    func severalSecrets() {
+        let other = ClusterSecret(Array("another".utf8))
+        var both = GossipSealer(secrets: [other, Self.secret])
+        var old = Self.sealer(salt: 1)
+        #expect(both.open(old.seal([1], context: []), context: []) == [1])
+        #expect(old.open(both.seal([2], context: []), context: []) == nil)
+    }
+
     @Test("a byte-order mark before the secret makes no difference")
     func mark() {
         let marked = ClusterSecret([0xEF, 0xBB, 0xBF] + Array("a secret".utf8))
@@ -63,8 +72,8 @@ import Testing
 
     @Test("equal packets look different each time, and in each life of a process")
     func restart() {
-        var first = GossipSealer(secret: Self.secret) { SystemRandom.bytes(16) }
-        var second = GossipSealer(secret: Self.secret) { SystemRandom.bytes(16) }
+        var first = GossipSealer(secrets: [Self.secret])
+        var second = GossipSealer(secrets: [Self.secret])
         let packets = [
             first.seal([1, 2, 3, 4], context: []), first.seal([1, 2, 3, 4], context: []),
             second.seal([1, 2, 3, 4], context: []),
@@ -82,7 +91,7 @@ import Testing
         let salts = (0..<2).map { _ in (0..<16).map { _ in UInt8(generator.below(256)) } }
         let drawn = Drawn(salts)
         var sender = GossipSealer(
-            secret: Self.secret, packetCount: GossipSealer.packetLimit - 1,
+            secrets: [Self.secret], packetCount: GossipSealer.packetLimit - 1,
             drawSalt: { drawn.next() })
         var receiver = Self.sealer(salt: 9)
         let last = sender.seal([1], context: [])

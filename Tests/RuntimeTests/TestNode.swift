@@ -32,7 +32,7 @@ enum TestNode {
             var node = configuration(folder: "\(folder)/node-\(number)")
             node.peerListen = seeds[number]
             node.advertised.peer = seeds[number]
-            node.secret = Array("the secret".utf8)
+            node.credentials.secrets = [Array("the secret".utf8)]
             node.seeds = seeds
             node.loopCount = loopCount
             return node

@@ -43,6 +43,7 @@ CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletReplicaHalted": {'martlet_groups{state="halted"}': Value(0, 1)},
     "MartletReplicasDiffer": {"martlet_state_differences_total": Rise(0, 1)},
     "MartletLeadersChange": {"martlet_elections_won_total": Rise(0, 20)},
+    "MartletCertificateExpires": {"martlet_tls_certificate_days": Value(60, 13)},
     "MartletClientsAtLimit": {"martlet_clients": Value(9, 95), "martlet_max_clients": Value(100, 100)},
     "MartletDescriptorsRunOut": {'process_open_fds{job="martlet"}': Value(9, 95),
                                  'process_max_fds{job="martlet"}': Value(100, 100)},

@@ -47,18 +47,18 @@ def run(*words, check=True, timeout=600, **options):
 
 
 def debian():
-    """A tar file of Debian 12 with as little as there can be. It is made once, and kept.
+    """A tar file of Debian 12 with as little as there can be, and libssl3. It is made once, and kept.
 
     The first time downloads it, so call this before `isolate`.
     """
     kept = ROOT / ".build-debian"
     kept.mkdir(exist_ok=True)
-    archive = kept / "bookworm.tar"
+    archive = kept / "bookworm-ssl.tar"
     with open(kept / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not archive.exists():
             new = kept / "new.tar"
-            run("mmdebstrap", "--quiet", "--variant=minbase",
+            run("mmdebstrap", "--quiet", "--variant=minbase", "--include=libssl3",
                 *(f"--dpkgopt=path-exclude={path}" for path in EXCLUDED), "bookworm", new, timeout=600)
             new.rename(archive)
     return archive

@@ -18,7 +18,7 @@ from released import ARCHIVE, PROGRAM, contents, fill, server
 
 COMMIT = "d4810a9"
 # The apply level of this release.
-LEVEL = 8
+LEVEL = 9
 
 suite = Suite("upgrades")
 

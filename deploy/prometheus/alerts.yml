@@ -157,6 +157,16 @@ groups:
             Each change costs some keys up to half a second. The servers lose sight of each other: look for machines
             that are overloaded or paused, and for packets that get lost. On slow networks raise raft.election-timeout.
 
+      - alert: MartletCertificateExpires
+        expr: martlet_tls_certificate_days < 14
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires in {{ $value }} days"
+          description: >-
+            Then clients refuse to connect. Put a new one into tls.cert-file and tls.key-file: it is used within seconds.
+            If you have, martlet cluster status says why it isn't.
+
       - alert: MartletClientsAtLimit
         expr: martlet_clients > 0.9 * martlet_max_clients
         for: 5m

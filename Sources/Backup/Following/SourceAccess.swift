@@ -1,24 +1,20 @@
+package import Client
 package import Primitives
 
 /// How to reach a Redis server that an import follows.
-package struct SourceAccess: Equatable, Sendable {
+package struct SourceAccess: Sendable {
     package var address: Address
-    package var user: String?
-    package var password: String?
+    package var server = ServerAccess()
 
-    /// Reads `redis://[[user]:password@]host[:port]`. No error shows the password.
+    /// Reads `redis://[[user]:password@]host[:port]`, or the same with `rediss`; TLS is for the caller to add. No error shows the password.
     package init(url: String) throws(BackupFailure) {
-        guard url.hasPrefix("redis://") else {
-            throw .refused(
-                "import can't speak TLS: name a port without it, or a tunnel, as redis://host:port")
-        }
-        var rest = url.dropFirst("redis://".count)
+        var rest = url.drop { $0 != ":" }.dropFirst("://".count)
         if let at = rest.lastIndex(of: "@") {
             let parts = rest[..<at].split(
                 separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
             // As for redis-cli, a single word is the password.
-            if parts.count == 2, !parts[0].isEmpty { user = Self.decode(parts[0]) }
-            password = parts.last.flatMap { $0.isEmpty ? nil : Self.decode($0) }
+            if parts.count == 2, !parts[0].isEmpty { server.user = Self.decode(parts[0]) }
+            server.password = parts.last.flatMap { $0.isEmpty ? nil : Self.decode($0) }
             rest = rest[rest.index(after: at)...]
         }
         if rest.hasSuffix("/") { rest.removeLast() }

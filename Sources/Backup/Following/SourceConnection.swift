@@ -29,21 +29,18 @@ final class SourceConnection {
             throw .unavailable(error.description)
         }
         (address, self.loop, timer) = (access.address, loop, LoopTimer(loop: loop))
-        try connect()
-        if let password = access.password {
-            let user = access.user.map { [Array($0.utf8)] } ?? []
-            if case .error(let error) = try ask(words("AUTH") + user + [Array(password.utf8)]) {
-                throw failure(error, to: "AUTH")
-            }
+        try connect(access.server)
+        if let login = access.server.login, case .error(let error) = try ask(login) {
+            throw failure(error, to: "AUTH")
         }
     }
 
     deinit { loop.close() }
 
-    private func connect() throws(BackupFailure) {
+    private func connect(_ access: ServerAccess) throws(BackupFailure) {
         var isOpen = false
         do throws(SystemError) {
-            let socket = try TCPConnection(loop: loop)
+            let socket = try access.socket(on: loop, for: address)
             self.socket = socket
             socket.onReceive = { [unowned self] _, bytes in
                 input.append(copying: bytes)

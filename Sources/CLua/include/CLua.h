@@ -66,6 +66,12 @@ typedef struct {
   int64_t work;
 } martlet_lua_answer;
 
+typedef struct {
+  bool is_allowed;
+  // Units of work that it took to find out.
+  int64_t work;
+} martlet_lua_verdict;
+
 // What a script can ask of who runs it. Each function returns before the script goes on or ends.
 typedef struct {
   void *context;
@@ -73,6 +79,8 @@ typedef struct {
   martlet_lua_answer (*call)(void *context, martlet_lua_bytes request, int version);
   // Whether there is a command of this name, for `redis.acl_check_cmd`.
   bool (*has_command)(void *context, martlet_lua_bytes name);
+  // Whether the script's user may send `request`; NULL for one who may send all.
+  martlet_lua_verdict (*check)(void *context, martlet_lua_bytes request);
   // `redis.log`; `level` is from 0 (debug) to 3 (warning).
   void (*log)(void *context, int level, martlet_lua_bytes text);
 } martlet_lua_host;

@@ -4,6 +4,8 @@ package struct Parameter: Sendable {
     package enum Effect: Equatable, Sendable {
         /// It takes effect on every node of the cluster.
         case works
+        /// It takes the place of a setting on the node that is asked, until that reads its settings again.
+        case ofNode
         /// It is kept for the whole cluster, and means nothing here (yet).
         case kept
         /// It says what is so on the node that is asked, and can't be set: `refusal` says so.

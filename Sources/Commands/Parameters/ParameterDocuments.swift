@@ -1,12 +1,16 @@
 /// The parts of the docs that are made of the table.
 package enum ParameterDocuments {
     /// For `docs/configuration.md`: the parameters that do something.
-    package static var effective: String { table { $0 == .works } }
+    package static var effective: String {
+        table { $0 == .works }
+            + "\nThese hold on the node that is asked, until it is restarted or gets SIGHUP. Each stands for the setting of its name "
+            + "in `[tls]`.\n" + table { $0 == .ofNode }
+    }
 
     /// For `docs/parameters.md`: all others.
     package static var withoutEffect: String {
         "\n## Can be set, and change nothing\n" + table { $0 == .kept }
-            + "\n## Can't be changed\n" + table { $0 != .works && $0 != .kept }
+            + "\n## Can't be changed\n" + table { ![.works, .ofNode, .kept].contains($0) }
     }
 
     private static func table(_ takes: (Parameter.Effect) -> Bool) -> String {

@@ -1,11 +1,11 @@
 import Keyspace
 import Primitives
 
-/// The parameters of Redis 7.0.15 that Martlet has, by name. Those of Redis's own process (TLS, syslog,
+/// The parameters of Redis 7.0.15 that Martlet has, by name. Those of Redis's own process (syslog,
 /// supervision, threads) are left out: they are unknown here.
 package enum ParameterTable {
     package static let all =
-        (limits + observed + encodings + memory + events + persistence + others)
+        (limits + observed + encodings + memory + events + persistence + access + others)
         .sorted { $0.name < $1.name }
 
     /// The parameter that `name` names, whatever its case, or that it is an older name of.
@@ -59,7 +59,6 @@ package enum ParameterTable {
             note:
                 "How many keys a node tracks for its clients; beyond it some are invalidated. 0: no limit."
         ),
-        Parameter("acllog-max-len", .integer(size), "128"),
     ]
 
     private static let observed = [
@@ -163,9 +162,37 @@ package enum ParameterTable {
         Parameter(
             "lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000",
             note: "`script-work-limit` ends a script."),
-        Parameter(
-            "acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels"),
     ]
+
+    private static let access =
+        [
+            Parameter(
+                "acllog-max-len", .integer(size), "128", .works,
+                note: "How many entries `ACL LOG` keeps on each node (at most 10000)."),
+            Parameter(
+                "acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels",
+                .works,
+                note: "Which channels a new user or selector begins with."),
+            Parameter(
+                "requirepass", .text, "", .works,
+                note:
+                    "Replaces all passwords of the user `default`; empty: any will do. It is never shown."
+            ),
+            Parameter(
+                "aclfile", .text, "", Parameter.immutable, note: "The cluster keeps its users."),
+            Parameter(
+                "tls-mode", .choice(TLSSettings.Mode.allCases.map(\.rawValue)), "off",
+                .fixed(refusal: "set tls.mode in the file of settings, and send the node SIGHUP"),
+                note: "`tls.mode`. Redis has no such parameter."),
+            Parameter("tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .ofNode),
+            Parameter("tls-prefer-server-ciphers", .yesNo, "no", .ofNode),
+            Parameter("tls-key-file-pass", .text, "", .ofNode, note: "It is never shown."),
+        ]
+        + [
+            "cert-file", "key-file", "ca-cert-file", "ca-cert-dir", "protocols", "ciphers",
+            "ciphersuites",
+        ]
+        .map { Parameter("tls-" + $0, .text, "", .ofNode) }
 
     private static let persistence = [
         Parameter("save", .saveTimes, "", note: "Every write is in the journal."),

@@ -25,10 +25,12 @@ struct Connections: ~Copyable {
     /// What is known of the next requests of the session that is being served.
     var requestsAhead = RequestsAhead()
     /// What `CLIENT PAUSE` holds back.
-    var pause = ClientPause() { didSet { needsScreening = hasListeners || pause.kind != nil } }
+    var pause = ClientPause() { didSet { noteScreening() } }
     /// Whether a client is subscribed or tracked, or the node has a monitor.
-    var hasListeners = false { didSet { needsScreening = hasListeners || pause.kind != nil } }
-    /// Whether one of the two concerns requests: looked at with each one.
+    var hasListeners = false { didSet { noteScreening() } }
+    /// Whether a user may not do everything, or the users aren't known yet.
+    var hasRestrictions = false { didSet { noteScreening() } }
+    /// Whether one of the three concerns requests: looked at with each one.
     private(set) var needsScreening = false
     /// Parameters that `CONFIG SET` changes.
     var requestLimits: RequestLimits
@@ -48,6 +50,10 @@ struct Connections: ~Copyable {
         requestLimits = settings.limits.requests
         queryBufferByteCount = settings.limits.queryBufferByteCount
         writer.byteLimit = settings.replyByteCount
+    }
+
+    private mutating func noteScreening() {
+        needsScreening = hasListeners || hasRestrictions || pause.kind != nil
     }
 
     // MARK: Sessions
@@ -473,14 +479,6 @@ struct Connections: ~Copyable {
         closeIfFailover(text, index)
     }
 
-    /// Closes a client of the plain listener that would get an error of a failover, if the operator has asked for that.
-    mutating func closeIfFailover(_ error: String, _ index: SessionIndex) {
-        guard closesOnFailover, sessions[index].hasSocket, sessions[index].isStandaloneClient,
-            failoverCodes.contains(where: { error.hasPrefix($0) })
-        else { return }
-        doom(index)
-    }
-
     /// A request of the session has been used.
     mutating func requestUsed(by index: SessionIndex) {
         guard !sessions[index].muting.isIdle else { return }
@@ -587,7 +585,6 @@ struct Connections: ~Copyable {
     }
 }
 
-private let failoverCodes = ["UNCERTAIN", "TRYAGAIN", "CLUSTERDOWN", "LOADING"]
 /// Shorter input grows as arrays do.
 private let longInputByteCount = 1 << 20
 /// How much is kept of what a client sends while its request waits to be served.

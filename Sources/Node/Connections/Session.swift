@@ -1,3 +1,4 @@
+import Commands
 import Primitives
 import RESP
 
@@ -159,6 +160,9 @@ struct Session: Sendable {
 
     var hasSocket: Bool { client != nil }
 
+    /// What its client may do; `nil`: all. Requests without a socket were checked where they have one.
+    var rights: Rights? { client?.login.rights }
+
     /// Whether a request that was certainly not done is sent again, instead of answered.
     var isForwarded: Bool {
         if case .channel = origin { true } else { isStandaloneClient }
@@ -243,6 +247,8 @@ struct ClientState: Sendable {
     var libraryVersion: [UInt8] = []
     var isReadOnly = false
     var isEvictionExempt = false
+    var login = Login()
+    var speaksTLS = false
     let connectedAt: Instant
     var lastActiveAt: Instant
     /// The row of its last command in the ``DispatchTable``; -1: none yet.

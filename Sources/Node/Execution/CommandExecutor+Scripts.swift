@@ -15,6 +15,8 @@ extension CommandExecutor {
         var lacksMemory: Bool
         /// Whether this node has the client.
         let counts: Bool
+        /// Of its user; `nil`: all.
+        let rights: Rights?
         var callCount: UInt64 = 0
         var hasWritten = false
         var hits = 0
@@ -64,11 +66,13 @@ extension CommandExecutor {
         var script = ScriptRun(
             seed: SplitMix64.mix(context.seed),
             mayWrite: !isRead && !call.flags.contains(.noWrites),
-            lacksMemory: try call.admit(asRead: isRead, context), counts: !reply.isDiscarding)
+            lacksMemory: try call.admit(asRead: isRead, context), counts: !reply.isDiscarding,
+            rights: rights(in: request[0]))
         let limit = Int(context.scriptTerms.workLimit)
         var job = LuaEngine.Job(
             program, function: call.function, keyCount: call.keyCount, seed: script.seed,
             workLimit: limit)
+        if let rights = script.rights { job.check = { Self.check($0, by: rights) } }
         plantFault(in: &job)
         let (mayWait, lua) = (context.mayWait, lua)
         // A replica of an earlier release knows no command of a later level.
@@ -87,6 +91,30 @@ extension CommandExecutor {
         case .outOfWork: throw ended("done \(limit) units of work (script-work-limit)", script)
         case .outOfMemory: throw ended("taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
+    }
+
+    /// The ``ScriptRights`` in the first word of a request.
+    private mutating func rights(in word: Span<UInt8>) -> Rights? {
+        guard let count = ScriptRights.nameByteCount(in: word) else { return nil }
+        let bytes = word.extracting((count + 1)...)
+        if let index = scriptRights.index(of: bytes) { return scriptRights[valueAt: index] }
+        if scriptRights.count >= keptRightsLimit { scriptRights = NameTable() }
+        let rights = Rights(decoding: [UInt8](copying: bytes))
+        scriptRights.insert(bytes, rights)
+        return rights
+    }
+
+    /// For `redis.acl_check_cmd`.
+    private static func check(_ bytes: Span<UInt8>, by rights: Rights) -> (
+        isAllowed: Bool, work: Int
+    ) {
+        var frame = RequestFrame()
+        guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),
+            let row = CommandTable.standard.row(of: Request(bytes: bytes, frame: frame))
+        else { return (false, 0) }
+        var work = 0
+        let denial = rights.denial(of: Request(bytes: bytes, frame: frame), row: row, work: &work)
+        return (denial == nil, work / ScriptTerms.workOfUnit)
     }
 
     private func ended(_ cause: String, _ script: ScriptRun) -> CommandError {
@@ -116,16 +144,19 @@ extension CommandExecutor {
             in: context.database, slot: context.slot ?? SlotID(0),
             seed: SplitMix64.mix(script.seed &+ script.callCount))
         let madeBefore = context.madeByteCount
+        var workOfRights = 0
         var frame = RequestFrame()
         let row = parseKept(bytes, into: &frame).flatMap {
             table.rows[$0].level <= lua.level ? $0 : nil
         }
         let request = Request(bytes: bytes, frame: frame)
         do throws(CommandError) {
-            guard let row, table.isOfClients(row) else {
+            guard let row, table.isOfClients(row),
+                !table.rows[row].mayRunScript || table.scriptRow(request[0]) == nil
+            else {
                 throw CommandError("ERR Unknown Redis command called from script")
             }
-            try check(request, row, from: script, context)
+            try check(request, row, from: script, context, work: &workOfRights)
             try call(request, row, from: &script, on: machine, &context, into: &reply)
             if script.counts {
                 calls.count(row, failed: reply.bytes.first == UInt8(ascii: "-"))
@@ -134,20 +165,32 @@ extension CommandExecutor {
             reply.error(error.text)
             if script.counts, let row { calls.rejected(row) }
         }
-        let work = context.report.commonWork + context.madeByteCount - madeBefore
+        let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
         return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
     }
 
     /// - Throws: Why the script may not do that.
-    private func check(
+    private mutating func check(
         _ request: borrowing Request, _ index: Int, from script: borrowing ScriptRun,
-        _ context: borrowing ExecutionContext
+        _ context: borrowing ExecutionContext, work: inout Int
     ) throws(CommandError) {
         let row = table.rows[index]
         guard row.acceptsCount(request.count) else {
             throw CommandError("ERR Wrong number of args calling Redis command from script")
         }
         guard row.runsInScripts else { throw .notInScripts }
+        if let rights = script.rights,
+            let denial = rights.denial(of: request, row: index, work: &work)
+        {
+            if script.counts {
+                deny(
+                    AccessLog.Event(
+                        reason: AccessLog.Reason(denial), context: .lua,
+                        object: denial.object(in: request, row: index), user: rights.user),
+                    client: "")
+            }
+            throw denial.scriptError(for: request)
+        }
         if row.differsByReplica, table.scriptWalks[index] == nil {
             throw CommandError(
                 "\(CommandError.notInScripts.text): each server has a reply of its own.")
@@ -227,6 +270,7 @@ extension CommandExecutor {
 
 /// In units: what a small command takes, and each of its arguments.
 private let (workOfCall, workOfArgument) = (30, 10)
+private let keptRightsLimit = 1024
 
 extension CommandError {
     fileprivate static let notInScripts = CommandError(

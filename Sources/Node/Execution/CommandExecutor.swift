@@ -13,6 +13,11 @@ struct CommandExecutor: ~Copyable {
     let table = DispatchTable(CommandTable.standard)
     var calls: CommandCalls
     var slowLog = SlowLog()
+    var accessLog = AccessLog()
+    /// How often something was denied, in the order of ``AccessLog/Reason``.
+    private(set) var denialCounts = AccessLog.Reason.allCases.map { _ in 0 }
+    /// The rights that scripts have brought lately.
+    var scriptRights = NameTable<Rights>()
     var latency = LatencyMonitor()
     /// Seeds for reads that draw at random. They have a generator of their own, so that reads don't change
     /// what the loop's generator gives.
@@ -292,6 +297,7 @@ struct CommandExecutor: ~Copyable {
     /// The apply level that an entry with the request must have; for a transaction, the highest of its commands.
     func level(of row: Int, _ request: borrowing Request) -> UInt16 {
         var level = table.rows[row].level
+        if table.scriptRow(request[0]) != nil { return ApplyLevel.users }
         guard table.isTransaction(row) else { return level }
         var frame = RequestFrame()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
@@ -299,7 +305,8 @@ struct CommandExecutor: ~Copyable {
             guard case .command? = TransactionRequest.Queued(word),
                 let row = parseKept(word.extracting(1..<word.count), into: &frame)
             else { continue }
-            level = max(level, table.rows[row].level)
+            level = max(
+                level, self.level(of: row, Request(bytes: word.extracting(1...), frame: frame)))
         }
         return level
     }
@@ -379,7 +386,12 @@ struct CommandExecutor: ~Copyable {
         return hashes
     }
 
-    // MARK: What is slow
+    // MARK: What is denied, and what is slow
+
+    mutating func deny(_ event: AccessLog.Event, client: String) {
+        denialCounts[AccessLog.Reason.allCases.firstIndex(of: event.reason) ?? 0] += 1
+        accessLog.add(event, client: client, now: present.boot)
+    }
 
     /// Notes an event for `LATENCY`, if it took long enough.
     mutating func note(_ event: LatencyEvent, nanoseconds: UInt64) {
@@ -418,6 +430,7 @@ struct CommandExecutor: ~Copyable {
         scriptWorkLimit = parameters.scriptWorkLimit
         slowLogCount = parameters.slowLogCount
         slowLog.trim(to: slowLogCount)
+        accessLog.limit = parameters.accessLogCount
     }
 }
 
@@ -426,15 +439,5 @@ extension ReplyWriter {
     fileprivate mutating func replace(by error: CommandError) {
         dropReply()
         self.error(error.text)
-    }
-}
-
-extension RequestLimits {
-    /// For requests that were accepted once, whatever the settings say now.
-    static var unlimited: RequestLimits {
-        var limits = RequestLimits()
-        limits.argumentCount = .max
-        limits.bulkByteCount = .max
-        return limits
     }
 }

@@ -160,11 +160,9 @@ struct DispatchTable: Sendable {
     private(set) var firstTransactionRow = 0
 
     init(_ table: borrowing CommandTable) {
-        for index in 0..<table.count { append(table[index]) }
-        for index in 0..<table.count where !table[index].subcommands.isEmpty {
-            let first = rows.count
-            for subcommand in table[index].subcommands { append(subcommand) }
-            rows[index].subcommands = Int16(first)..<Int16(rows.count)
+        for command in table.rows { append(command) }
+        for (index, range) in table.subcommandRows.enumerated() where !range.isEmpty {
+            rows[index].subcommands = Int16(range.lowerBound)..<Int16(range.upperBound)
         }
         let firstPartitionRow = rows.count
         for row in PartitionRequests.rows + StoreRequests.rows + MessageCommands.nodeRows {
@@ -277,7 +275,7 @@ struct DispatchTable: Sendable {
     /// The row of the command, or of the subcommand, that `request` is for; `nil` when there is none.
     func find(_ request: borrowing Request) -> Int? {
         guard let found = CommandTable.standard.find(request[0]) else {
-            return transactionRow(request[0]) ?? partitionRow(request[0])
+            return transactionRow(request[0]) ?? scriptRow(request[0]) ?? partitionRow(request[0])
         }
         guard !rows[found].subcommands.isEmpty, request.count > 1 else { return found }
         return subcommand(request[1], of: found)
@@ -291,6 +289,14 @@ struct DispatchTable: Sendable {
     /// The row of the ``TransactionRequest`` that `word` names.
     func transactionRow(_ word: Span<UInt8>) -> Int? {
         TransactionRequest.Name(word).map(row)
+    }
+
+    /// The row of `EVAL` or its like, if `word` is its name with ``ScriptRights``.
+    func scriptRow(_ word: Span<UInt8>) -> Int? {
+        guard let count = ScriptRights.nameByteCount(in: word),
+            let row = CommandTable.standard.find(word.extracting(..<count))
+        else { return nil }
+        return rows[row].mayRunScript ? row : nil
     }
 
     /// The row of the ``PartitionRequests`` or ``StoreRequests`` that `word` names.

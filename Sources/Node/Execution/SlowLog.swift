@@ -1,3 +1,4 @@
+import Commands
 import RESP
 
 /// A command whose execution took long (Redis: `SLOWLOG`).
@@ -63,6 +64,8 @@ struct SlowLog: Sendable {
                 arguments.append([UInt8]("... (\(more) more arguments)".utf8))
             } else if secrets.contains(position) {
                 arguments.append([UInt8]("(redacted)".utf8))
+            } else if position == 0, let count = ScriptRights.nameByteCount(in: request[0]) {
+                arguments.append(shortened(request[0].extracting(..<count)))
             } else {
                 arguments.append(shortened(request[position]))
             }
@@ -82,6 +85,11 @@ struct SlowLog: Sendable {
         }
         switch word(0) {
         case "auth": return Array(1..<max(1, request.count))
+        case "acl" where request.count > 1 && word(1) == "setuser": return Array(2..<request.count)
+        case "config":
+            return (1..<request.count).filter {
+                ["requirepass", "tls-key-file-pass"].contains(word($0 - 1))
+            }
         case "hello":
             for position in 1..<max(1, request.count) where word(position) == "auth" {
                 return [position + 1, position + 2]

@@ -25,6 +25,8 @@ package enum NodeQuery: Sendable {
     case slowLog(count: Int)
     case slowLogCount
     case resetSlowLog
+    case accessLog(count: Int, at: Instant)
+    case resetAccessLog
     case latency(LatencyQuestion)
     case resetLatency([String])
     /// The latency histograms of these commands; without any names, of all.
@@ -49,6 +51,7 @@ package enum QueryResult: Sendable {
     case report(LoopReport)
     case clients([ClientLine])
     case slowEntries([SlowEntry])
+    case denials(AccessLog)
     case latency(LatencyMonitor)
     case names([String])
     case calls(CommandCalls)
@@ -69,6 +72,9 @@ package enum QueryResult: Sendable {
         case (.clients(let left), .clients(let right)): self = .clients(left + right)
         case (.slowEntries(let left), .slowEntries(let right)):
             self = .slowEntries(left + right)
+        case (.denials(var sum), .denials(let part)):
+            sum.add(part)
+            self = .denials(sum)
         case (.latency(var sum), .latency(let part)):
             sum.add(part)
             self = .latency(sum)
@@ -81,7 +87,7 @@ package enum QueryResult: Sendable {
         case (.subscriptions(let left), .subscriptions(let right)):
             self = .subscriptions(left + right)
         case (.subscriptions, _), (.client, _), (.count, _), (.least, _), (.report, _),
-            (.clients, _), (.slowEntries, _),
+            (.clients, _), (.slowEntries, _), (.denials, _),
             (.latency, _), (.names, _), (.calls, _), (.keys, _):
             preconditionFailure("answers to one query: \(self) and \(other)")
         }

@@ -110,7 +110,8 @@ extension HomeCore {
         loopActivities[loop].slowCommands += former
         loopActivities[loop].slowCommands.keepSlowest(NodeActivity.slowCommandLimit)
         guard loop == 0 else { return }
-        let activity = NodeActivity(loopActivities, folder: folder)
+        var activity = NodeActivity(loopActivities, folder: folder)
+        activity.credentials = credentials
         for index in loopActivities.indices { loopActivities[index].slowCommands = [] }
         note(activity, of: nodeID, now: now)
         for link in links { send(.activity(activity), to: link.node, into: &effects) }

@@ -29,7 +29,8 @@ extension HomeCore {
                 .map { Int(clamping: $0) },
             warnings: [foundingWarning, databaseZeroWarning, directoryWarning].compactMap { $0 }
                 + seedWarnings + refusalTexts(now: now.boot) + slowNodes.warnings
-                + memoryWarnings(now: now.boot) + splitWarnings(now: now.boot),
+                + memoryWarnings(now: now.boot) + splitWarnings(now: now.boot)
+                + credentialWarnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
             directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,
             shards: directory.shards.values.map {
@@ -52,6 +53,31 @@ extension HomeCore {
         directory.isFormed && directoryLeader == nil
             ? "no leader of the directory is known: until there is one, no node can be replaced and no parameter changed"
             : nil
+    }
+
+    private func credentialWarnings(now: Moment) -> [String] {
+        activities.keys.flatMap { node -> [String] in
+            guard let credentials = activity(of: node, now: now.boot)?.credentials else {
+                return []
+            }
+            var warnings: [String] = []
+            if let days = credentials.certificateDayCount(now: now),
+                days < Credentials.warningDayCount
+            {
+                let when = days < 0 ? "has expired" : "expires within \(days + 1) days"
+                warnings.append("the TLS certificate of node \(label(node)) \(when)")
+            }
+            if !credentials.problem.isEmpty {
+                warnings.append(
+                    "node \(label(node)) goes on with what it had before: \(credentials.problem)")
+            }
+            if credentials.isUnlocked {
+                warnings.append(
+                    "node \(label(node)) runs with security.unlock: there the user default may do everything"
+                )
+            }
+            return warnings
+        }
     }
 
     private func memoryWarnings(now: Instant) -> [String] {

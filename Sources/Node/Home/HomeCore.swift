@@ -12,7 +12,8 @@ package struct HomeCore: ~Copyable {
     let settings: HomeSettings
     var founding: Founding
     var gossip: GossipCore
-    private var sealer: any PacketSealing
+    /// Replaced when the cluster's secrets change.
+    package var sealer: any PacketSealing
     /// For the cluster's hash secret.
     var generator: SeededGenerator
 
@@ -84,8 +85,14 @@ package struct HomeCore: ~Copyable {
     var nextQuarantineReportAt: Instant
     /// The replicas that nodes must not use, as each node has reported.
     var quarantineReports = SortedMap<NodeID, QuarantineReport>()
-    /// Changes of parameters that clients of this node wait for; the first one is on its way.
-    var parameterChanges: [AwaitedParameterChange] = []
+    /// Changes of parameters and users that clients of this node wait for; the first one is on its way.
+    var parameterChanges: [AwaitedChange] = []
+    var spreadingChanges: [SpreadingChange] = []
+    /// The last change of this node that each other one has said it has.
+    var spreadMarks = SortedMap<NodeID, ParameterChangeMark>()
+    var areUsersCurrent = false
+    /// What this node proves itself with, once the shell has said it.
+    package var credentials: Credentials?
     var lastParameterChange: ParameterChangeMark
 
     /// Datagrams that did not open: of another secret, or damaged.
@@ -190,6 +197,7 @@ package struct HomeCore: ~Copyable {
         reportQuarantines(now: now.boot, into: &effects)
         leadDirectory(now: now.boot, into: &effects)
         continueParameterChanges(now: now.boot, into: &effects)
+        announceCurrentUsers(into: &effects)
         continueDraining(now: now.boot, into: &effects)
         continueLeaving(now: now.boot, into: &effects)
         tellAbsences(now: now.boot, into: &effects)
@@ -281,6 +289,9 @@ package struct HomeCore: ~Copyable {
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
             memories[node] = memory.map { (use: $0, at: now.boot) }
         case .activity(let activity): note(activity, of: node, now: now.boot)
+        case .hasChange(let mark):
+            spreadMarks[node] = mark
+            continueParameterChanges(now: now.boot, into: &effects)
         case .goOn(let lost): goOn(without: lost, now: now.boot, into: &effects)
         case .logEnds(let ends):
             logEnds[node] = (ends, now.boot)
@@ -294,12 +305,13 @@ package struct HomeCore: ~Copyable {
         switch message {
         case .directory(let state):
             guard state.replaces(directory, on: nodeID) else { return }
-            let wasCreated = directory.isCreated
+            let former = directory
             directory = state
+            acknowledgeChanges(since: former, into: &effects)
             if state.nodes[nodeID] != nil {
                 growth.leavesInOrder = state.departures[nodeID]?.isOrderly == true
             }
-            if !wasCreated, let warning = databaseZeroWarning {
+            if !former.isCreated, let warning = databaseZeroWarning {
                 effects.append(.log(.warning, warning))
             }
             watchStanding(now: now.boot, into: &effects)
@@ -322,11 +334,12 @@ package struct HomeCore: ~Copyable {
             guard case .loop(let loop) = core else { return }
             take(activity, loop: loop, now: now.boot, into: &effects)
             return
-        case .changeParameters(let ticket, let values):
-            change(values, ticket: ticket, for: core, now: now.boot, into: &effects)
+        case .changeDirectory(let ticket, let wish):
+            change(wish, ticket: ticket, for: core, now: now.boot, into: &effects)
         case .groupStatus(let reports):
             guard case .loop(let loop) = core else { return }
             take(reports, loop: loop, now: now.boot, into: &effects)
+            announceCurrentUsers(into: &effects)
         case .quarantines(let replicas):
             guard case .loop(let loop) = core else { return }
             if quarantines[loop] != replicas { nextQuarantineReportAt = now.boot }
@@ -345,7 +358,7 @@ package struct HomeCore: ~Copyable {
             .transferLeadership, .goOn,
             .leaderHints, .absentNodes, .cluster, .standing, .continueApplying,
             .continueInBackground, .relayed,
-            .parametersChanged, .parametersRefused:
+            .parametersChanged, .parametersRefused, .usersAreCurrent:
             preconditionFailure("a loop posted \(message) to the home")
         }
         leadDirectory(now: now.boot, into: &effects)

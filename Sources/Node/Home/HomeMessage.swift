@@ -34,6 +34,8 @@ package enum HomeMessage: Equatable, Sendable {
     case goOn(without: [NodeID])
     /// The answer to that, for all nodes: how far the sender's replicas are. From ``ApplyLevel/growth`` on.
     case logEnds([LogEnd])
+    /// The sender goes by the receiver's changes of users up to this one. From ``ApplyLevel/users`` on.
+    case hasChange(ParameterChangeMark)
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -52,6 +54,7 @@ package enum HomeMessage: Equatable, Sendable {
         case activity = 13
         case goOn = 14
         case logEnds = 15
+        case hasChange = 16
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -128,6 +131,9 @@ package enum HomeMessage: Equatable, Sendable {
             bytes.append(Kind.logEnds.rawValue)
             bytes.append(littleEndian: UInt32(ends.count))
             for end in ends { end.encode(into: &bytes) }
+        case .hasChange(let mark):
+            bytes.append(Kind.hasChange.rawValue)
+            mark.encode(into: &bytes)
         }
         return bytes
     }
@@ -198,6 +204,7 @@ package enum HomeMessage: Equatable, Sendable {
                 memory?.obtainableByteCount = Int(clamping: byteCount)
             }
             self = .condition(delays, isSlow: isSlow, memory: memory)
+        case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
         case .activity: self = .activity(try NodeActivity(reading: &reader))
         case .goOn:
             var lost: [NodeID] = []

@@ -21,6 +21,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var hitRate = 0
     package var missRate = 0
     package var evictionRate = 0
+    /// `nil` from earlier releases.
+    package var credentials: Credentials?
 
     package init() {}
 }
@@ -104,6 +106,7 @@ extension NodeActivity {
         for number in [hitRate, missRate, evictionRate] {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
+        if level >= ApplyLevel.users { credentials?.encode(into: &bytes) }
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -126,6 +129,7 @@ extension NodeActivity {
         hitRate = Int(try reader.read(UInt32.self, "hits"))
         missRate = Int(try reader.read(UInt32.self, "misses"))
         evictionRate = Int(try reader.read(UInt32.self, "evictions"))
+        if !reader.isAtEnd { credentials = try Credentials(reading: &reader) }
     }
 }
 

@@ -17,9 +17,18 @@ extension LoopCore {
         if services.connections[index].isStandaloneClient {
             services.connections[index].database = services.cluster.plainDatabaseZero
         }
-        services.connections[index].isAuthenticated = services.settings.password == nil
+        logOut(index)
         return services.connections.id(of: index)
     }
+
+    /// A client has completed a handshake of TLS.
+    package mutating func clientSpeaksTLS(_ id: ConnectionID) {
+        guard let index = services.connections.session(id) else { return }
+        services.connections[index].changeClient { $0.speaksTLS = true }
+    }
+
+    /// A connection has ended because of TLS, or because it had none.
+    package mutating func noteTLSFailure() { services.statistics.tlsFailures += 1 }
 
     mutating func open(_ origin: SessionOrigin, now: Moment) -> SessionIndex {
         let index = services.connections.open(origin, now: now)

@@ -193,13 +193,16 @@ extension LoopCore {
         case .cluster(let id): services.cluster.learn(id)
         case .standing(let standing): services.cluster.standing = standing
         case .directory(let state): follow(state, now: now)
-        case .quarantines, .replicaDropped, .changeParameters, .formerPeers, .formerDirectory,
+        case .quarantines, .replicaDropped, .changeDirectory, .formerPeers, .formerDirectory,
             .contradiction,
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
-        case .parametersChanged(let ticket, let epoch):
-            parametersChanged(ticket: ticket, epoch: epoch)
+        case .usersAreCurrent(let state):
+            if state.epoch > services.cluster.directory.epoch { follow(state, now: now) }
+            goByUsers(.current)
+        case .parametersChanged(let ticket, let epoch, let count):
+            parametersChanged(ticket: ticket, epoch: epoch, count: count)
         case .parametersRefused(let ticket, let text):
             parametersRefused(ticket: ticket, text)
         case .groupStatus(let reports):
@@ -219,6 +222,7 @@ extension LoopCore {
         let formerZero = services.cluster.plainDatabaseZero
         guard services.cluster.follow(state) else { return }
         moveClients(from: formerZero, to: services.cluster.plainDatabaseZero)
+        adoptUsers(now: now)
         adoptParameters(now: now)
         if state.isFormed { followShards(now: now) }
     }

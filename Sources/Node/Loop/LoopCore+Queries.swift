@@ -57,6 +57,10 @@ extension LoopCore {
         case .resetSlowLog:
             services.executor.slowLog.removeAll()
             result = .done
+        case .accessLog: result = .denials(services.executor.accessLog)
+        case .resetAccessLog:
+            services.executor.accessLog.removeAll()
+            result = .done
         case .latency: result = .latency(services.executor.latency)
         case .resetLatency(let names): result = .names(services.executor.latency.reset(names))
         case .histograms: result = .calls(services.executor.calls)

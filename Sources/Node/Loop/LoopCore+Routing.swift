@@ -118,8 +118,8 @@ extension LoopCore {
         }
     }
 
-    /// Does a request that is no command's: another loop or node may send a transaction, or what it needs of a sharded
-    /// stream or of a shard's scripts.
+    /// Does a request that is no command's: another loop or node may send a transaction, a script with rights, or what it
+    /// needs of a sharded stream or of a shard's scripts.
     private mutating func routeOther(
         _ request: borrowing Request, for requester: Requester, row: inout Int, now: Moment
     ) -> Disposition {
@@ -127,6 +127,13 @@ extension LoopCore {
             let found = services.executor.table.transactionRow(request[0])
         {
             return routeTransaction(request, found, for: requester, now: now)
+        }
+        if !services.connections[requester.session].hasSocket,
+            let found = services.executor.table.scriptRow(request[0])
+        {
+            row = found
+            let kind = services.executor.table.rows[found].kind
+            return dispatch(request, kind, for: requester, slot: nil, row: &row, now: now)
         }
         if !services.connections[requester.session].hasSocket,
             let found = services.executor.table.partitionRow(request[0]),

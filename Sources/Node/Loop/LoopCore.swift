@@ -23,7 +23,7 @@ package struct LoopCore: ~Copyable {
     var arrivals: [Arrival] = []
     /// Whether requests had to wait for this turn.
     private var hasWaitedForTurn = false
-    var administration = LoopAdministration()
+    var administration: LoopAdministration
 
     /// Restores the loop's state from its journal.
     ///
@@ -42,6 +42,7 @@ package struct LoopCore: ~Copyable {
         crashes: [CrashMark] = [], bootID: UInt64, seed: UInt64, now: Moment
     ) throws(LoopStartFailure) {
         startedAt = now
+        administration = LoopAdministration(users: UserTable(settings))
         var services = LoopServices(settings, seed: seed)
         replicas = try Replicas(
             recovery, disk: disk, crashes: crashes, bootID: bootID, now: now, using: &services)

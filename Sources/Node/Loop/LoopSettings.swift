@@ -47,6 +47,12 @@ package struct LoopSettings: Sendable {
     /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.
     package var plainDatabaseZero = DatabaseID.whole(0)
     package var password: [UInt8]?
+    /// Whether the user `default` goes by the settings, whatever the directory has.
+    package var unlocksDefaultUser = false
+    /// How long requests wait after the start for the directory to catch up (``UserKnowledge``).
+    package var userPatienceMilliseconds = 0
+    /// Gives so many bytes that nobody can guess, for `ACL GENPASS` alone.
+    package var drawSecret: (@Sendable (Int) -> [UInt8])?
     /// A clock that measures how long commands take, in nanoseconds; nothing else depends on it. `nil`: they
     /// are counted and not timed.
     package var stopwatch: (@Sendable () -> UInt64)?

@@ -5,6 +5,8 @@ package struct LoopStatistics: Equatable, Sendable {
     package var connections = 0
     /// Connections of clients that were refused because there were too many.
     package var refusedConnections = 0
+    /// Connections that have ended because of TLS, or because they had none.
+    package var tlsFailures = 0
     /// Requests of clients, without those that still wait or were refused before they began.
     package var commands = 0
     package var inputByteCount = 0

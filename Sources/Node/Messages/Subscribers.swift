@@ -92,6 +92,16 @@ struct Subscribers: ~Copyable {
         listens(index) && clients[index].isSubscribed
     }
 
+    /// Whether rights allow all that a client is subscribed to.
+    func mayGoOn(_ index: SessionIndex, by rights: Rights) -> Bool {
+        !listens(index)
+            || TopicKind.allCases.allSatisfy { kind in
+                clients[index].names[Int(kind.rawValue)].items.allSatisfy {
+                    rights.allows(channel: $0.name, isPattern: kind == .pattern)
+                }
+            }
+    }
+
     /// Whether a client may ask for nothing as long as it likes.
     func expectsNews(_ index: SessionIndex) -> Bool {
         listens(index) && (clients[index].isSubscribed || clients[index].isMonitor)

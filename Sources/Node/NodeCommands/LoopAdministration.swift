@@ -5,8 +5,12 @@ import Primitives
 /// What a loop keeps for the commands that operate a node.
 struct LoopAdministration: Sendable {
     var parameters = LoopParameters()
+    var users: UserTable
+    var userKnowledge = UserKnowledge.none
+    /// As the shell uses them.
+    var tls = TLSSettings()
     var lastTicket: UInt64 = 0
-    /// `CONFIG SET` on their way, by ticket.
+    /// `CONFIG SET` and changes of users on their way, by ticket.
     var changes = SortedMap<UInt64, ParameterChangeWait>()
     /// The counts of `INFO` at the last `CONFIG RESETSTAT`.
     var baseline = LoopStatistics()
@@ -23,11 +27,13 @@ struct LoopAdministration: Sendable {
     /// See ``LoopCore/clientID(of:)``.
     var nodeNumber: UInt64 = 0
 
-    /// A client that waits for its change of parameters.
+    /// A client that waits for its change.
     struct ParameterChangeWait: Sendable {
         var ticket: ReplyTicket
         /// The directory's epoch from which on it has the change; `nil` until the home core has answered.
         var epoch: UInt64?
+        /// The reply; `nil`: `OK`.
+        var count: Int?
     }
 }
 
@@ -38,6 +44,7 @@ struct LoopParameters: Equatable, Sendable {
     /// Negative: nothing is slow.
     var slowMicroseconds = 10_000
     var slowLogCount = 128
+    var accessLogCount = 128
     /// 0: nothing is noted.
     var latencyMilliseconds = 0
     var tracksLatency = true

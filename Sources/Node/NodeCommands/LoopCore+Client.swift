@@ -236,7 +236,8 @@ extension LoopCore {
             case "ADDR": filter.address = value
             case "LADDR": filter.localAddress = value
             case "USER":
-                guard value == "default" else {
+                filter.user = UserName(request.copy(position + 1))
+                guard filter.user.flatMap({ administration.users.entries[$0] }) != nil else {
                     throw CommandError("ERR No such user '\(value)'")
                 }
             case "SKIPME":
@@ -322,6 +323,7 @@ extension LoopCore {
                     ?? true,
                 filter.except.map({ key(of: index) != $0 }) ?? true,
                 filter.ids.map({ $0.contains(clientID(of: index)) }) ?? true,
+                filter.user.map({ $0 == client.login.user }) ?? true,
                 filter.address.map({ services.connections.address(of: index) == $0 }) ?? true,
                 filter.localAddress.map({ localAddress(of: index) == $0 }) ?? true
             else { return false }
@@ -448,14 +450,17 @@ extension LoopCore {
     }
 
     /// One client as `CLIENT LIST` shows it.
-    func describe(_ index: SessionIndex, now: Moment) -> String {
+    func describe(_ index: SessionIndex, nameByteLimit: Int = .max, now: Moment) -> String {
+        func shown(_ name: [UInt8]) -> String {
+            String(decoding: name.prefix(nameByteLimit), as: UTF8.self)
+        }
         let session = services.connections[index]
         guard let client = session.client else { return "" }
         let listener = subscribers.client(index)
         let fields: [(String, String)] = [
             ("id", "\(clientID(of: index))"), ("addr", services.connections.address(of: index)),
             ("laddr", localAddress(of: index)), ("fd", "\(index.rawValue)"),
-            ("name", String(decoding: client.name, as: UTF8.self)),
+            ("name", shown(client.name)),
             ("age", "\(now.boot.milliseconds(since: client.connectedAt) / 1000)"),
             ("idle", "\(now.boot.milliseconds(since: client.lastActiveAt) / 1000)"),
             ("flags", flags(of: index)), ("db", "\(session.database.number ?? 0)"),
@@ -478,12 +483,13 @@ extension LoopCore {
                 "cmd",
                 client.lastCommand < 0
                     ? "NULL" : services.executor.table.commands[client.lastCommand].fullName
-            ), ("user", "default"), ("redir", "\(redirection(of: index))"),
+            ), ("user", "\(client.login.user)"), ("redir", "\(redirection(of: index))"),
             ("resp", "\(session.version.rawValue)"),
-            ("lib-name", String(decoding: client.libraryName, as: UTF8.self)),
-            ("lib-ver", String(decoding: client.libraryVersion, as: UTF8.self)),
+            ("lib-name", shown(client.libraryName)),
+            ("lib-ver", shown(client.libraryVersion)),
         ]
         return fields.map { "\($0.0)=\($0.1)" }.joined(separator: " ")
+            + (client.speaksTLS ? " tls=1" : "")
     }
 }
 
@@ -499,6 +505,7 @@ package struct ClientFilter: Sendable {
     var ids: [UInt64]?
     /// `nil` for all.
     var kind: Kind?
+    var user: UserName?
     var address: String?
     var localAddress: String?
     /// Connected for at least this many seconds.

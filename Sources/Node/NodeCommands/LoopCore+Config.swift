@@ -1,6 +1,6 @@
 import Commands
 import Keyspace
-import Primitives
+package import Primitives
 import RESP
 import Topology
 
@@ -49,6 +49,7 @@ extension LoopCore {
     func value(of parameter: Parameter) -> String {
         // As in Redis: the limit that is in force, not the one that was asked for.
         if parameter.name == "maxclients" { return "\(clientLimit)" }
+        if let value = administration.tls.value(ofParameter: parameter.name) { return value }
         if parameter.effect == .works || parameter.effect == .kept,
             let value = services.cluster.directory.parameters[parameter.name]
         {
@@ -96,6 +97,9 @@ extension LoopCore {
         let values: [ParameterValue]
         do throws(CommandError) {
             values = try checkedValues(request)
+            if let disposition = try setOthers(values, of: request, from: index) {
+                return disposition
+            }
         } catch {
             return services.refuse(Requester(index), error)
         }
@@ -105,12 +109,58 @@ extension LoopCore {
             services.endReply(reply)
             return .executed
         }
+        return ask(.parameters(values), for: index)
+    }
+
+    /// Sets what is no parameter in the directory: the password of a user, and this node's TLS.
+    ///
+    /// - Returns: `nil` when the request has none of these.
+    private mutating func setOthers(
+        _ values: [ParameterValue], of request: borrowing Request, from index: SessionIndex
+    ) throws(CommandError) -> Disposition? {
+        if values.contains(where: { $0.name == "requirepass" }) {
+            guard request.count == 4 else { throw failure("requirepass", "it must be set alone") }
+            guard services.cluster.directory.level >= ApplyLevel.users else {
+                throw failure("requirepass", levelText(ApplyLevel.users, for: "users"))
+            }
+            let rule =
+                request[3].isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + request.copy(3)
+            return change(.set(.standard, rules: [Array("resetpass".utf8), rule]), for: index)
+        }
+        let own = values.filter { ParameterTable.find($0.name)?.effect == .ofNode }
+        guard let first = own.first else { return nil }
+        guard own.count == values.count else {
+            throw failure(
+                first.name,
+                "it is of this node, and can't be set together with those of the cluster")
+        }
+        // The client's password may have been removed.
+        guard administration.userKnowledge != .none else { throw .loadingUsers }
+        services.outbox.add(.changeTLS(ticket: awaitChange(for: index), own))
+        return .executedThenWait
+    }
+
+    /// Has the directory changed for a client without pending replies.
+    mutating func ask(_ wish: DirectoryWish, for index: SessionIndex) -> Disposition {
+        services.outbox.post(.changeDirectory(ticket: awaitChange(for: index), wish), to: .home)
+        return .executedThenWait
+    }
+
+    private mutating func awaitChange(for index: SessionIndex) -> UInt64 {
         administration.lastTicket += 1
         administration.changes[administration.lastTicket] = LoopAdministration.ParameterChangeWait(
             ticket: services.connections.reserveReply(for: Requester(index)))
-        services.outbox.post(
-            .changeParameters(ticket: administration.lastTicket, values), to: .home)
-        return .executedThenWait
+        return administration.lastTicket
+    }
+
+    /// The shell uses these settings from now on.
+    package mutating func adopt(_ tls: TLSSettings) { administration.tls = tls }
+
+    /// Completes a ``LoopEffect/changeTLS(ticket:_:)``; `failure` says why nothing was changed.
+    package mutating func tlsChanged(ticket: UInt64, _ name: String, failure reason: String?) {
+        guard let reason else { return parametersChanged(ticket: ticket, epoch: 0, count: nil) }
+        parametersRefused(
+            ticket: ticket, failure(name, "Unable to update TLS configuration: \(reason)").text)
     }
 
     /// The values that a `CONFIG SET` asks for, without those of parameters that can't change.
@@ -191,8 +241,9 @@ extension LoopCore {
         CommandError("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(text)")
     }
 
-    mutating func parametersChanged(ticket: UInt64, epoch: UInt64) {
+    mutating func parametersChanged(ticket: UInt64, epoch: UInt64, count: Int?) {
         administration.changes[ticket]?.epoch = epoch
+        administration.changes[ticket]?.count = count
         answerChanges()
     }
 
@@ -210,7 +261,11 @@ extension LoopCore {
             }
             administration.changes[ticket] = nil
             let reply = services.connections.beginReply(change.ticket)
-            services.connections.writer.ok()
+            if let count = change.count {
+                services.connections.writer.integer(count)
+            } else {
+                services.connections.writer.ok()
+            }
             services.endReply(reply)
         }
     }
@@ -240,6 +295,7 @@ extension LoopCore {
         administration.parameters = LoopParameters(
             idleSeconds: number("timeout"), slowMicroseconds: number("slowlog-log-slower-than"),
             slowLogCount: min(number("slowlog-max-len"), slowLogLimit),
+            accessLogCount: min(number("acllog-max-len"), accessLogLimit),
             latencyMilliseconds: number("latency-monitor-threshold"),
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
             compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")))
@@ -270,3 +326,4 @@ extension LoopCore {
 
 /// Entries that the slow log of a node keeps at most.
 private let slowLogLimit = 100_000
+private let accessLogLimit = 10_000

@@ -28,6 +28,7 @@ extension LoopCore {
         case .pubsub: return takeCensus(request, row: row, for: requester, now: now)
         case .monitor: return run(.monitor(loop: services.settings.loopIndex), for: index, now: now)
         case .config: return config(request, from: index, now: now)
+        case .acl: return acl(request, row: row, from: index, now: now)
         case .scripts: return scripts(request, row: row, for: requester, now: now)
         case .slowlog: return slowlog(request, from: index, now: now)
         case .latency: return latency(request, from: index, now: now)
@@ -62,8 +63,8 @@ extension LoopCore {
         _ command: SessionCommand, _ request: borrowing Request, _ index: SessionIndex, now: Moment
     ) throws(CommandError) {
         switch command {
-        case .hello: try hello(request, index)
-        case .auth: try authenticate(request, index)
+        case .hello: try hello(request, index, now: now)
+        case .auth: try authenticate(request, index, now: now)
         case .ping: try ping(request, index)
         case .echo: services.connections.writer.bulk(request[1])
         case .quit: services.connections.writer.ok()
@@ -86,7 +87,7 @@ extension LoopCore {
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
-            .pubsub, .monitor, .memory:
+            .pubsub, .monitor, .memory, .acl:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }
@@ -107,11 +108,11 @@ extension LoopCore {
     }
 
     private mutating func hello(
-        _ request: borrowing Request, _ index: SessionIndex
+        _ request: borrowing Request, _ index: SessionIndex, now: Moment
     ) throws(CommandError) {
         var version = services.connections[index].version
         var name: [UInt8]?
-        var isAuthenticated = services.connections[index].isAuthenticated
+        var given: Login?
         if request.count > 1 {
             guard let number = integer(request[1]) else {
                 throw CommandError("ERR Protocol version is not an integer or out of range")
@@ -125,8 +126,9 @@ extension LoopCore {
         while position < request.count {
             let option = text(request[position]).uppercased()
             if option == "AUTH", position + 2 < request.count {
-                try check(user: request[position + 1], password: request[position + 2])
-                isAuthenticated = true
+                given = try login(
+                    as: request.copy(position + 1), password: request.copy(position + 2), index,
+                    now: now)
                 position += 3
             } else if option == "SETNAME", position + 1 < request.count {
                 name = try clientName(request[position + 1])
@@ -136,12 +138,12 @@ extension LoopCore {
                     "ERR Syntax error in HELLO option '\(text(request[position]))'")
             }
         }
-        guard isAuthenticated else {
+        guard given != nil || services.connections[index].isAuthenticated else {
             throw CommandError(
                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
             )
         }
-        services.connections[index].isAuthenticated = true
+        if let given { enter(given, index) }
         services.connections[index].version = version
         if let name { services.connections[index].changeClient { $0.name = name } }
         services.connections.writer.version = version
@@ -163,46 +165,6 @@ extension LoopCore {
         services.connections.writer.array(0)
     }
 
-    private mutating func authenticate(
-        _ request: borrowing Request, _ index: SessionIndex
-    ) throws(CommandError) {
-        switch request.count {
-        case 2:
-            guard services.settings.password != nil else {
-                throw CommandError(
-                    "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
-                )
-            }
-            try check(user: [UInt8]("default".utf8).span, password: request[1])
-        case 3: try check(user: request[1], password: request[2])
-        default: throw .syntax
-        }
-        services.connections[index].isAuthenticated = true
-        services.connections.writer.ok()
-    }
-
-    private func check(
-        user: Span<UInt8>, password: Span<UInt8>
-    ) throws(CommandError) {
-        let isRight =
-            services.settings.password.map { isEqualInConstantTime($0.span, password) } ?? true
-        guard text(user) == "default", isRight else {
-            throw CommandError(
-                "WRONGPASS invalid username-password pair or user is disabled.")
-        }
-    }
-
-    /// Takes the same time wherever the two differ. A byte-order mark before either doesn't count: a client may have read it from
-    /// the same file.
-    private func isEqualInConstantTime(_ left: Span<UInt8>, _ right: Span<UInt8>) -> Bool {
-        let left = left.extracting(ByteOrderMark.byteCount(in: left)...)
-        let right = right.extracting(ByteOrderMark.byteCount(in: right)...)
-        guard left.count == right.count else { return false }
-        var difference: UInt8 = 0
-        for position in 0..<left.count { difference |= left[position] ^ right[position] }
-        return difference == 0
-    }
-
     private mutating func reset(_ index: SessionIndex) {
         services.connections[index].version = .two
         services.connections[index].touchesKeys = true
@@ -213,7 +175,7 @@ extension LoopCore {
         services.connections[index].transaction = Transaction()
         services.connections[index].muting.turnOn(
             next: services.connections[index].replies.next)
-        services.connections[index].isAuthenticated = services.settings.password == nil
+        logOut(index)
         services.connections.writer.version = .two
         services.connections.writer.simple("RESET")
     }

@@ -374,12 +374,18 @@ extension LoopCore {
         services.connections.writer.bulk(directory.name)
         services.connections.writer.bulk("\(directory.clusterID)")
         services.connections.writer.integer(services.settings.limits.writeByteCount)
-        services.connections.writer.array(directory.parameters.count * 2 + 2)
+        services.connections.writer.array(
+            (directory.parameters.count + directory.users.count) * 2 + 2)
         services.connections.writer.bulk(DatabaseID.kindSetting)
         services.connections.writer.bulk(directory.plainDatabaseZero.kindName)
         for (name, value) in directory.parameters {
             services.connections.writer.bulk(name)
             services.connections.writer.bulk(value)
+        }
+        for (name, record) in directory.users {
+            let words = [name.bytes] + User(decoding: record.rules).words
+            services.connections.writer.bulk(BackupCommands.userParameter)
+            services.connections.writer.bulk([UInt8](sizedWords: words).hexadecimalDigits)
         }
     }
 

@@ -98,6 +98,8 @@ extension LoopCore {
             let memory = MemoryReport(report, host: services.settings.host)
             services.connections.writer.verbatim(memory.findingsText(by: replicas.memory.rules))
         case (.slowLog(let count), .slowEntries(let entries)): write(entries, count: count)
+        case (.accessLog(let count, let now), .denials(let log)):
+            log.write(newest: count, now: now, into: &services.connections.writer)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
         case (.histograms(let names), .calls(let calls)): writeHistograms(calls, of: names)
         case (.census(let census), .subscriptions(let counts)):
@@ -114,7 +116,7 @@ extension LoopCore {
             let lines = clients.sorted { $0.id < $1.id }.map { $0.text + "\n" }
             services.connections.writer.verbatim(lines.joined())
         case (_, .report), (_, .slowEntries), (_, .latency), (_, .calls), (_, .subscriptions),
-            (_, .client):
+            (_, .client), (_, .denials):
             preconditionFailure("\(query) was answered \(result)")
         }
     }
@@ -282,6 +284,7 @@ extension LoopCore {
         report.inputBytesPerSecond = administration.rates.inputBytesPerSecond
         report.outputBytesPerSecond = administration.rates.outputBytesPerSecond
         report.clientLimit = clientLimit
+        report.denialCounts = services.executor.denialCounts
         report.usage = administration.processUsage
         if withCalls { report.calls = services.executor.calls }
         for index in services.connections.indices where services.connections[index].isOpen {
@@ -322,6 +325,7 @@ extension LoopCore {
         let input = services.connections[index].input.count
         let unsent = services.connections[index].unsentByteCount
         report.clientCount += 1
+        if services.connections[index].client?.speaksTLS == true { report.tlsClientCount += 1 }
         if isBlocked(index) { report.blockedClientCount += 1 }
         report.clientByteCount += input + services.connections[index].output.count
         report.largestInputByteCount = max(report.largestInputByteCount, input)

@@ -8,13 +8,21 @@ import RESP
 extension LoopCore {
     // MARK: Requests
 
-    /// Does a request while clients are paused, or some listen. Otherwise none of this costs anything.
+    /// Does a request while clients are paused, or some listen, or some users may not do everything. Otherwise none of this costs anything.
     @inline(never)
     mutating func screen(
         _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
         slot hint: SlotID?, row: inout Int, now: Moment
     ) -> Disposition {
         let (index, found) = (requester.session, row)
+        if services.connections[index].hasSocket, awaitsUsers(now: now) {
+            return .wait(.leader(.directory))
+        }
+        if let rights = services.connections[index].rights,
+            let error = refusal(of: request, row: found, by: rights, index, now: now)
+        {
+            return services.refuse(requester, error)
+        }
         if services.connections.pause.kind != nil,
             let pause = pause(holding: kind, from: index, now: now)
         {
@@ -22,7 +30,9 @@ extension LoopCore {
         }
         guard subscribers.listens(index) || subscribers.monitors.areThere,
             services.connections[index].hasSocket
-        else { return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now) }
+        else {
+            return dispatchAllowed(request, kind, for: requester, slot: hint, row: &row, now: now)
+        }
         if let error = refusal(ofListener: index, found, kind) {
             return services.refuse(requester, error)
         }
@@ -30,7 +40,8 @@ extension LoopCore {
             return disposition
         }
         let database = services.connections[index].database.number ?? 0
-        let disposition = dispatch(request, kind, for: requester, slot: hint, row: &row, now: now)
+        let disposition = dispatchAllowed(
+            request, kind, for: requester, slot: hint, row: &row, now: now)
         if case .wait = disposition { return disposition }
         if subscribers.isTracked(index) { noteTracked(found, kind, of: index) }
         if case .refused = disposition { return disposition }

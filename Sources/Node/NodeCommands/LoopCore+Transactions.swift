@@ -231,6 +231,9 @@ extension LoopCore {
         if !services.connections[index].transaction.isMade {
             let replies = answerNodeCommands(of: index, now: now)
             services.connections[index].transaction.makeRequest(replies: replies)
+            if let error = review(transactionOf: index, now: now) {
+                return services.refuse(requester, error)
+            }
         }
         let made = services.connections[index].transaction.takeRequest()
         var frame = RequestFrame()
@@ -257,6 +260,26 @@ extension LoopCore {
         return disposition
     }
 
+    /// Has the request that was made go by the client's rights.
+    ///
+    /// - Returns: Why nothing of it may be done.
+    private mutating func review(transactionOf index: SessionIndex, now: Moment) -> CommandError? {
+        guard let rights = services.connections[index].rights else { return nil }
+        let made = services.connections[index].transaction.takeRequest()
+        var frame = RequestFrame()
+        guard services.executor.parseKept(made.span, into: &frame) != nil else {
+            preconditionFailure("a transaction that was made can't be read")
+        }
+        do throws(CommandError) {
+            let request = try reviewed(
+                Request(bytes: made.span, frame: frame), by: rights, index, now: now)
+            services.connections[index].transaction.putBack(request)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
     /// The replies to the queued commands that no shard does.
     private mutating func answerNodeCommands(of index: SessionIndex, now: Moment) -> [[UInt8]] {
         services.connections[index].transaction.nodeCommands.map { $0.request }.map { bytes in
@@ -266,7 +289,13 @@ extension LoopCore {
             else { preconditionFailure("a command that was queued can't be read") }
             services.connections.writer.begin(version: services.connections[index].version)
             do throws(CommandError) {
-                try answer(command, Request(bytes: bytes.span, frame: frame), index, now: now)
+                let request = Request(bytes: bytes.span, frame: frame)
+                if let rights = services.connections[index].rights,
+                    let denial = deny(request, row: row, by: rights, index, now: now)
+                {
+                    throw denial.lateError(for: request)
+                }
+                try answer(command, request, index, now: now)
             } catch {
                 services.connections.writer.error(error.text)
             }

@@ -11,6 +11,9 @@ package struct LoopReport: Sendable {
     var inputBytesPerSecond = 0
     var outputBytesPerSecond = 0
     var clientCount = 0
+    var tlsClientCount = 0
+    /// See ``CommandExecutor/denialCounts``.
+    var denialCounts = AccessLog.Reason.allCases.map { _ in 0 }
     /// The limit of the whole node; every loop reports the same.
     var clientLimit = 0
     var blockedClientCount = 0
@@ -152,6 +155,9 @@ package struct LoopReport: Sendable {
         statistics.leadershipsLost += other.statistics.leadershipsLost
         statistics.proposalsLost += other.statistics.proposalsLost
         statistics.refusals += other.statistics.refusals
+        statistics.tlsFailures += other.statistics.tlsFailures
+        tlsClientCount += other.tlsClientCount
+        denialCounts = zip(denialCounts, other.denialCounts).map(+)
         for (code, count) in other.errors { errors[code, default: 0] += count }
         if let part = other.calls { calls == nil ? (calls = part) : calls?.add(part) }
         commitLatency.add(other.commitLatency)

@@ -108,6 +108,7 @@ package enum MetricsText {
     private static func addClients(_ report: LoopReport, to page: inout MetricsPage) {
         let statistics = report.statistics
         page.gauge("clients", report.clientCount, "Connections of clients.")
+        page.gauge("tls_clients", report.tlsClientCount, "Of these, those with TLS.")
         page.gauge("max_clients", report.clientLimit, "How many there may be.")
         page.gauge("blocked_clients", report.blockedClientCount, "Of these, those that wait.")
         page.gauge("subscribers", report.listeners.subscribers, "Clients that listen to channels.")
@@ -121,6 +122,16 @@ package enum MetricsText {
         page.counter(
             "connections_rejected_total", statistics.refusedConnections,
             "Connections refused because there were too many clients.")
+        page.counter(
+            "tls_failures_total", statistics.tlsFailures,
+            "Connections of clients that have ended because of TLS, or because they had none.")
+        page.metric(
+            "denials_total", "counter", "Logins and requests that were denied, as in ACL LOG."
+        ) {
+            for (reason, count) in zip(AccessLog.Reason.allCases, report.denialCounts) {
+                $0.sample(UInt64(count), [("reason", reason.rawValue)])
+            }
+        }
         page.counter("requests_total", statistics.commands, "Requests taken from clients.")
         page.counter("received_bytes_total", statistics.inputByteCount, "Bytes from clients.")
         page.counter("sent_bytes_total", statistics.outputByteCount, "Bytes to clients.")

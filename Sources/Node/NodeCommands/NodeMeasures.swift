@@ -8,6 +8,8 @@ package struct NodeMeasures: Sendable {
     package var process: ProcessMeasures
     /// `nil` until the folder was measured, and while its disk hangs from the start.
     package var folder: FolderMeasures?
+    /// See ``Credentials/certificateDayCount(now:)``.
+    package var certificateDayCount: Int?
 
     package init(
         name: String, isReady: Bool, peers: [(state: ClusterStatus.Health, count: Int)],
@@ -77,6 +79,11 @@ extension MetricsText {
                 "What is free on the disk of the data folder.")
             page.gauge(
                 "disk_size_bytes", folder.diskByteCount, "The size of the disk of the data folder.")
+        }
+        if let days = node.certificateDayCount {
+            page.gauge(
+                "tls_certificate_days", days,
+                "Whole days until the node's certificate expires; 0 from its last day on.")
         }
         add(node.process, to: &page)
     }

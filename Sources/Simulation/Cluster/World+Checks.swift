@@ -209,7 +209,8 @@ extension World {
             .changeDirectoryMembers, .transferLeadership,
             .leaderHints, .absentNodes, .cluster, .standing, .continueApplying,
             .continueInBackground, .relayed,
-            .changeParameters, .parametersChanged, .parametersRefused, .formerPeers,
+            .changeDirectory, .usersAreCurrent, .parametersChanged, .parametersRefused,
+            .formerPeers,
             .formerDirectory, .condition,
             .activity:
             break

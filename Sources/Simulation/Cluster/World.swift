@@ -340,7 +340,7 @@ final class World {
         case .pauseClient(let id): setPaused(true, life, loop, id)
         case .resumeClient(let id): setPaused(false, life, loop, id)
         case .frame(let node, let frame, let kind): send(frame, to: node, kind, life, loop)
-        case .releaseFreeMemory: break
+        case .releaseFreeMemory, .changeTLS: break
         case .tellWhenSent(let node):
             schedule(.linkIsFree(life, loop: loop, to: node), after: .microseconds(50))
         case .disk(let request): submit(DiskOperation(request), life, disk: loop)

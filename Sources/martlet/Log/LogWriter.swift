@@ -1,7 +1,6 @@
 import EventLoop
 import Glibc
 import Primitives
-import Synchronization
 
 /// Writes lines to a file or to standard error, on a thread of its own, so that a slow disk or a full pipe
 /// delays nothing else. Lines for which there is no room are dropped and counted.
@@ -34,9 +33,7 @@ final class LogWriter: @unchecked Sendable {
                 throw CommandFailure(.folder, "log.file \(path) can't be opened: \(reason)")
             }
         }
-        // Its first use, which a signal must not interrupt.
-        hasHungUp.store(false, ordering: .relaxed)
-        signal(SIGHUP) { _ in hasHungUp.store(true, ordering: .relaxed) }
+        Hangup.watch()
         do throws(SystemError) {
             _ = try WorkerThread(name: "log") { [self] in run() }
         } catch {
@@ -64,6 +61,7 @@ final class LogWriter: @unchecked Sendable {
     }
 
     private func run() {
+        var hangup = Hangup()
         while true {
             let (bytes, dropped) = lock.withLock {
                 isWriting = false
@@ -73,7 +71,7 @@ final class LogWriter: @unchecked Sendable {
                 defer { (waiting, droppedCount) = ([], 0) }
                 return (waiting, droppedCount)
             }
-            if hasHungUp.exchange(false, ordering: .relaxed) { reopen() }
+            if hangup.hasCome() { reopen() }
             put(bytes)
             if dropped > 0 { put(Array("(\(dropped) lines of the log were dropped)\n".utf8)) }
         }
@@ -105,6 +103,3 @@ final class LogWriter: @unchecked Sendable {
         unsafe Glibc.open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
     }
 }
-
-/// Whether SIGHUP has come since the log was opened: the next line opens it again.
-private let hasHungUp = Atomic<Bool>(false)

@@ -5,7 +5,7 @@ import Runtime
 import Settings
 
 extension NodeConfiguration {
-    /// The runtime's configuration, from the settings.
+    /// The runtime's configuration, from the settings; without the credentials.
     init(_ settings: NodeSettings, log: @escaping @Sendable (LogLevel, String) -> Void) {
         self.init(
             dataDirectory: settings.dataDirectory, peerListen: settings.peerListen,
@@ -17,7 +17,6 @@ extension NodeConfiguration {
             clusterName: settings.clusterName, log: log)
         plainListen = settings.plainListen
         if settings.isPlainDatabaseZeroSharded { plainDatabaseZero = .sharded }
-        secret = settings.secret.map { Array($0.utf8) }
         seeds = settings.seeds
         shardCount = settings.shardCount
         replicaCount = settings.replicaCount
@@ -41,6 +40,7 @@ extension NodeConfiguration {
         stateCheckMilliseconds = settings.stateCheckMilliseconds
         allowsDebug = settings.allowsDebug
         password = settings.password.map { Array($0.utf8) }
+        unlocksDefaultUser = settings.unlocksDefaultUser
         serverVersion = Martlet.version
     }
 }

@@ -7,6 +7,7 @@ import Synchronization
 /// Asks a running node's home core, on its own thread, for the admin listener.
 struct RuntimeStatusSource: StatusSource {
     let runtime: NodeRuntime
+    let credentials: CredentialWatch
     let folder: FolderMeter
     let tasks: TaskThread
     /// When the process started.
@@ -50,12 +51,15 @@ struct RuntimeStatusSource: StatusSource {
         guard let process = ProcessMeasures.current(startMilliseconds: startedAt.wallMilliseconds)
         else { throw NoAnswer() }
         let states: [ClusterStatus.Health] = [.alive, .suspect, .dead, .left, .unknown]
-        let node = NodeMeasures(
+        var node = NodeMeasures(
             name: status.nodes.first { $0.isSelf }?.addresses.name ?? "",
             isReady: StatusReport(status).missing.isEmpty,
             peers: states.map { state in
                 (state, status.nodes.count { !$0.isSelf && $0.health == state })
             }, process: process, folder: folder.latest())
+        var own = Credentials()
+        own.certificateEnd = credentials.current.context?.validity?.end
+        node.certificateDayCount = own.certificateDayCount(now: SystemClock.now())
         return MetricsText.page(reports, node, version: Martlet.version)
     }
 

@@ -46,22 +46,40 @@ struct ServeCommand: ParsableCommand {
 
     func run() throws {
         try reportingFailures {
-            let loaded: NodeSettings
-            do throws(SettingsError) {
-                let flags = insecure ? settings + ["--security.insecure=true"] : settings
-                loaded = try NodeSettings.load(
-                    file: config, environment: Array(ProcessInfo.processInfo.environment),
-                    flags: flags)
-            } catch {
-                throw CommandFailure(.settings, error.description)
+            let flags = insecure ? settings + ["--security.insecure=true"] : settings
+            let load: @Sendable () -> Result<NodeSettings, SettingsError> = { [config] in
+                Result { () throws(SettingsError) in
+                    try NodeSettings.load(
+                        file: config, environment: Array(ProcessInfo.processInfo.environment),
+                        flags: flags)
+                }
             }
-            guard !check else { return Console.print("the settings are valid") }
+            let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
+            guard !check else {
+                if let text = try watchCredentials(of: loaded, log: { _, _ in }).invalidity {
+                    throw CommandFailure(.settings, text)
+                }
+                return Console.print("the settings are valid")
+            }
             let writer = try LogWriter(path: loaded.logFile)
             defer { writer.flush() }
+            let isRepeatable = ![config, loaded.secretPath].contains {
+                $0.map(CredentialWatch.isStream) == true
+            }
             try NodeServer(
                 settings: loaded, writer: writer, foundsAlone: !service || loaded.isStandalone
-            ).run()
+            ).run { isRepeatable ? load() : nil }
         }
+    }
+}
+
+private func watchCredentials(of settings: NodeSettings, log: @escaping CredentialWatch.Log) throws
+    -> CredentialWatch
+{
+    do {
+        return try CredentialWatch(settings, log: log)
+    } catch {
+        throw CommandFailure(.settings, error.description)
     }
 }
 
@@ -83,20 +101,24 @@ private struct NodeServer {
         }
     }
 
-    func run() throws {
+    func run(reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?) throws {
+        let log: CredentialWatch.Log = { [logger] level, text in
+            logger.log(level: Logger.Level(level), "\(text)")
+        }
+        let credentials = try watchCredentials(of: settings, log: log)
         logger.info(
             "martlet \(Martlet.version) starts in \(settings.dataDirectory), pid \(getpid())")
         let runtime: NodeRuntime
         do {
-            var configuration = NodeConfiguration(settings) { [logger] level, text in
-                logger.log(level: Logger.Level(level), "\(text)")
-            }
+            var configuration = NodeConfiguration(settings, log: log)
+            configuration.credentials = credentials.current
+            configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.foundsAlone = foundsAlone
             runtime = try NodeRuntime.start(configuration)
         } catch {
             throw failure(ProcessStatus(error), error.description)
         }
-        let servers = try startServers(of: runtime)
+        let servers = try startServers(of: runtime, credentials, reload: reload)
         let label = runtime.nodeID.label(named: settings.nodeName)
         logger.info(
             "node \(label) starts: peer \(runtime.listeners.peer), admin \(settings.adminListen)")
@@ -142,12 +164,14 @@ private struct NodeServer {
 
     /// Opens the listeners for operators and monitoring; a node without them would look dead, so it ends.
     private func startServers(
-        of runtime: NodeRuntime
+        of runtime: NodeRuntime, _ credentials: CredentialWatch,
+        reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
     ) throws -> (all: [AdminServer], source: RuntimeStatusSource) {
         var servers: [AdminServer] = []
         do {
+            try credentials.start(for: runtime, reload: reload)
             let source = RuntimeStatusSource(
-                runtime: runtime,
+                runtime: runtime, credentials: credentials,
                 folder: try FolderMeter(path: settings.dataDirectory) { runtime.measured($0) },
                 tasks: try TaskThread(),
                 startedAt: startedAt)
@@ -173,7 +197,8 @@ private struct NodeServer {
         ])
         do {
             return try AdminServer(
-                address: address, names: names, source: source, purpose: purpose, on: source.tasks
+                address: address, names: names, source: source, purpose: purpose, on: source.tasks,
+                credentials: { source.credentials.current }
             ) { [logger] in logger.warning("\($0)") }
         } catch {
             let reason = (error as? SystemError)?.reason ?? "\(error)"

@@ -30,7 +30,12 @@ extension StatusReport {
                     }, level: node.level.map { Int($0) },
                     zone: node.labels.zone.isEmpty ? nil : node.labels.zone,
                     weight: node.labels.weight == 1 ? nil : node.labels.weight,
-                    lostIn: node.secondsUntilLost, obstacle: node.obstacle)
+                    lostIn: node.secondsUntilLost, obstacle: node.obstacle,
+                    secrets: node.activity?.credentials?.secretMarks.map {
+                        hexadecimal(UInt64($0), digitCount: 4)
+                    },
+                    tls: node.activity?.credentials?.tlsMode.rawValue,
+                    certificateUntil: node.activity?.credentials?.certificateEnd)
             },
             directory: status.directory.map(Shard.init), shards: status.shards.map(Shard.init),
             quarantined: status.quarantines.isEmpty

@@ -1,10 +1,12 @@
 import Dispatch
+import EventLoop
 import FoundationEssentials
 import Primitives
 
 /// Asks a node's admin listener.
 struct AdminClient: Sendable {
     let address: Address
+    var tls: TLSClient?
     var timeoutSeconds: Double = 5
 
     /// `GET path`, or `POST path` with a body.
@@ -31,7 +33,9 @@ struct AdminClient: Sendable {
             head += "Content-Type: application/json\r\nContent-Length: \(body.count)\r\n"
         }
         head += "Connection: close\r\n\r\n"
-        let answer = Data(try socket.exchange(Array(head.utf8) + (body ?? Data())))
+        let session = tls.map { TLSSession(connecting: $0, to: address.host) }
+        let answer = Data(
+            try socket.exchange(Array(head.utf8) + (body ?? Data()), through: session))
         guard let parsed = Self.parse(answer) else {
             throw CommandFailure(
                 .unavailable, "\(address) doesn't answer as an admin listener of Martlet does")

@@ -4,6 +4,7 @@ import HTTP
 import Node
 import Primitives
 import Runtime
+import Settings
 
 /// One connection of the admin listener, which takes one request and is closed after the answer.
 private final class AdminConnection {
@@ -36,6 +37,7 @@ final class AdminConnections {
     private let loop: Loop
     private let routes: AdminRoutes
     private let tasks: TaskThread?
+    private let credentials: () -> NodeCredentials
     private let log: @Sendable (String) -> Void
     private var failures = FailureLog()
     private var listener: TCPListener?
@@ -47,11 +49,13 @@ final class AdminConnections {
 
     init(
         loop: Loop, routes: AdminRoutes, tasks: TaskThread?,
+        credentials: @escaping () -> NodeCredentials,
         log: @escaping @Sendable (String) -> Void
     ) {
         self.loop = loop
         self.routes = routes
         self.tasks = tasks
+        self.credentials = credentials
         self.log = log
     }
 
@@ -77,12 +81,33 @@ final class AdminConnections {
             number: lastNumber, socket: socket, timer: LoopTimer(loop: loop))
         connections.append(connection)
         socket.onReceive = { [unowned self] _, bytes in receive(bytes, on: connection) }
-        socket.onWritable = { [unowned self] _ in flush(connection) }
-        socket.onEnd = { [unowned self] _, _ in end(connection) }
+
+        let host = socket.remoteAddress?.host ?? "an unknown address"
+        socket.onEnd = { [unowned self] _, error in
+            if let failure = error?.tlsFailure {
+                say("\(listenerName), a client at \(host)", "TLS: \(failure)")
+            }
+            end(connection)
+        }
+        socket.offerTLS { [unowned self] in offer(to: host) }
         connection.timer.start(milliseconds: AdminLimits.requestMilliseconds) { [unowned self] in
             expire(connection)
         }
         socket.resume()
+    }
+
+    /// Probes and the tools on this machine need no TLS.
+    private func offer(to host: String) -> TLSOffer {
+        let credentials = credentials()
+        guard credentials.tls.mode == .required, routes.purpose == .admin,
+            HostKind(host) != .loopback
+        else {
+            return TLSOffer(credentials.context)
+        }
+        let outcome = AdminOutcome(
+            error: "from other machines this listener takes only connections with TLS: use --tls")
+        let answer = AdminRoutes.json(outcome, .forbidden).encode(hasBody: true)
+        return TLSOffer(credentials.context, refusal: String(decoding: answer, as: UTF8.self))
     }
 
     private func makeRoom() {
@@ -168,6 +193,7 @@ final class AdminConnections {
 
     private func send(_ response: HTTPResponse, to connection: AdminConnection) {
         connection.unsent = response.encode(hasBody: connection.reader.request.method != "HEAD")
+        connection.socket.onWritable = { [unowned self] _ in flush(connection) }
         flush(connection)
     }
 

@@ -1,5 +1,6 @@
 import EventLoop
 import Primitives
+import Runtime
 
 /// The `admin` listener: the console, and what ``AdminRoutes`` has; or the `metrics` listener, with less.
 ///
@@ -20,17 +21,19 @@ final class AdminServer: Sendable {
     ///   - source: Who answers.
     ///   - purpose: Which of the two listeners it is.
     ///   - tasks: What asks the node; `nil`: Swift's usual threads.
+    ///   - credentials: Those of the moment, for TLS.
     ///   - log: Told of refused requests, at most a few times a minute.
     /// - Throws: `SystemError` when it can't listen there.
     init(
         address: Address, names: ListenerNames, source: some StatusSource,
         purpose: AdminRoutes.Purpose = .admin, on tasks: TaskThread? = nil,
+        credentials: @escaping @Sendable () -> NodeCredentials = { NodeCredentials() },
         log: @escaping @Sendable (String) -> Void
     ) throws {
         let routes = AdminRoutes(source: source, names: names, purpose: purpose)
         let opened = Opened()
         thread = try WorkerThread(name: purpose.rawValue) {
-            Self.serve(address, routes, tasks, log, opened)
+            Self.serve(address, routes, tasks, credentials, log, opened)
         }
         do {
             (self.address, loop) = try opened.wait()
@@ -48,11 +51,13 @@ final class AdminServer: Sendable {
 
     private static func serve(
         _ address: Address, _ routes: AdminRoutes, _ tasks: TaskThread?,
+        _ credentials: @escaping @Sendable () -> NodeCredentials,
         _ log: @escaping @Sendable (String) -> Void, _ opened: Opened
     ) {
         do {
             let loop = try Loop()
-            let connections = AdminConnections(loop: loop, routes: routes, tasks: tasks, log: log)
+            let connections = AdminConnections(
+                loop: loop, routes: routes, tasks: tasks, credentials: credentials, log: log)
             defer { withExtendedLifetime(connections) { loop.close() } }
             opened.end(with: .success((try connections.listen(on: address), loop.handle)))
             loop.run()

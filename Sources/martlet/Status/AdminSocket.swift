@@ -1,3 +1,4 @@
+import EventLoop
 import Glibc
 import Primitives
 
@@ -78,27 +79,51 @@ struct AdminSocket: ~Copyable {
     /// Sends `request` and reads until the other end closes the connection.
     ///
     /// - Throws: ``CommandFailure`` with the reason.
-    func exchange(_ request: [UInt8]) throws -> [UInt8] {
+    func exchange(_ request: [UInt8], through session: TLSSession?) throws -> [UInt8] {
+        var answer: [UInt8] = []
+        guard let session else {
+            try send(request)
+            while let bytes = try receive() { answer += bytes }
+            return answer
+        }
+        var (next, hasAsked): ([UInt8]?, Bool) = ([], false)
+        while let bytes = next {
+            do throws(TLSFailure) {
+                try session.receive(bytes.span, into: &answer)
+                if session.isEstablished, !hasAsked { try session.send(request.span) }
+                hasAsked = session.isEstablished
+            } catch {
+                try? send(session.output)
+                throw CommandFailure(.unavailable, "\(name) can't be reached: TLS: \(error)")
+            }
+            try send(session.output)
+            session.output = []
+            next = session.isAtEnd ? nil : try receive()
+        }
+        return answer
+    }
+
+    private func send(_ bytes: [UInt8]) throws {
         var sent = 0
-        while sent < request.count {
-            let count = unsafe request.withUnsafeBytes { bytes in
-                unsafe send(
-                    descriptor, bytes.baseAddress?.advanced(by: sent), request.count - sent,
+        while sent < bytes.count {
+            let count = unsafe bytes.withUnsafeBytes { bytes in
+                unsafe Glibc.send(
+                    descriptor, bytes.baseAddress?.advanced(by: sent), bytes.count - sent,
                     Int32(MSG_NOSIGNAL))
             }
             guard count >= 0 else { throw failure() }
             sent += count
         }
-        var answer: [UInt8] = []
+    }
+
+    /// `nil` at the end.
+    private func receive() throws -> [UInt8]? {
         var buffer = [UInt8](repeating: 0, count: 65536)
-        while true {
-            let count = unsafe buffer.withUnsafeMutableBytes { bytes in
-                unsafe recv(descriptor, bytes.baseAddress, bytes.count, 0)
-            }
-            guard count >= 0 else { throw failure() }
-            guard count > 0 else { return answer }
-            answer += buffer[..<count]
+        let count = unsafe buffer.withUnsafeMutableBytes { bytes in
+            unsafe recv(descriptor, bytes.baseAddress, bytes.count, 0)
         }
+        guard count >= 0 else { throw failure() }
+        return count > 0 ? Array(buffer[..<count]) : nil
     }
 
     private func failure() -> CommandFailure {

@@ -21,8 +21,7 @@ struct ClusterStatusCommand: ParsableCommand {
         abstract: "Show nodes, health, shards, leaders, terms, replication lag and slots.",
         discussion: ProcessStatus.help)
 
-    @Option(help: ArgumentHelp("A node's admin listener.", valueName: "host:port"))
-    var connect = "127.0.0.1:7080"
+    @OptionGroup var admin: AdminOptions
 
     @Flag(help: "Show it again every second, until Ctrl-C.")
     var watch = false
@@ -32,10 +31,7 @@ struct ClusterStatusCommand: ParsableCommand {
 
     func run() throws {
         try reportingFailures {
-            guard let address = Address(connect) else {
-                throw CommandFailure(.usage, "--connect \(connect): expected host:port")
-            }
-            let client = AdminClient(address: address)
+            let client = try admin.client()
             repeat {
                 do {
                     let report = try waitFor { try await client.report() }

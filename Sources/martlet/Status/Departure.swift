@@ -23,10 +23,7 @@ struct Departure {
     private static let leastDigitCount = 6
 
     init(of name: String, _ options: DepartureOptions) throws {
-        guard let address = Address(options.connect) else {
-            throw CommandFailure(.usage, "--connect \(options.connect): expected host:port")
-        }
-        let client = AdminClient(address: address)
+        let client = try options.admin.client()
         self.options = options
         self.client = client
         report = try waitFor { try await client.report() }
@@ -129,7 +126,7 @@ struct Departure {
             let own = report.nodes.first { $0.id == node }?.admin
             let others = report.nodes.filter { $0.isAlive && $0.admin != own }
             for address in others.compactMap({ Address($0.admin) }) where report.node == node {
-                let other = AdminClient(address: address, timeoutSeconds: 2)
+                let other = AdminClient(address: address, tls: client.tls, timeoutSeconds: 2)
                 guard let next = try? waitFor({ try await other.report() }),
                     next.cluster.id == clusterID
                 else { continue }

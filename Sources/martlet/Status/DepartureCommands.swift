@@ -83,8 +83,7 @@ struct ClusterForgetCommand: ParsableCommand {
 }
 
 struct DepartureOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("A node's admin listener.", valueName: "host:port"))
-    var connect = "127.0.0.1:7080"
+    @OptionGroup var admin: AdminOptions
 
     @Flag(help: "End once the cluster has agreed, and don't wait until it is done.")
     var detach = false

@@ -14,25 +14,23 @@ struct HealthCommand: ParsableCommand {
             \(ProcessStatus.help)
             """)
 
-    @Option(help: ArgumentHelp("The node's admin listener.", valueName: "host:port"))
-    var connect = "127.0.0.1:7080"
+    @OptionGroup var admin: AdminOptions
 
     @Flag(help: "Only ask whether the process answers.")
     var live = false
 
     func run() throws {
         try reportingFailures {
-            guard let address = Address(connect) else {
-                throw CommandFailure(.usage, "--connect \(connect): expected host:port")
-            }
+            let client = try admin.client()
             let path = live ? "/livez" : "/readyz"
-            let (status, body) = try waitFor { try await AdminClient(address: address).get(path) }
+            let (status, body) = try waitFor { try await client.get(path) }
             guard status != 200 else { return }
             let readiness = try? JSONDecoder().decode(Readiness.self, from: body)
             throw CommandFailure(
                 .unavailable,
                 readiness.map { "not ready: " + $0.missing.joined(separator: "; ") }
-                    ?? "\(address) answered \(path) with status \(status)")
+                    ?? (try? JSONDecoder().decode(AdminOutcome.self, from: body))?.error
+                    ?? "\(client.address) answered \(path) with status \(status)")
         }
     }
 }

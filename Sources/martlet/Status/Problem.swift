@@ -273,6 +273,13 @@ extension StatusReport {
                 return Problem(
                     severity: isRefusing ? .critical : .warning, what: text, advice: memoryAdvice)
             }
+            if text.hasPrefix("the TLS certificate of node ") {
+                return Problem(
+                    severity: text.hasSuffix(" has expired") ? .critical : .warning, what: text,
+                    advice:
+                        "Put a new one into its tls.cert-file and tls.key-file: it is used within seconds."
+                )
+            }
             if text.firstRange(of: " contradict each other") != nil {
                 return Problem(severity: .critical, what: text)
             }

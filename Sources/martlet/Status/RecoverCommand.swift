@@ -17,8 +17,7 @@ struct ClusterRecoverCommand: ParsableCommand {
 
             """ + ProcessStatus.help)
 
-    @Option(help: ArgumentHelp("A node's admin listener.", valueName: "host:port"))
-    var connect = "127.0.0.1:7080"
+    @OptionGroup var admin: AdminOptions
 
     @Flag(help: "Don't ask.")
     var yes = false
@@ -29,15 +28,13 @@ struct ClusterRecoverCommand: ParsableCommand {
 
     func run() throws {
         try reportingFailures {
-            guard let address = Address(connect) else {
-                throw CommandFailure(.usage, "--connect \(connect): expected host:port")
-            }
-            let client = AdminClient(address: address)
+            let client = try admin.client()
             let report = try waitFor { try await client.report() }
             let lost = report.nodes.filter { !$0.isAlive }
             guard report.cluster.id != nil else {
                 throw CommandFailure(
-                    .unavailable, "\(address) belongs to no cluster yet: ask a server that has data"
+                    .unavailable,
+                    "\(client.address) belongs to no cluster yet: ask a server that has data"
                 )
             }
             guard report.leaderlessCount > 0 else {

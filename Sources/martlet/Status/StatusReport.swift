@@ -54,6 +54,12 @@ struct StatusReport: Codable, Equatable, Sendable {
         var lostIn: Int?
         /// Why it keeps its copies though that time is over, or gets none; else absent.
         var obstacle: String?
+        /// A mark of each cluster.secret that it accepts; it uses the first. Absent as ``activity`` is, and from earlier releases.
+        var secrets: [String]?
+        /// Its `tls.mode`; absent likewise.
+        var tls: String?
+        /// When its certificate expires, in seconds since 1970; absent without TLS.
+        var certificateUntil: Int64?
     }
 
     /// Bytes that a node's data takes in memory, and those that it may take; no limit is absent.

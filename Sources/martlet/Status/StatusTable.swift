@@ -94,13 +94,13 @@ struct StatusTable {
     }
 
     private var nodes: String {
-        let hasLabels = report.nodes.contains { $0.zone != nil || $0.weight != nil }
+        let optional = optionalColumns
         var table = TextTable(
             [
                 "NODE", "STATE", "DISK", "DIRECTORY", "CLUSTER", "PEER", "ADMIN", "LEADS",
                 "REPLICAS",
                 "LEVEL",
-            ] + (hasLabels ? ["ZONE", "WEIGHT"] : []))
+            ] + optional.map(\.title))
         for node in report.nodes {
             let leads = report.shards.count { $0.leader == node.id }
             let replicas = report.shards.count { shard in
@@ -111,9 +111,33 @@ struct StatusTable {
                     name(node.id), node.state, node.disk, node.role, node.cluster, node.peer,
                     node.admin,
                     "\(leads)", "\(replicas)", node.level.map { "\($0)" } ?? "-",
-                ] + (hasLabels ? [node.zone ?? "-", "\(node.weight ?? 1)"] : []))
+                ] + optional.map { $0.cell(node) ?? "-" })
         }
         return table.text
+    }
+
+    private typealias Column = (title: String, cell: (StatusReport.Node) -> String?)
+
+    /// Those that would say the same of all nodes are left out.
+    private var optionalColumns: [Column] {
+        var columns: [Column] = []
+        if report.nodes.contains(where: { $0.zone != nil || $0.weight != nil }) {
+            columns += [("ZONE", \.zone), ("WEIGHT", { "\($0.weight ?? 1)" })]
+        }
+        if report.nodes.contains(where: { $0.certificateUntil != nil }) {
+            columns += [("TLS", \.tls), ("CERTIFICATE", certificate(of:))]
+        }
+        let secrets = report.nodes.compactMap(\.secrets)
+        if secrets.contains(where: { $0.count > 1 || $0 != secrets[0] }) {
+            columns.append(("SECRETS", { $0.secrets?.joined(separator: ",") }))
+        }
+        return columns
+    }
+
+    private func certificate(of node: StatusReport.Node) -> String? {
+        node.certificateUntil.map {
+            $0 < now / 1000 ? "expired" : "\(($0 - now / 1000) / 86400) days"
+        }
     }
 
     private var shards: String {

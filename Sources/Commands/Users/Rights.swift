@@ -1,0 +1,99 @@
+package import Primitives
+package import RESP
+
+/// What a user may do who may not do everything. Shared by all of its connections.
+package final class Rights: Sendable {
+    package let user: UserName
+    private let selectors: [Selector]
+    /// What ``ScriptRights`` carries: the user's name and rules, without passwords.
+    let bytes: [UInt8]
+
+    /// `nil` for a user who may do everything.
+    package init?(of user: User, named name: UserName) {
+        guard !user.selectors.contains(where: \.allowsAll) else { return nil }
+        (self.user, selectors) = (name, user.selectors)
+        bytes = [UInt8](sizedWords: [name.bytes] + user.selectorWords)
+    }
+
+    /// Reads ``bytes``. What can't be read allows nothing.
+    package init(decoding bytes: [UInt8]) {
+        let words = bytes.sizedWords ?? []
+        user = UserName(words.first ?? [])
+        selectors = User(words: words.dropFirst()).selectors
+        self.bytes = bytes
+    }
+
+    /// Why a request isn't allowed; of several selectors, by the one that came furthest.
+    ///
+    /// - Parameters:
+    ///   - request: It may have too few arguments.
+    ///   - row: Its command's, of ``CommandTable/rows``.
+    ///   - work: Gets what it took to find out, as ``CommandReport/work`` counts; the same on all nodes.
+    /// - Returns: `nil` when it is allowed.
+    package func denial(of request: borrowing Request, row: Int, work: inout Int) -> Denial? {
+        guard CommandNeeds.all[row].peculiarity != .free else { return nil }
+        var furthest = Denial(reason: .command, index: 0)
+        for index in selectors.indices {
+            work += 4
+            guard let denial = selectors[index].denial(of: request, row: row, work: &work) else {
+                return nil
+            }
+            if (denial.reason, denial.index) > (furthest.reason, furthest.index) {
+                furthest = denial
+            }
+        }
+        return furthest
+    }
+
+    /// Whether a subscription may go on.
+    package func allows(channel: [UInt8], isPattern: Bool) -> Bool {
+        var work = 0
+        return selectors.contains {
+            $0.allows(channel: channel.span, isPattern: isPattern, work: &work)
+        }
+    }
+}
+
+/// How a script takes its user's rights along, to the shard's leader and into the log: replicas learn of a change of rights at
+/// different points of that log, and must all allow the same.
+///
+/// The request's first word is the command's name, a zero, and the rights. So all other words stay where they are. No client can
+/// send that: it is no command's name.
+package enum ScriptRights {
+    /// `EVALSHA_RO` is the longest.
+    private static let nameByteLimit = 10
+
+    /// The request with `rights` in it.
+    package static func adding(_ rights: Rights, to request: borrowing Request) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(
+            request: [request.copy(0) + [0] + rights.bytes]
+                + (1..<request.count).map { request.copy($0) })
+        return bytes
+    }
+
+    /// How many bytes the command's name has, in a first word that has rights.
+    package static func nameByteCount(in word: Span<UInt8>) -> Int? {
+        for index in 0..<min(word.count, nameByteLimit + 1) where word[index] == 0 { return index }
+        return nil
+    }
+
+}
+
+extension [UInt8] {
+    /// Each word behind its length.
+    package init(sizedWords words: [[UInt8]]) {
+        self = []
+        for word in words { append(sized: word) }
+    }
+
+    /// What ``init(sizedWords:)`` was given; `nil` for other bytes.
+    package var sizedWords: [[UInt8]]? {
+        var (reader, words) = (ByteReader(self), [[UInt8]]())
+        while !reader.isAtEnd {
+            guard let word = try? reader.readSized("word") else { return nil }
+            words.append(word)
+        }
+        return words
+    }
+}

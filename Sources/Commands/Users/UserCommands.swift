@@ -1,0 +1,63 @@
+import Primitives
+
+/// The rows of `ACL`.
+enum UserCommands {
+    private static let everywhere =
+        "It holds on all nodes when it is answered, and through restarts."
+
+    static let rows: [Command] = [
+        Command(
+            "ACL", "Commands about users and their rights.", since: "6.0.0", group: .server,
+            complexity: "Depends on the subcommand.", flags: [], arity: -2, level: ApplyLevel.users,
+            body: .session(.acl),
+            subcommands: [
+                row(
+                    "CAT [categoryname]", "Lists the categories, or the commands of one.",
+                    flags: [],
+                    differs: "Also has `lock`, `rate`, `cache` and `once`."),
+                row(
+                    "DELUSER username [username ...]",
+                    "Removes users, and closes their connections.",
+                    differs: everywhere),
+                row(
+                    "DRYRUN username command [arg [arg ...]]",
+                    "Answers whether a user may send a request.", since: "7.0.0"),
+                row("GENPASS [bits:integer]", "Answers a random password.", flags: []),
+                row("GETUSER username", "Describes a user.", differs: givenOrder),
+                .help(of: "ACL", since: "6.0.0"),
+                row("LIST", "Describes all users, a line each.", differs: givenOrder),
+                row(
+                    "LOAD", "Is refused: the cluster keeps its users, and no file does.",
+                    differs: "Always refused."),
+                row(
+                    "LOG [operation: count:integer | RESET]",
+                    "Answers what this node has denied lately.",
+                    differs:
+                        "What a script was denied is logged by the node that leads its shard, without"
+                        + " `client-info`."),
+                row(
+                    "SAVE", "Answers OK: every change is on disk already.",
+                    differs: "Writes no file."),
+                row(
+                    "SETUSER username [rule [rule ...]]", "Makes or changes a user.",
+                    differs: everywhere),
+                row("USERS", "Lists the names of all users."),
+                row("WHOAMI", "Answers who the connection is.", flags: []),
+            ])
+    ]
+
+    private static let givenOrder =
+        "Rules for commands are shown in the order in which they were given."
+
+    private static func row(
+        _ line: String, _ summary: String, since: String = "6.0.0", flags: CommandFlags = .admin,
+        differs: String? = nil
+    ) -> Command {
+        Command(
+            "ACL " + line, summary, since: since, group: .server,
+            complexity: "O(N) for N bytes of rules, or of the reply.",
+            flags: flags.union([.noScript, .loading, .stale]), level: ApplyLevel.users,
+            differs: differs,
+            body: .session(.acl))
+    }
+}

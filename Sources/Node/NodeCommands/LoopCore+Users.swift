@@ -1,0 +1,323 @@
+import Commands
+import Primitives
+import RESP
+import Topology
+
+/// Who a connection is, what it may do, and `ACL`. Rights are checked once, on the client's node (docs/decisions/0055).
+extension LoopCore {
+    // MARK: Logging in
+
+    /// Makes a connection `default`, which is let in if that needs no password.
+    mutating func logOut(_ index: SessionIndex) {
+        let login = administration.users.login(as: .standard, password: nil)
+        services.connections[index].changeClient { $0.login = login ?? Login() }
+        services.connections[index].isAuthenticated = login != nil
+    }
+
+    mutating func authenticate(
+        _ request: borrowing Request, _ index: SessionIndex, now: Moment
+    ) throws(CommandError) {
+        guard request.count <= 3 else { throw .syntax }
+        guard request.count == 3 || administration.users.standard.user.needsPassword else {
+            throw CommandError(
+                "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
+            )
+        }
+        let name = request.count == 3 ? request.copy(1) : UserName.standard.bytes
+        enter(
+            try login(as: name, password: request.copy(request.count - 1), index, now: now), index)
+        services.connections.writer.ok()
+    }
+
+    mutating func login(
+        as name: [UInt8], password: [UInt8], _ index: SessionIndex, now: Moment
+    ) throws(CommandError) -> Login {
+        if let login = administration.users.login(as: UserName(name), password: password) {
+            return login
+        }
+        if administration.userKnowledge == .none, name != UserName.standard.bytes {
+            throw .loadingUsers
+        }
+        let user = UserName(Array(name.prefix(UserName.byteLimit)))
+        noteDenial(
+            AccessLog.Event(
+                reason: .auth, context: .toplevel, object: Array("AUTH".utf8), user: user),
+            of: index, now: now)
+        throw CommandError("WRONGPASS invalid username-password pair or user is disabled.")
+    }
+
+    mutating func enter(_ login: Login, _ index: SessionIndex) {
+        services.connections[index].changeClient { $0.login = login }
+        services.connections[index].isAuthenticated = true
+    }
+
+    // MARK: Rights
+
+    /// Whether a client's request must wait until the node knows the newest users.
+    mutating func awaitsUsers(now: Moment) -> Bool {
+        guard case .awaited(let end) = administration.userKnowledge else { return false }
+        // The request is tried again, since its client may have been logged out.
+        if now.boot >= end { goByUsers(.old) }
+        return true
+    }
+
+    /// Why a client may not send a request; the denial is logged.
+    mutating func refusal(
+        of request: borrowing Request, row: Int, by rights: Rights, _ index: SessionIndex,
+        now: Moment
+    ) -> CommandError? {
+        guard let denial = deny(request, row: row, by: rights, index, now: now) else { return nil }
+        let error = denial.error(for: request, row: row)
+        guard case .session(.exec) = services.executor.table.rows[row].kind else { return error }
+        return CommandError("EXECABORT Transaction discarded because of: \(error.text)")
+    }
+
+    mutating func deny(
+        _ request: borrowing Request, row: Int, by rights: Rights, _ index: SessionIndex,
+        now: Moment
+    ) -> Denial? {
+        guard let denial = rights.denial(of: request, row: row, work: &services.executor.workInTurn)
+        else { return nil }
+        noteDenial(
+            AccessLog.Event(
+                reason: AccessLog.Reason(denial),
+                context: services.connections[index].transaction.isOpen ? .multi : .toplevel,
+                object: denial.object(in: request, row: row), user: rights.user), of: index,
+            now: now)
+        return denial
+    }
+
+    private mutating func noteDenial(_ event: AccessLog.Event, of index: SessionIndex, now: Moment)
+    {
+        services.executor.deny(event, client: describe(index, nameByteLimit: 256, now: now))
+        services.executor.workInTurn += workOfDenial
+    }
+
+    /// Goes on with a request that is allowed. A script takes its user's rights along; a queued one at `EXEC`.
+    mutating func dispatchAllowed(
+        _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
+        slot hint: SlotID?, row: inout Int, now: Moment
+    ) -> Disposition {
+        guard services.executor.table.rows[row].mayRunScript,
+            !services.connections[requester.session].transaction.isOpen,
+            let rights = services.connections[requester.session].rights
+        else { return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now) }
+        let bytes = ScriptRights.adding(rights, to: request)
+        var frame = RequestFrame()
+        guard services.executor.parseKept(bytes.span, into: &frame) == row else {
+            preconditionFailure("a script with rights can't be read")
+        }
+        return dispatch(
+            Request(bytes: bytes.span, frame: frame), kind, for: requester, slot: hint, row: &row,
+            now: now)
+    }
+
+    /// The request of an `EXEC` by the rights of this moment: an error takes the place of a command that they don't allow any
+    /// more, and scripts have them.
+    ///
+    /// - Throws: Why nothing of it may be done.
+    mutating func reviewed(
+        _ transaction: borrowing Request, by rights: Rights, _ index: SessionIndex, now: Moment
+    ) throws(CommandError) -> [UInt8] {
+        let queued = TransactionRequest.queued(in: transaction) ?? 0..<0
+        let limit = services.settings.limits.writeByteCount
+        var made: [UInt8] = []
+        var frame = RequestFrame()
+        made.append(header: "*", Int64(transaction.count))
+        for position in 0..<transaction.count {
+            let word = transaction[position]
+            guard queued.contains(position), let kind = TransactionRequest.Queued(word),
+                kind != .reply,
+                let row = services.executor.parseKept(word.extracting(1...), into: &frame)
+            else {
+                made.append(bulk: word)
+                continue
+            }
+            let request = Request(bytes: word.extracting(1...), frame: frame)
+            if let error = deny(request, row: row, by: rights, index, now: now)?.lateError(
+                for: request)
+            {
+                // The others must not run without their guard.
+                guard kind == .command else {
+                    throw CommandError("EXECABORT Transaction discarded because of: \(error.text)")
+                }
+                made.append(.reply, Array("-\(error.text)\r\n".utf8).span)
+            } else if services.executor.table.rows[row].mayRunScript {
+                made.append(.command, ScriptRights.adding(rights, to: request).span)
+            } else {
+                made.append(bulk: word)
+            }
+            guard made.count <= limit else { throw .writeTooLarge(limit) }
+        }
+        return made
+    }
+
+    // MARK: Changes
+
+    /// Goes by the directory's users.
+    mutating func adoptUsers(now: Moment) {
+        if administration.users.follow(services.cluster.directory.users) {
+            noteRestrictions()
+            for index in socketSessions { adoptUser(of: index) }
+        }
+        guard administration.userKnowledge == .none, services.cluster.directory.isCreated else {
+            return
+        }
+        let patience = services.settings.userPatienceMilliseconds
+        guard patience > 0 else { return goByUsers(.old) }
+        administration.userKnowledge = .awaited(until: now.boot.advanced(milliseconds: patience))
+        noteRestrictions()
+    }
+
+    /// Serves clients by the users that are known now. Who has logged in until now has done so by older ones.
+    mutating func goByUsers(_ knowledge: UserKnowledge) {
+        administration.userKnowledge = knowledge
+        noteRestrictions()
+        for index in socketSessions where services.connections[index].isAuthenticated {
+            guard let login = services.connections[index].client?.login,
+                administration.users.login(as: login.user, proofs: login.proofs) == nil
+            else { continue }
+            if subscribers.listens(index) {
+                services.connections.doom(index)
+            } else {
+                logOut(index)
+            }
+        }
+    }
+
+    private var socketSessions: [SessionIndex] {
+        services.connections.indices.filter {
+            services.connections[$0].takesRequests && services.connections[$0].hasSocket
+        }
+    }
+
+    private mutating func noteRestrictions() {
+        var isWaiting = false
+        if case .awaited = administration.userKnowledge { isWaiting = true }
+        services.connections.hasRestrictions = isWaiting || administration.users.hasRestrictions
+    }
+
+    private mutating func adoptUser(of index: SessionIndex) {
+        guard services.connections[index].isAuthenticated,
+            let login = services.connections[index].client?.login
+        else { return logOut(index) }
+        guard let entry = administration.users.entries[login.user],
+            entry.createdEpoch == login.createdEpoch
+        else {
+            // Who has removed its own user is answered first.
+            let isAsking = administration.changes.values.contains {
+                $0.ticket.session.index == index
+            }
+            return isAsking
+                ? services.connections.close(index, into: &services.outbox)
+                : services.connections.doom(index)
+        }
+        guard entry.rights !== login.rights else { return }
+        services.connections[index].changeClient { $0.login.rights = entry.rights }
+        if let rights = entry.rights, !subscribers.mayGoOn(index, by: rights) {
+            services.connections.doom(index)
+        }
+    }
+
+    mutating func change(
+        _ kind: UserWish.Kind, for index: SessionIndex
+    ) -> Disposition {
+        ask(.users(UserWish(kind: kind, setting: administration.users.setting)), for: index)
+    }
+
+    // MARK: ACL
+
+    mutating func acl(
+        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
+    ) -> Disposition {
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        let name = services.executor.table.commands[row].name
+        do throws(CommandError) {
+            if ["cat", "genpass", "log"].contains(name), request.count > 3 {
+                throw UnknownCommand.subcommandSyntaxError(for: request, container: "acl")
+            }
+            let words =
+                ["setuser", "deluser"].contains(name)
+                ? (2..<request.count).map { request.copy($0) } : []
+            switch name {
+            case "setuser":
+                return change(
+                    .set(try UserReplies.newName(words[0]), rules: Array(words.dropFirst())),
+                    for: index)
+            case "deluser": return change(.remove(try removed(words)), for: index)
+            case "log": return run(try logQuery(request, now: now), for: index, now: now)
+            default: break
+            }
+        } catch {
+            return services.refuse(Requester(index), error)
+        }
+        let reply = services.connections.beginReply(to: Requester(index))
+        do throws(CommandError) {
+            try answer(acl: name, request, index)
+        } catch {
+            services.connections.writer.error(error.text)
+        }
+        services.endReply(reply)
+        return .executed
+    }
+
+    private func removed(_ words: [[UInt8]]) throws(CommandError) -> [UserName] {
+        guard !words.contains(UserName.standard.bytes) else {
+            throw CommandError("ERR The 'default' user cannot be removed")
+        }
+        guard words.count <= removedLimit else {
+            throw CommandError("ERR \(removedLimit) users can be removed at a time")
+        }
+        return words.filter { $0.count <= UserName.byteLimit }.map(UserName.init)
+    }
+
+    private func logQuery(_ request: borrowing Request, now: Moment) throws(CommandError)
+        -> NodeQuery
+    {
+        guard request.count > 2 else { return .accessLog(count: 10, at: now.boot) }
+        if request[2].equalsIgnoringCase(text: "reset") { return .resetAccessLog }
+        guard let count = integer(request[2]) else { throw .notInteger }
+        return .accessLog(count: Int(max(0, count)), at: now.boot)
+    }
+
+    private mutating func answer(
+        acl subcommand: String, _ request: borrowing Request, _ index: SessionIndex
+    ) throws(CommandError) {
+        let users = administration.users.entries
+        let named = request.count > 2 ? users[UserName(request.copy(2))] : nil
+        switch subcommand {
+        case "cat": try UserReplies.categories(request, into: &services.connections.writer)
+        case "dryrun":
+            guard let named else { throw CommandError("ERR User '\(text(request[2]))' not found") }
+            try UserReplies.dryRun(request, named.rights, into: &services.connections.writer)
+        case "genpass":
+            guard let draw = services.settings.drawSecret else {
+                throw CommandError("ERR this node has no source of secrets")
+            }
+            try UserReplies.makePassword(request, drawing: draw, into: &services.connections.writer)
+        case "getuser":
+            guard let named else { return services.connections.writer.null() }
+            UserReplies.describe(named.user, into: &services.connections.writer)
+        case "list", "users":
+            services.connections.writer.array(users.count)
+            for (name, entry) in users {
+                services.connections.writer.bulk(
+                    subcommand == "users"
+                        ? name.bytes : UserReplies.line(of: entry.user, named: name))
+            }
+        case "load":
+            throw CommandError(
+                "ERR This Redis instance is not configured to use an ACL file. The cluster keeps its users: send "
+                    + "each line of the file as ACL SETUSER")
+        case "save": services.connections.writer.ok()
+        case "whoami":
+            services.connections.writer.bulk(
+                services.connections[index].client?.login.user.bytes ?? [])
+        default: throw UnknownCommand.subcommandError(for: request, container: "acl")
+        }
+    }
+}
+
+/// What it takes to describe a client for `ACL LOG`; see ``CommandReport/work``.
+private let workOfDenial = 16 << 10
+private let removedLimit = 1000

@@ -1,0 +1,254 @@
+import EventLoop
+import FoundationEssentials
+import Glibc
+import Node
+import Primitives
+import Runtime
+import Settings
+import Topology
+
+/// Keeps a node's secrets and certificates as their files have them, on a thread of its own. What can't be used is reported, and
+/// the node goes on with what it has.
+///
+/// Sendable: ``shared`` is only touched under the lock, and all else by one thread at a time.
+final class CredentialWatch: @unchecked Sendable {
+    typealias Log = @Sendable (LogLevel, String) -> Void
+
+    private struct Shared {
+        var credentials = NodeCredentials()
+        var changes: [([ParameterValue], done: @Sendable (String?) -> Void)] = []
+    }
+
+    /// What files held when they were taken over, and at the last look.
+    private struct Watched<Contents: Equatable> {
+        var used: Contents
+        var seen: Contents
+
+        init(_ contents: Contents) { (used, seen) = (contents, contents) }
+
+        /// Only what two looks have seen counts: a file may be half written, or its partner not yet.
+        mutating func hasChanged(to contents: Contents) -> Bool {
+            defer { seen = contents }
+            guard contents != used, contents == seen else { return false }
+            used = contents
+            return true
+        }
+    }
+
+    private let lock = Lock()
+    private var shared = Shared()
+    private let log: Log
+    private var credentials = NodeCredentials()
+    /// What is wanted; ``credentials`` has what is in use.
+    private var tls: TLSSettings
+    private var secretPath: String?
+    private var secretFile = Watched<[UInt8]?>(nil)
+    private var tlsFiles = Watched<[[UInt8]?]>([])
+    private var problems: (settings: String?, secrets: String?, tls: String?)
+
+    private static let lookMilliseconds = 1000
+
+    /// A certificate that has expired keeps no node from starting: its copies are needed.
+    init(_ settings: NodeSettings, log: @escaping Log) throws(TLSFailure) {
+        (self.log, tls, secretPath) = (log, settings.tls, settings.secretPath)
+        credentials.secrets = Self.secrets(of: settings)
+        credentials.tls = tls
+        tlsFiles = Watched(readTLSFiles())
+        credentials.context = tls.mode == .off ? nil : try TLSContext(serving: tls)
+        shared.credentials = credentials
+    }
+
+    /// What the node goes by at present.
+    var current: NodeCredentials { lock.withLock { shared.credentials } }
+
+    /// Why clients refuse the present certificate.
+    var invalidity: String? { Self.invalidity(of: current.context, current.tls) }
+
+    /// See ``NodeConfiguration/changeTLS``.
+    func change(_ values: [ParameterValue], done: @escaping @Sendable (String?) -> Void) {
+        lock.withLock {
+            shared.changes.append((values, done))
+            lock.signal()
+        }
+    }
+
+    /// Begins to watch, for as long as the process lives.
+    ///
+    /// - Parameters:
+    ///   - runtime: Is told of each change.
+    ///   - reload: Reads the settings again, after SIGHUP; `nil` where they can't be read twice.
+    /// - Throws: When there can be no more threads.
+    func start(
+        for runtime: NodeRuntime,
+        reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
+    ) throws(SystemError) {
+        if let invalidity { log(.error, invalidity) }
+        if credentials.secrets.count > 1 { logSecrets() }
+        try WorkerThread(name: "credentials") { [self] in
+            var hangup = Hangup()
+            while true {
+                let changes = lock.withLock {
+                    if shared.changes.isEmpty { lock.wait(milliseconds: Self.lookMilliseconds) }
+                    defer { shared.changes = [] }
+                    return shared.changes
+                }
+                let former = credentials
+                let failures = changes.map { set($0.0) }
+                if hangup.hasCome(), let settings = reload() {
+                    take(settings)
+                } else if changes.isEmpty {
+                    look()
+                }
+                credentials.problem = [problems.settings, problems.secrets, problems.tls]
+                    .compactMap { $0 }.joined(separator: "; ")
+                if credentials != former {
+                    lock.withLock { shared.credentials = credentials }
+                    runtime.use(credentials)
+                }
+                for (change, failure) in zip(changes, failures) { change.done(failure) }
+            }
+        }.detach()
+    }
+
+    private func look() {
+        if let secretPath, secretFile.hasChanged(to: Self.contents(of: secretPath)),
+            !Self.isStream(secretPath)
+        {
+            do throws(FileFailure) {
+                let file = try SecretFile(secretPath)
+                use(secrets: ([file.first] + file.others).map { Array($0.utf8) })
+            } catch {
+                problems.secrets = report("cluster.secret names \(error.reason)")
+            }
+        }
+        // A certificate may become valid, and a file readable.
+        if tlsFiles.hasChanged(to: readTLSFiles())
+            || problems.tls != nil && tlsFiles.seen == tlsFiles.used
+        {
+            useWantedTLS()
+        }
+    }
+
+    private func take(_ settings: Result<NodeSettings, SettingsError>) {
+        switch settings {
+        case .failure(let error):
+            let text = error.description.split(separator: "\n").joined(separator: " ")
+            problems.settings = report("the settings can't be read again: \(text)")
+        case .success(let settings):
+            (problems.settings, tls, secretPath) = (nil, settings.tls, settings.secretPath)
+            use(secrets: Self.secrets(of: settings))
+            tlsFiles = Watched(readTLSFiles())
+            useWantedTLS()
+        }
+    }
+
+    private func report(_ problem: String) -> String {
+        if !credentials.problem.contains(problem) {
+            log(.error, "the node goes on with what it had before: \(problem)")
+        }
+        return problem
+    }
+
+    // MARK: Secrets
+
+    private static func secrets(of settings: NodeSettings) -> [[UInt8]] {
+        (settings.secret.map { [$0] + settings.otherSecrets } ?? []).map { Array($0.utf8) }
+    }
+
+    private func use(secrets: [[UInt8]]) {
+        problems.secrets = nil
+        guard secrets != credentials.secrets else { return }
+        // Without it the node would be cut off from all others.
+        guard credentials.secrets.first.map(secrets.contains) ?? true else {
+            problems.secrets = report(
+                "cluster.secret lacks the secret that is in use, and takes effect with the next start. To change it "
+                    + "without an outage, add the new one in a second line first")
+            return
+        }
+        credentials.secrets = secrets
+        logSecrets()
+    }
+
+    private func logSecrets() {
+        let marks = credentials.secrets.map {
+            hexadecimal(UInt64(ClusterSecret($0).mark), digitCount: 4)
+        }
+        log(
+            .info,
+            "cluster.secret: \(marks[0]) is used, and \(marks.joined(separator: ", ")) accepted")
+    }
+
+    // MARK: TLS
+
+    /// - Returns: Why nothing was changed.
+    private func set(_ values: [ParameterValue]) -> String? {
+        var settings = credentials.tls
+        for value in values { settings.set(parameter: value.name, to: value.value) }
+        if let failure = use(settings) { return failure }
+        (tls, problems.tls) = (settings, nil)
+        tlsFiles = Watched(readTLSFiles())
+        return nil
+    }
+
+    private func useWantedTLS() { problems.tls = use(tls).map(report) }
+
+    /// - Returns: Why nothing was changed.
+    private func use(_ settings: TLSSettings) -> String? {
+        let paths = [settings.certificatePath, settings.keyPath, settings.authorityPath]
+        if settings.mode != .off, let path = paths.compactMap({ $0 }).first(where: Self.isStream) {
+            return "\(path) is no regular file"
+        }
+        let context: TLSContext?
+        do throws(TLSFailure) {
+            context = settings.mode == .off ? nil : try TLSContext(serving: settings)
+        } catch {
+            return error.description
+        }
+        if let invalidity = Self.invalidity(of: context, settings) { return invalidity }
+        if context != nil || credentials.context != nil {
+            let until =
+                context?.validity.map { ", with a certificate until \(Self.date($0.end))" } ?? ""
+            log(.info, "TLS is \(settings.modeName)\(until)")
+        }
+        (credentials.tls, credentials.context) = (settings, context)
+        return nil
+    }
+
+    private static func invalidity(of context: TLSContext?, _ settings: TLSSettings) -> String? {
+        guard let (start, end) = context?.validity, let path = settings.certificatePath else {
+            return nil
+        }
+        let now = SystemClock.now().wallMilliseconds / 1000
+        if now > end { return "a certificate in tls.cert-file \(path) has expired on \(date(end))" }
+        return now < start
+            ? "a certificate in tls.cert-file \(path) isn't valid before \(date(start))" : nil
+    }
+
+    private static func date(_ seconds: Int64) -> String {
+        Date(timeIntervalSince1970: Double(seconds)).formatted(.iso8601)
+    }
+
+    // MARK: Files
+
+    private func readTLSFiles() -> [[UInt8]?] {
+        guard tls.mode != .off else { return [] }
+        let folder = tls.authorityFolder.flatMap { folder in
+            (try? FileSystem.names(in: folder))?.sorted().map { folder + "/" + $0 }
+        }
+        return
+            ([tls.certificatePath, tls.keyPath, tls.authorityPath].compactMap { $0 }
+            + (folder ?? []))
+            .map(Self.contents(of:))
+    }
+
+    /// `nil` of a file that can't be read.
+    private static func contents(of path: String) -> [UInt8]? {
+        isStream(path) ? [] : try? FileSystem.read(path)
+    }
+
+    /// Whether it is a pipe or the like, which has its contents only once.
+    static func isStream(_ path: String) -> Bool {
+        var facts = stat()
+        return unsafe stat(path, &facts) == 0 && facts.st_mode & S_IFMT != S_IFREG
+    }
+}

@@ -1,0 +1,67 @@
+import ArgumentParser
+import EventLoop
+
+/// How a command speaks TLS with the cluster; the names are those of redis-cli.
+struct TLSOptions: ParsableArguments {
+    @Flag(help: "Speak TLS. Each of the next options says so too.")
+    var tls = false
+
+    @Option(
+        help: ArgumentHelp(
+            "Who has signed the servers' certificates, if the system doesn't trust them.",
+            valueName: "file"),
+        completion: .file())
+    var cacert: String?
+
+    @Option(
+        help: ArgumentHelp("A certificate to show the servers.", valueName: "file"),
+        completion: .file())
+    var cert: String?
+
+    @Option(help: ArgumentHelp("Its private key.", valueName: "file"), completion: .file())
+    var key: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "The name that the servers' certificates are for, if not their addresses.",
+            valueName: "name"))
+    var sni: String?
+
+    @Flag(help: "Take any certificate (not safe).")
+    var insecure = false
+
+    /// `nil` without TLS.
+    func client() throws -> TLSClient? {
+        guard tls || insecure || [cacert, cert, key, sni].contains(where: { $0 != nil }) else {
+            return nil
+        }
+        return try TLSClient(
+            options: "--", cacert: cacert, cert: cert, key: key, sni: sni, insecure: insecure)
+    }
+}
+
+extension TLSClient {
+    /// From options whose names begin with `prefix`.
+    init(
+        options prefix: String, cacert: String?, cert: String?, key: String?, sni: String?,
+        insecure: Bool
+    ) throws {
+        guard key == nil || cert != nil else {
+            throw CommandFailure(.usage, "\(prefix)key needs \(prefix)cert")
+        }
+        let own = cert.map { cert in
+            (
+                TLSContext.File(prefix + "cert", cert),
+                TLSContext.File(prefix + (key == nil ? "cert" : "key"), key ?? cert)
+            )
+        }
+        do {
+            let context = try TLSContext(
+                trusting: cacert.map { TLSContext.File(prefix + "cacert", $0) }, showing: own,
+                checksServer: !insecure)
+            self.init(context, serverName: sni)
+        } catch {
+            throw CommandFailure(.usage, error.description)
+        }
+    }
+}

@@ -1,0 +1,77 @@
+import Primitives
+import Testing
+
+@testable import Topology
+
+@Suite("Users in the directory") struct UserTests {
+    private static let name = UserName(Array("app".utf8))
+
+    private func directory() -> DirectoryState {
+        var state = DirectoryState()
+        let founders = [1, 2].map { Member(replica: ReplicaID($0), node: NodeID($0)) }
+        _ = state.apply(
+            .createCluster(
+                ClusterFounding(
+                    clusterID: ClusterID(1), name: "c", hashSecret: 1, replicationFactor: 2,
+                    founders: founders)))
+        for founder in founders {
+            let address = Address(host: "h", port: UInt16(founder.node.rawValue))
+            _ = state.apply(
+                .registerNode(
+                    founder.node,
+                    AdvertisedAddresses(
+                        peer: address, cluster: address, plain: address, admin: address)))
+        }
+        return state
+    }
+
+    private func change(
+        by node: UInt64, number: UInt64, from state: DirectoryState, to rules: [UInt8]?
+    ) -> DirectoryCommand {
+        .changeUsers(
+            UserChange(
+                node: NodeID(node), mark: ParameterChangeMark(process: 1, number: number),
+                edits: [UserChange.Edit(Self.name, from: state.users[Self.name], to: rules)]))
+    }
+
+    @Test(
+        "of two changes from the same state one is made, and the other once it is worked out again")
+    func twoAtATime() {
+        let start = directory()
+        var state = start
+        #expect(state.apply(change(by: 1, number: 1, from: start, to: [1])) == .applied)
+        #expect(state.apply(change(by: 2, number: 1, from: start, to: [2])) == .unchanged)
+        #expect(state.apply(change(by: 2, number: 1, from: state, to: [1, 2])) == .applied)
+        #expect(state.apply(change(by: 2, number: 1, from: state, to: [1, 2, 2])) == .unchanged)
+        #expect(state.users[Self.name]?.rules == [1, 2])
+    }
+
+    @Test("a user that is removed and made again is another one") func madeAgain() {
+        var state = directory()
+        var epochs: [UInt64?] = []
+        for (number, rules) in [[1], [2], nil, [2]].enumerated() as EnumeratedSequence<[[UInt8]?]> {
+            _ = state.apply(
+                change(by: 1, number: UInt64(number + 1), from: state, to: rules).encode())
+            epochs.append(state.users[Self.name]?.createdEpoch)
+        }
+        #expect(epochs[0] == epochs[1] && epochs[2] == nil && epochs[3] ?? 0 > epochs[0] ?? .max)
+    }
+
+    @Test("only a directory with users has format 7, and it is read back") func format() throws {
+        var state = directory()
+        #expect(state.encode()[0] < 7)
+        _ = state.apply(change(by: 1, number: 1, from: state, to: [9]))
+        #expect(state.encode()[0] == 7 && state.formatLevel == ApplyLevel.users)
+        #expect(try DirectoryState(decoding: state.encode()) == state)
+    }
+
+    @Test("more than the limit is refused, and changes nothing") func limit() {
+        var state = directory()
+        let before = state
+        let outcome = state.apply(
+            change(by: 1, number: 1, from: state, to: [UInt8](repeating: 1, count: 4 << 20)))
+        #expect(
+            outcome == .refused("there may be 10000 users, with 4 MB of rules in all")
+                && state == before)
+    }
+}
