@@ -10,8 +10,7 @@ package enum Restorer {
         package var summary: BackupSummary
         /// Parameters that the cluster has not taken over, with its reasons.
         package var refusedParameters: [String]
-        /// The same for users.
-        package var refusedUsers: [String]
+        package var users: UserRestorer.Outcome
         /// How many keys the cluster has evicted meanwhile, by rules that the backup doesn't replace.
         package var evictedKeyCount: Int
     }
@@ -22,12 +21,13 @@ package enum Restorer {
     ///   - path: The file.
     ///   - access: The cluster.
     ///   - replacesKeys: Whether the cluster may have keys. Those that the backup has too are replaced.
+    ///   - replacesUsers: Whether the backup's users are made in any case, also in the place of others.
     ///   - willBegin: Is told what the backup holds before anything is written. Keys that are too large are left out.
     ///   - report: Called now and then.
     /// - Returns: What came of it.
     /// - Throws: ``BackupFailure``. Some of the keys may be restored then.
     package static func run(
-        _ path: String, to access: ClusterAccess, replacesKeys: Bool,
+        _ path: String, to access: ClusterAccess, replacesKeys: Bool, replacesUsers: Bool,
         willBegin: (BackupSummary) -> Void, report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
         var hasCollections = false
@@ -42,7 +42,7 @@ package enum Restorer {
         {
             throw .refused(reason)
         }
-        try check(caller, against: checked, replacesKeys: replacesKeys)
+        let hadKeys = try check(caller, against: checked, replacesKeys: replacesKeys)
         if hasCollections { try caller.checkCollections(else: "nothing was restored: the backup") }
         willBegin(checked)
         try restoreScripts(of: checked, caller, replaces: replacesKeys)
@@ -67,39 +67,12 @@ package enum Restorer {
             $0 + $1.value - before[$1.key, default: $1.value]
         }
         refused += try setParameters(checked.header.parameters, caller, where: isLate)
-        let users = try setUsers(in: checked.header.parameters, caller, except: access.server.user)
+        let users = try UserRestorer.run(
+            checked.header.parameters, caller, as: access.server.user,
+            replacesUsers ? .all : hadKeys ? .none : .missing)
         return Outcome(
-            summary: summary, refusedParameters: refused, refusedUsers: users,
+            summary: summary, refusedParameters: refused, users: users,
             evictedKeyCount: evicted)
-    }
-
-    /// Leaves `default` as it is, and the user that the restore runs as: nobody is locked out by it.
-    ///
-    /// - Returns: Those that were not restored, and why.
-    private static func setUsers(
-        in parameters: [String], _ caller: ClusterCaller, except own: String?
-    ) throws(BackupFailure) -> [String] {
-        var refused: [String] = []
-        for position in stride(from: 0, to: parameters.count - 1, by: 2)
-        where parameters[position] == BackupCommands.userParameter {
-            guard let words = [UInt8](hexadecimalDigits: parameters[position + 1].utf8)?.sizedWords,
-                let name = words.first.map(UserName.init)
-            else { throw .damaged("in a user") }
-            if name == .standard || own?.utf8.elementsEqual(name.bytes) == true {
-                let rules = words.dropFirst().filter { $0.first != UInt8(ascii: "#") }
-                    .map { String(decoding: $0, as: UTF8.self) }
-                refused.append(
-                    "\(name): it stays as it is, so that nobody is locked out. Beside its passwords it had: "
-                        + rules.joined(separator: " "))
-                continue
-            }
-            let start =
-                ["ACL", "SETUSER"].map { Array($0.utf8) } + [name.bytes, Array("reset".utf8)]
-            if case .error(let error) = try caller.ask(start + words.dropFirst(), slot: SlotID(0)) {
-                refused.append("\(name): \(error)")
-            }
-        }
-        return refused
     }
 
     /// Before any key: a cluster of a lower level refuses them.
@@ -132,9 +105,11 @@ package enum Restorer {
 
     /// Makes sure that nothing is overwritten unasked, and that the cluster's time is not behind the backup's: tokens of
     /// locks, and IDs in streams, must be greater than those that were given out before.
+    ///
+    /// - Returns: Whether the cluster has keys.
     private static func check(
         _ caller: ClusterCaller, against backup: BackupSummary, replacesKeys: Bool
-    ) throws(BackupFailure) {
+    ) throws(BackupFailure) -> Bool {
         let (keyCount, earliest) = try caller.totals()
         guard keyCount == 0 || replacesKeys else {
             throw .refused(
@@ -147,6 +122,7 @@ package enum Restorer {
                 "the cluster's clock is \((latest - earliest) / 1000 + 1) s behind the time of the "
                     + "backup: set the clocks of its nodes right first")
         }
+        return keyCount > 0
     }
 
     private static func setParameters(

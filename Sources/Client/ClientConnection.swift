@@ -20,6 +20,8 @@ package final class ClientConnection {
     private let loop: Loop
     private let socket: TCPConnection
     private var state = State.connecting
+    /// The last reply, if it was an error.
+    private var lastError: String?
     private var waiting: Deque<Completion> = []
     /// What the socket hasn't taken yet.
     private var unsent: [UInt8] = []
@@ -48,7 +50,8 @@ package final class ClientConnection {
         socket.onReceive = { [weak self] _, bytes in self?.didReceive(bytes) }
         socket.onWritable = { [weak self] _ in self?.flush() }
         socket.onEnd = { [weak self] _, error in
-            self?.end(error?.reason ?? "closed by the node")
+            let farewell = self?.lastError.map { "closed by the node, which said: \($0)" }
+            self?.end(farewell ?? error?.reason ?? "closed by the node")
         }
     }
 
@@ -107,6 +110,7 @@ package final class ClientConnection {
                 guard let completion = waiting.popFirst() else {
                     throw ReplyDecodingError(description: "a reply to no request")
                 }
+                if case .error(let text) = reply { lastError = text } else { lastError = nil }
                 completion(.success(reply))
             }
             received.removeFirst(position)

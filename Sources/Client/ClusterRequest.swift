@@ -86,6 +86,9 @@ final class ClusterRequest {
         attemptTimer.stop()
         lastRefusal = error.description
         if case .lost = error, !isRepeatable { return finish(.failure(error)) }
+        if lastRefusal.firstRange(of: TLSFailure.refusedCertificate) != nil {
+            return finish(.failure(error))
+        }
         askAnother(than: address)
         client.refresh { _ in }
     }

@@ -112,6 +112,14 @@ package import Primitives
         }
     }
 
+    /// Whether its own certificate is for this name or numeric address.
+    package func isFor(host: String) -> Bool {
+        let own = unsafe SSL_CTX_get0_certificate(raw)
+        defer { ERR_clear_error() }
+        return unsafe X509_check_ip_asc(own, host, 0) == 1
+            || X509_check_host(own, host, 0, 0, nil) == 1
+    }
+
     private static func refusal(of file: File, _ text: String) -> TLSFailure {
         let reason = TLSFailure.takeReason()
         return TLSFailure(
@@ -193,6 +201,10 @@ package import Primitives
                 "tls.protocols is \"\(protocols ?? "")\"; expected versions without a gap, of TLSv1 TLSv1.1 "
                     + "TLSv1.2 TLSv1.3")
         }
+        guard most >= TLS1_2_VERSION else {
+            throw TLSFailure(
+                "tls.protocols needs TLSv1.2 or TLSv1.3: OpenSSL serves nobody by older ones alone")
+        }
         unsafe SSL_CTX_ctrl(raw, SSL_CTRL_SET_MIN_PROTO_VERSION, Int(least), nil)
         unsafe SSL_CTX_ctrl(raw, SSL_CTRL_SET_MAX_PROTO_VERSION, Int(most), nil)
     }
@@ -216,9 +228,11 @@ package struct TLSClient: Sendable {
     /// What the servers' certificates are for; `nil`: the host that is connected to.
     package let serverName: String?
 
-    package init(_ context: TLSContext, serverName: String?) {
-        self.context = context
-        self.serverName = serverName
+    /// How the options begin that failures point to.
+    let optionPrefix: String
+
+    package init(_ context: TLSContext, serverName: String?, optionPrefix: String = "--") {
+        (self.context, self.serverName, self.optionPrefix) = (context, serverName, optionPrefix)
     }
 }
 

@@ -4,6 +4,9 @@ import CCrypto
 package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
+    /// How it begins when asking again won't help.
+    package static let refusedCertificate = "its certificate is refused"
+
     package init(_ description: String) { self.description = description }
 
     /// OpenSSL's reason for the first error of this thread, which then has none.

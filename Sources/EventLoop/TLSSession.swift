@@ -17,6 +17,8 @@ import Primitives
     /// What OpenSSL has not read yet of the bytes of the present call.
     private var input = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
     private var maySend = true
+    /// Of a client; see ``TLSClient/optionPrefix``.
+    private var optionPrefix: String?
 
     /// The most plain bytes of a record.
     private static let recordByteCount = 16 << 10
@@ -29,6 +31,7 @@ import Primitives
     /// The first ``receive(_:into:)``, of no bytes, begins the handshake.
     package convenience init(connecting client: TLSClient, to host: String) {
         self.init(client.context)
+        optionPrefix = client.optionPrefix
         unsafe SSL_set_connect_state(ssl)
         let name = client.serverName ?? host
         // It takes numeric addresses too.
@@ -123,14 +126,24 @@ import Primitives
         let verdict = unsafe SSL_get_verify_result(ssl)
         if reason == "certificate verify failed" {
             let text = unsafe String(cString: X509_verify_cert_error_string(verdict))
-            return TLSFailure("its certificate is refused: \(text)")
+            let hint =
+                switch Int32(verdict) {
+                case X509_V_ERR_HOSTNAME_MISMATCH, X509_V_ERR_IP_ADDRESS_MISMATCH:
+                    self.hint("sni gives the name that it is for")
+                case X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID: ""
+                default: self.hint("cacert names who has signed it")
+                }
+            return TLSFailure("\(TLSFailure.refusedCertificate): \(text)\(hint)")
         }
         if let alert = reason.firstRange(of: " alert ") {
-            return TLSFailure("it has ended the connection: \(reason[alert.upperBound...])")
+            let hint = reason.hasSuffix("certificate required") ? hint("cert names one") : ""
+            return TLSFailure("it has ended the connection: \(reason[alert.upperBound...])\(hint)")
         }
         if !isServer, reason == "wrong version number" { return TLSFailure("it speaks no TLS") }
         return TLSFailure(reason)
     }
+
+    private func hint(_ option: String) -> String { optionPrefix.map { " (\($0)\(option))" } ?? "" }
 
     // MARK: What OpenSSL reads from and writes to
 

@@ -18,7 +18,7 @@ package struct NodeCredentials: Equatable, Sendable {
         TLSOffer(
             context,
             refusal: tls.mode == .required
-                ? "-ERR this server takes only connections with TLS: use rediss://, or redis-cli --tls\r\n"
+                ? "-ERR this server takes only connections with TLS: use rediss://, or --tls\r\n"
                 : nil)
     }
 }

@@ -17,7 +17,7 @@ struct ClusterAccessOptions: ParsableArguments {
             valueName: "file"), completion: .file())
     var passwordFile: String?
 
-    @Option(help: "Whose password that is, if not the default user's. The user needs all rights.")
+    @Option(help: "Whose password that is, if not the default user's.")
     var user: String?
 
     @OptionGroup(title: "TLS") var tls: TLSOptions
@@ -148,6 +148,13 @@ struct RestoreCommand: ParsableCommand {
             """)
     var replace = false
 
+    @Flag(
+        help: """
+            Restore the backup's users with the passwords that they had, also in the place of others. Without it only a \
+            cluster without keys gets those that it lacks.
+            """)
+    var replaceUsers = false
+
     func run() throws {
         try reportingFailures {
             guard file != "-" else {
@@ -166,7 +173,8 @@ struct RestoreCommand: ParsableCommand {
             let access = try options.access()
             let outcome = try backingUp { () throws(BackupFailure) in
                 try Restorer.run(
-                    file, to: access, replacesKeys: replace, willBegin: warn,
+                    file, to: access, replacesKeys: replace, replacesUsers: replaceUsers,
+                    willBegin: warn,
                     report: options.reporter { progress in
                         "\(progress.keyCount) keys are restored, \(sizeText(progress.byteCount))"
                     })
@@ -174,10 +182,8 @@ struct RestoreCommand: ParsableCommand {
             for refusal in outcome.refusedParameters {
                 Console.error("martlet: not restored: parameter \(refusal)")
             }
-            for refusal in outcome.refusedUsers {
-                Console.error("martlet: not restored: user \(refusal)")
-            }
             Console.print(text(of: outcome.summary))
+            tell(of: outcome.users)
             guard outcome.evictedKeyCount == 0 else {
                 throw CommandFailure(
                     .badData,
@@ -188,6 +194,29 @@ struct RestoreCommand: ParsableCommand {
             guard count == 0 else {
                 throw CommandFailure(.badData, "\(count) keys are too large and were not restored")
             }
+            guard outcome.users.refused.isEmpty else {
+                throw CommandFailure(
+                    .unavailable,
+                    "the keys are restored, but \(outcome.users.refused.count) users are not")
+            }
+        }
+    }
+
+    private func tell(of users: UserRestorer.Outcome) {
+        func list(_ names: [UserName]) -> String { names.map { "\($0)" }.joined(separator: ", ") }
+        if !users.restored.isEmpty { Console.print("users: \(list(users.restored))") }
+        if !users.leftOut.isEmpty {
+            Console.error(
+                "martlet: not restored: users \(list(users.leftOut)): they may have been changed or removed since. "
+                    + "--replace-users restores them")
+        }
+        for (name, rules) in users.kept {
+            Console.error(
+                "martlet: not restored: user \(name): it stays as it is, so that nobody is locked out. "
+                    + "Beside its passwords it had: \(rules)")
+        }
+        for (name, error) in users.refused {
+            Console.error("martlet: not restored: user \(name): \(error)")
         }
     }
 

@@ -52,14 +52,16 @@ extension TLSClient {
         let own = cert.map { cert in
             (
                 TLSContext.File(prefix + "cert", cert),
-                TLSContext.File(prefix + (key == nil ? "cert" : "key"), key ?? cert)
+                TLSContext.File(
+                    prefix + (key == nil ? "key is not given, and \(prefix)cert" : "key"),
+                    key ?? cert)
             )
         }
         do {
             let context = try TLSContext(
                 trusting: cacert.map { TLSContext.File(prefix + "cacert", $0) }, showing: own,
                 checksServer: !insecure)
-            self.init(context, serverName: sni)
+            self.init(context, serverName: sni, optionPrefix: prefix)
         } catch {
             throw CommandFailure(.usage, error.description)
         }

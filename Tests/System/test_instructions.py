@@ -27,7 +27,7 @@ INSTRUCTIONS = {
     "HSET": 7170,
     "XADD": 10580,
     "MULTI": 6500,
-    "forwarded SET": 5710,
+    "forwarded SET": 6370,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02

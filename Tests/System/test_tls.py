@@ -167,17 +167,18 @@ def tools(nodes, authority):
                       ["health", "--connect", operators], ["cluster", "status", "--connect", operators]):
             done = martlet(*words, *options)
             assert done.returncode == 0, (words, done.stderr)
-            for wrong, text in ((["--tls"], "certificate is refused"), ([*options, "--sni", "elsewhere"], "hostname mismatch"),
+            for wrong, text in ((["--tls"], "(--cacert names"), ([*options, "--sni", "elsewhere"], "hostname mismatch (--sni"),
                                 (["--cacert", path / "none"], "can't be read")):
                 done = martlet(*[path / "second" if word == path / "file" and words[0] == "backup" else word for word in words], *wrong)
                 assert done.returncode != 0 and text in done.stderr, (words, wrong, done.stderr)
         assert "only connections with TLS" in martlet("backup", "--out", path / "second", "--connect", listener).stderr
+        assert "only connections with TLS" in martlet("restore", path / "file", "--connect", listener, "--user", "any").stderr
     assert re.search(r"required +89 days", martlet("cluster", "status", "--connect", operators).stdout)
     with redis_server(*AT_ONCE, *authority.redis_options(checks_clients=True), tls=True) as (port, _):
         with authority.connect(port, authority) as old:
             old.run("SET", "before", 1)
             source = [word.replace("--", "--source-", 1) for word in options[1:]]
-            with Import(nodes, f"rediss://localhost:{port}", "--overwrite", *options, *source) as running:
+            with Import(nodes, f"rediss://localhost:{port}", "--overwrite", "--sni", NAME, *options, *source) as running:
                 running.hear(FOLLOWS)
                 old.run("SET", "meanwhile", 2)
                 running.cut_over()
@@ -267,10 +268,14 @@ def wrong_files(_, authority):
             ({"key-file": path / "locked.key", "key-file-pass": "other"}, "password is another one"),
             ({"cert-file": path / "ended.crt", "key-file": path / "ended.key"}, "has expired on"),
             ({"auth-clients": "yes"}, "needs tls.ca-cert-file"), ({"protocols": "TLSv1.4"}, "expected versions"),
-            ({"ciphers": "NOPE"}, "tls.ciphers"), ({"key-file": path / "locked.key", "key-file-pass": "word"}, None)):
+            ({"protocols": "TLSv1.1"}, "needs TLSv1.2"), ({"ciphers": "NOPE"}, "tls.ciphers"), ({"key-file": path / "locked.key", "key-file-pass": "word"}, None)):
         settings = {"mode": "allowed", "cert-file": certificate, "key-file": key, **settings}
         done = martlet("serve", "--check", *(f"--tls.{name}={value}" for name, value in settings.items()))
         assert done.returncode == (SETTINGS if text else 0) and (text or "") in done.stderr, (settings, done.stderr)
+    assert "is not for" not in done.stderr
+    certificate, key = authority.issue("named", names="DNS:localhost")
+    done = martlet("serve", "--check", "--tls.mode=allowed", f"--tls.cert-file={certificate}", f"--tls.key-file={key}")
+    assert done.returncode == 0 and "is not for 127.0.0.1" in done.stderr, done.stderr
 
 
 @suite.test

@@ -214,20 +214,35 @@ def hidden(nodes):
 
 @suite.test
 def restored(nodes):
-    """a backup has the users; its restore leaves the one as it is that it runs as"""
+    """a backup has the users; unasked, its restore replaces none and gives none to a cluster in use"""
     set_user(nodes, "kept reset on >pw ~k\xe4* (+get ~x) +@read")
     set_user(nodes, "saver reset on >pw ~* &* +@all")
+    set_user(nodes, "backup reset on >pw %R~* +@connection +cluster|slots +backup.cluster +backup.shard +backup.read")
+
+    def run(where, user, *command, status=0):
+        done = subprocess.run(
+            [MARTLET, *command, path / "file", "--connect", f"127.0.0.1:{where.nodes[0]['cluster_port']}", "--user", user],
+            env=dict(os.environ, REDISCLI_AUTH="pw"), capture_output=True, text=True, timeout=120)
+        assert done.returncode == status, done.stderr
+        return done
+
     with folder() as path, cluster(1) as other, connect(nodes, 1) as root:
+        assert root.run("SET", "saved", 1) == OK
         other.wait_ready()
         with other.connect() as client:
             assert client.run("ACL", "SETUSER", "saver", "on", ">pw", ">more", "~*", "+@all") == OK
-            for command, where in ((["backup", "--out"], nodes), (["restore"], other)):
-                done = subprocess.run(
-                    [MARTLET, *command, path / "file", "--connect", f"127.0.0.1:{where.nodes[0]['cluster_port']}", "--user", "saver"],
-                    env=dict(os.environ, REDISCLI_AUTH="pw"), capture_output=True, text=True, timeout=120)
-                assert done.returncode == 0, done.stderr
-            assert "not restored: user saver" in done.stderr, done.stderr
+            assert client.run("ACL", "SETUSER", "backup", "off") == OK
+            run(nodes, "backup", "backup", "--out")
+            done = run(other, "saver", "restore")
+            assert "not restored: user saver" in done.stderr and "users backup:" in done.stderr and "kept" in done.stdout, done
             assert client.run("ACL", "GETUSER", "kept") == root.run("ACL", "GETUSER", "kept")
+            assert client.run("ACL", "DELUSER", "kept") == b":1\r\n"
+            assert "--replace-users" in run(other, "saver", "restore", "--replace").stderr
+            assert b"kept" not in client.run("ACL", "USERS") and logins(other, "backup", "pw") == {WRONG}
+            run(other, "saver", "restore", "--replace", "--replace-users")
+            assert b"kept" in client.run("ACL", "USERS") and login(other.nodes[0]["plain_port"], "backup", "pw") == OK
+            assert client.run("ACL", "SETUSER", "saver", "-acl") == OK
+            assert "NOPERM" in run(other, "saver", "restore", "--replace", "--replace-users", status=69).stderr
         assert login(other.nodes[0]["plain_port"], "saver", "more") == OK
 
 
@@ -251,6 +266,22 @@ def away(nodes):
     nodes.start()
     nodes.wait_ready()
     assert logins(nodes, "moved", "new") == {OK} and logins(nodes, "moved", "old") == {WRONG}
+
+
+@suite.test
+def alone(nodes):
+    """a node that starts without a majority goes by the changes that it had before it was killed"""
+    set_user(nodes, "leaked reset on >old ~* +@all")
+    set_user(nodes, "leaked <old >new")
+    for number in (1, 2, 3):
+        nodes.kill(number)
+    nodes.restart(3)
+    port = nodes.nodes[2]["plain_port"]
+    try:
+        assert (login(port, "leaked", "old")[:10], login(port, "leaked", "new")) == (WRONG, OK)
+    finally:
+        nodes.start()
+        nodes.wait_ready()
 
 
 @suite.test

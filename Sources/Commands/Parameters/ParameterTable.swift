@@ -182,8 +182,15 @@ package enum ParameterTable {
                 "aclfile", .text, "", Parameter.immutable, note: "The cluster keeps its users."),
             Parameter(
                 "tls-mode", .choice(TLSSettings.Mode.allCases.map(\.rawValue)), "off",
-                .fixed(refusal: "set tls.mode in the file of settings, and send the node SIGHUP"),
+                .fixed(
+                    refusal:
+                        "set tls.mode in the file of settings, and send the node SIGHUP; a flag or a variable goes before the file"
+                ),
                 note: "`tls.mode`. Redis has no such parameter."),
+            Parameter(
+                "tls-port", .text, "0",
+                .fixed(refusal: "TLS is on the ports that there are: set tls.mode"),
+                note: "TLS has no port of its own."),
             Parameter("tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .ofNode),
             Parameter("tls-prefer-server-ciphers", .yesNo, "no", .ofNode),
             Parameter("tls-key-file-pass", .text, "", .ofNode, note: "It is never shown."),

@@ -317,7 +317,7 @@ extension HomeCore {
     }
 
     private func text(ofStranger address: Address) -> String {
-        "what \(address) sends can't be read: cluster.secret is another one there than on this node"
+        "what \(address) sends can't be read: cluster.secret is another one there than on this node. Give all the same, and restart those that were wrong"
     }
 
     private func text(ofRefuser node: NodeID) -> String {

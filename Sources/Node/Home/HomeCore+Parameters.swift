@@ -89,6 +89,8 @@ extension HomeCore {
                     first.sentAt == nil
                         ? "CLUSTERDOWN no leader of the directory is known"
                         : "UNCERTAIN the \(first.isOfUsers ? "users" : "parameters") may or may not have been set"
+                            + (first.isOfUsers
+                                ? ": no majority has answered in time. Send it again" : "")
                 )
             } else if !isMade, first.isOfUsers, first.command?.epoch != directory.epoch {
                 error = workOut(&first)

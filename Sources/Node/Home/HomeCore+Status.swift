@@ -69,7 +69,8 @@ extension HomeCore {
             }
             if !credentials.problem.isEmpty {
                 warnings.append(
-                    "node \(label(node)) goes on with what it had before: \(credentials.problem)")
+                    "node \(label(node)) goes on with the certificate and secrets that it had before: \(credentials.problem)"
+                )
             }
             if credentials.isUnlocked {
                 warnings.append(

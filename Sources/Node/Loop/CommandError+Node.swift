@@ -22,7 +22,7 @@ extension CommandError {
         "LOADING the node has just started, and doesn't know the leaders of all shards yet")
 
     static let loadingUsers = CommandError(
-        "LOADING the node is in no cluster yet, and knows no user but 'default'")
+        "LOADING the node waits for the other nodes, and knows no user but 'default' until then")
     static let askingSeeds = CommandError(
         "LOADING the node has just started, and asks its seeds which cluster they have")
     static let otherCluster = CommandError(

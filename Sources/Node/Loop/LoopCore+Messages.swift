@@ -193,13 +193,17 @@ extension LoopCore {
         case .cluster(let id): services.cluster.learn(id)
         case .standing(let standing): services.cluster.standing = standing
         case .directory(let state): follow(state, now: now)
-        case .quarantines, .replicaDropped, .changeDirectory, .formerPeers, .formerDirectory,
-            .contradiction,
+        case .formerDirectory(let state):
+            administration.formerUsers = (state.epoch, state.users)
+            adoptUsers(now: now)
+        case .quarantines, .replicaDropped, .changeDirectory, .formerPeers, .contradiction,
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.directory.epoch { follow(state, now: now) }
+            administration.formerUsers = nil
+            adoptUsers(now: now)
             goByUsers(.current)
         case .parametersChanged(let ticket, let epoch, let count):
             parametersChanged(ticket: ticket, epoch: epoch, count: count)

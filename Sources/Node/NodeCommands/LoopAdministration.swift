@@ -1,12 +1,15 @@
 import Commands
 import Keyspace
 import Primitives
+import Topology
 
 /// What a loop keeps for the commands that operate a node.
 struct LoopAdministration: Sendable {
     var parameters = LoopParameters()
     var users: UserTable
     var userKnowledge = UserKnowledge.none
+    /// The users by all that the directory's log held at the start, until the directory has caught up.
+    var formerUsers: (epoch: UInt64, users: SortedMap<UserName, UserRecord>)?
     /// As the shell uses them.
     var tls = TLSSettings()
     var lastTicket: UInt64 = 0

@@ -154,13 +154,15 @@ extension LoopCore {
 
     // MARK: Changes
 
-    /// Goes by the directory's users.
+    /// Goes by the directory's users. What was committed before a restart isn't known without a leader: so the whole log counts.
     mutating func adoptUsers(now: Moment) {
-        if administration.users.follow(services.cluster.directory.users) {
+        let (directory, former) = (services.cluster.directory, administration.formerUsers)
+        let newer = former.flatMap { $0.epoch > directory.epoch ? $0.users : nil }
+        if administration.users.follow(newer ?? directory.users) {
             noteRestrictions()
             for index in socketSessions { adoptUser(of: index) }
         }
-        guard administration.userKnowledge == .none, services.cluster.directory.isCreated else {
+        guard administration.userKnowledge == .none, directory.isCreated || former != nil else {
             return
         }
         let patience = services.settings.userPatienceMilliseconds

@@ -84,11 +84,12 @@ extension Replicas {
     }
 
     /// Tells the home core the addresses of all nodes in the directory, and of those that recovered entries
-    /// may add to it.
+    /// may add to it; and the loops, where these entries change users.
     private mutating func reportFormerPeers(
         _ state: DirectoryState, _ entries: [LogEntry], using services: inout LoopServices
     ) {
         var addresses = SortedMap<NodeID, Address>()
+        let users = state.users
         var state = state
         func note(_ state: DirectoryState) {
             for (node, record) in state.nodes { addresses[node] = record.addresses.peer }
@@ -100,6 +101,9 @@ extension Replicas {
         }
         services.outbox.post(.formerPeers(addresses.values), to: .home)
         services.outbox.post(.formerDirectory(state), to: .home)
+        for loop in 0..<services.settings.loopCount where state.users != users {
+            services.outbox.post(.formerDirectory(state), to: .loop(loop))
+        }
     }
 
     private mutating func add(_ shard: Shard, now: Moment) {

@@ -38,6 +38,8 @@ final class CredentialWatch: @unchecked Sendable {
     private let lock = Lock()
     private var shared = Shared()
     private let log: Log
+    /// What cluster clients connect to.
+    private let host: String
     private var credentials = NodeCredentials()
     /// What is wanted; ``credentials`` has what is in use.
     private var tls: TLSSettings
@@ -51,6 +53,7 @@ final class CredentialWatch: @unchecked Sendable {
     /// A certificate that has expired keeps no node from starting: its copies are needed.
     init(_ settings: NodeSettings, log: @escaping Log) throws(TLSFailure) {
         (self.log, tls, secretPath) = (log, settings.tls, settings.secretPath)
+        host = settings.clusterAddress.host
         credentials.secrets = Self.secrets(of: settings)
         credentials.tls = tls
         tlsFiles = Watched(readTLSFiles())
@@ -63,6 +66,9 @@ final class CredentialWatch: @unchecked Sendable {
 
     /// Why clients refuse the present certificate.
     var invalidity: String? { Self.invalidity(of: current.context, current.tls) }
+
+    /// Why cluster clients refuse the present certificate, though others may take it.
+    var mismatch: String? { mismatch(of: current.context) }
 
     /// See ``NodeConfiguration/changeTLS``.
     func change(_ values: [ParameterValue], done: @escaping @Sendable (String?) -> Void) {
@@ -83,6 +89,7 @@ final class CredentialWatch: @unchecked Sendable {
         reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
     ) throws(SystemError) {
         if let invalidity { log(.error, invalidity) }
+        if let mismatch { log(.warning, mismatch) }
         if credentials.secrets.count > 1 { logSecrets() }
         try WorkerThread(name: "credentials") { [self] in
             var hangup = Hangup()
@@ -210,8 +217,15 @@ final class CredentialWatch: @unchecked Sendable {
                 context?.validity.map { ", with a certificate until \(Self.date($0.end))" } ?? ""
             log(.info, "TLS is \(settings.modeName)\(until)")
         }
+        if let mismatch = mismatch(of: context) { log(.warning, mismatch) }
         (credentials.tls, credentials.context) = (settings, context)
         return nil
+    }
+
+    private func mismatch(of context: TLSContext?) -> String? {
+        context?.isFor(host: host) == false
+            ? "tls.cert-file is not for \(host), which the node advertises: cluster clients that check it will refuse it"
+            : nil
     }
 
     private static func invalidity(of context: TLSContext?, _ settings: TLSSettings) -> String? {

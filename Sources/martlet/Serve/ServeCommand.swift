@@ -56,8 +56,11 @@ struct ServeCommand: ParsableCommand {
             }
             let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
             guard !check else {
-                if let text = try watchCredentials(of: loaded, log: { _, _ in }).invalidity {
-                    throw CommandFailure(.settings, text)
+                let credentials = try watchCredentials(of: loaded, log: { _, _ in })
+                if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
+                if let text = credentials.mismatch { Console.error("martlet: \(text)") }
+                if loaded.tls.mode == .off, loaded.tls.certificatePath != nil {
+                    Console.error("martlet: tls.cert-file is not used, since tls.mode is \"off\"")
                 }
                 return Console.print("the settings are valid")
             }
