@@ -201,6 +201,10 @@ extension World {
         case .diskFailure:
             marks.failedSyncs += 1
             allowForgetting(life.node)
+            // An only copy loses what it has acknowledged since its last sync.
+            if plan.durability == .periodic, plan.seedNodeCount == 1 {
+                forget(life.node, since: now - min(now, .seconds(2)))
+            }
             crash(life.node)
             scheduleStart(
                 life.node, after: random.time(in: .milliseconds(200)...(.seconds(3))))

@@ -141,8 +141,8 @@ final class World {
                 capacityByteCount: memory.largestLimitByteCount * plan.nodeCount
                     / plan.replicationFactor, nodes: clientAddresses, seed: random.next())
         }
+        streams.firstHostWithoutHoles = plan.isAboutMessages ? 0 : nodes.count
         guard plan.isAboutMessages else { return }
-        streams.leavesHoles = false
         messages = MessageWorkload(
             nodeCount: plan.nodeCount, isPlainSharded: plan.plainDatabaseZero.isSharded,
             seed: random.next())

@@ -68,9 +68,9 @@ package struct Streams<Payload: Sendable>: Sendable {
     private var nextGeneration: UInt32 = 1
     private var generator: SeededGenerator
 
-    /// Whether what is sent into an aborted stream may still arrive, behind a hole. TCP never does that; but without it most
-    /// seeds would take another course.
-    package var leavesHoles = true
+    /// In the streams that the hosts below this one have opened, what is sent after an abort may still arrive, behind a hole. TCP
+    /// never does that; but without it most seeds would take another course.
+    package var firstHostWithoutHoles = 0
 
     package init(seed: UInt64) { generator = SeededGenerator(seed: seed) }
 
@@ -252,8 +252,9 @@ package struct Streams<Payload: Sendable>: Sendable {
     ) {
         guard isOpen(id) else { return }
         var random = generator.split()
-        let isBroken = !leavesHoles
+        let first = firstHostWithoutHoles
         update(id) { stream in
+            let isBroken = stream.hosts.0 >= first
             for end in [StreamEnd.initiator, .acceptor] {
                 Self.updateDirection(&stream, from: end) { direction in
                     let kept = random.below(direction.chunks.count - direction.taken + 1)
