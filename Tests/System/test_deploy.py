@@ -9,6 +9,7 @@ import urllib.request
 import yaml
 
 import alerts
+from certificates import Authority
 from harness import ROOT, Suite, cluster, folder
 
 DEPLOY = ROOT / "deploy"
@@ -132,7 +133,8 @@ def metrics(nodes):
 
 
 def main():
-    with cluster(1) as nodes:
+    # Some metrics are only there with TLS.
+    with folder() as path, cluster(1, Authority(path).settings("allowed")) as nodes:
         nodes.wait_ready()
         suite.check_all(nodes)
     suite.end()

@@ -58,8 +58,13 @@ def captured():
                 assert listener.get_message(timeout=30)["data"] == b"hidden-message"
             nodes.kill(3)
             writers = [client(1), client(2)]
+            def write(number):
+                """Until the others have taken over, it is refused."""
+                with contextlib.suppress(redis.ResponseError):
+                    return writers[number % 2].set(f"hidden-key-{number % 10}", b"hidden-value" * 10_000)
+
             for number in range(120):
-                writers[number % 2].set(f"hidden-key-{number % 10}", b"hidden-value" * 10_000)
+                wait_until(lambda number=number: write(number), 60, "a write is taken")
             nodes.restart(3)
             nodes.wait_ready()
             assert client(3).get("hidden-key-1").startswith(b"hidden-value")

@@ -209,6 +209,8 @@ def hidden(nodes):
         shown = root.run("SLOWLOG", "GET", 100) + root.run("CONFIG", "GET", "*") + root.run("ACL", "LIST")
         assert root.run("CONFIG", "SET", "slowlog-log-slower-than", 10000) == OK
         assert b"(redacted)" in shown and b"hush" not in shown and PASSWORD.encode() not in shown
+        assert root.run("CONFIG", "SET", "requirepass", root.run("CONFIG", "GET", "requirepass").split(b"\r\n")[-2]) == OK
+        assert logins(nodes, "default", PASSWORD) == {OK} and logins(nodes, "default", "(redacted)") == {WRONG}
         assert len({root.run("ACL", "GENPASS") for _ in range(20)}) == 20
 
 

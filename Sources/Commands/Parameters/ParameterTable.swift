@@ -176,16 +176,13 @@ package enum ParameterTable {
             Parameter(
                 "requirepass", .text, "", .works,
                 note:
-                    "Replaces all passwords of the user `default`; empty: any will do. It is never shown."
+                    "Replaces all passwords of the user `default`; empty: any will do. It is shown as `(redacted)`, and setting that changes nothing."
             ),
             Parameter(
                 "aclfile", .text, "", Parameter.immutable, note: "The cluster keeps its users."),
             Parameter(
                 "tls-mode", .choice(TLSSettings.Mode.allCases.map(\.rawValue)), "off",
-                .fixed(
-                    refusal:
-                        "set tls.mode in the file of settings, and send the node SIGHUP; a flag or a variable goes before the file"
-                ),
+                .settled,
                 note: "`tls.mode`. Redis has no such parameter."),
             Parameter(
                 "tls-port", .text, "0",

@@ -63,6 +63,8 @@ extension LoopCore {
         case "maxmemory-policy": return services.settings.limits.evictionPolicy
         case "maxmemory-databases": return services.settings.limits.databaseRules
         case "appendfsync": return services.settings.durability == .sync ? "always" : "everysec"
+        case "requirepass":
+            return administration.users.standard.user.needsPassword ? hiddenPassword : ""
         case "io-threads": return "\(services.settings.loopCount)"
         case "cluster-balance": return services.settings.growth.isBalancing ? "yes" : "no"
         case "cluster-move-rate": return "\(services.settings.growth.moveByteCount)"
@@ -203,9 +205,13 @@ extension LoopCore {
             try checkEviction(parameter, value)
             if parameter.effect == .settled {
                 guard value == present else {
-                    throw failure(name, "it can't be changed while the node runs")
+                    throw failure(
+                        name,
+                        name == "tls-mode"
+                            ? "set tls.mode in the file of settings, and send the node SIGHUP; a flag or a variable goes before the file"
+                            : "it can't be changed while the node runs")
                 }
-            } else {
+            } else if name != "requirepass" || value != hiddenPassword {
                 values[parameter.name] = value
             }
         }
@@ -327,3 +333,6 @@ extension LoopCore {
 /// Entries that the slow log of a node keeps at most.
 private let slowLogLimit = 100_000
 private let accessLogLimit = 10_000
+
+/// What `CONFIG GET` shows of a password. Setting it changes nothing: who sets what it has read must not take the password away.
+private let hiddenPassword = "(redacted)"

@@ -150,7 +150,7 @@ final class CredentialWatch: @unchecked Sendable {
     }
 
     private func report(_ problem: String) -> String {
-        if !credentials.problem.contains(problem) {
+        if credentials.problem.firstRange(of: problem) == nil {
             log(.error, "the node goes on with what it had before: \(problem)")
         }
         return problem
