@@ -74,7 +74,8 @@ def begin(nodes, policy, limit=LIMIT, databases=""):
     with connect(nodes) as client:
         client.run("FLUSHALL")
         wait_until(lambda: used(nodes) < LIMIT / 20, 10, lambda: f"the data is gone: {used(nodes)} bytes")
-        wait_until(lambda: not refusal(client, "SET", "room", "", "PX", 1), 10, "writes are taken again")
+        wait_until(lambda: not refusal(client, "SET", "room", ""), 10, "writes are taken again")
+        client.run("DEL", "room")
     configure(nodes, policy, limit, databases)
 
 
