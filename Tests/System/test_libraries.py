@@ -21,9 +21,11 @@ RUN = 8
 # Huey's scheduler pops several, and Celery may also fail a chord. Dramatiq leaves what it fetched without a reply with the worker,
 # and its client checks that it is still there.
 LIBRARIES = {
+    # After a reconnection its worker may misread the pipe from its own pool.
     "Celery": Library(
         python("celery_app", "client()"), module("celery -A celery_app worker --concurrency 2 --loglevel INFO"),
-        losses_per_kill=2, child_ended="exited with"),
+        losses_per_kill=2, child_ended="exited with",
+        known_end=r"(?s)asynpool.*_recv_message.*UnpicklingError"),
     "RQ": Library(python("rq_app", "client()"), python("rq_app", "worker()"), child_ended=r"Scheduler \[PID \d+\] raised"),
     "Sidekiq": Library(
         ["ruby", "sidekiq_app.rb"], ["sidekiq", "--require", "./sidekiq_app.rb", "--concurrency", "2"], losses_per_kill=3),
