@@ -58,6 +58,13 @@ def is_served(connect):
         return False
 
 
+def leaders(nodes, authority):
+    """The hosts of the nodes that lead a shard, as the first one tells them."""
+    with redis.Redis("localhost", nodes.nodes[0]["cluster_port"], ssl=True, protocol=2, **ssl_options(authority)) as client:
+        ranges = client.execute_command("CLUSTER", "SLOTS")
+    return [host.decode() for host, _ in {(leader[0], leader[1]) for _, _, leader, *_ in ranges}]
+
+
 def ssl_options(authority):
     return {"ssl_ca_certs": str(authority.file), "ssl_certfile": f"{authority.path}/client.crt",
             "ssl_keyfile": f"{authority.path}/client.key", "ssl_check_hostname": True}
@@ -75,7 +82,7 @@ def clients(nodes, authority):
     assert client.get("a") == b"1" and client.client_info()["tls"] == "1"
     spread = RedisCluster(host=NAME, port=node["cluster_port"], ssl=True, **ssl_options(authority))
     assert [spread.incr(f"key{number}") for number in range(100)] == [1] * 100
-    assert [one.host for one in spread.get_primaries()] == [NAME] * 3
+    assert [one.host for one in spread.get_primaries()] == [NAME] * 3, spread.get_primaries()
     assert metric(node, "tls_clients") >= 2
 
 
@@ -330,6 +337,7 @@ def main():
                     file.write(f'\n[advertise]\ncluster = "{NAME}:{node["cluster_port"]}"\n')
             nodes.start()
             nodes.wait_ready()
+            wait_until(lambda: leaders(nodes, authority) == [NAME] * 3, 120, "each node leads a shard, under its name")
             suite.check_all(nodes, authority)
     suite.end()
 
