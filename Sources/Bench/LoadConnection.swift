@@ -6,6 +6,8 @@ import RESP
 /// One client of a load: sends a batch, checks every reply, sends the next.
 final class LoadConnection {
     private static let refusalPauseMilliseconds = 5
+    /// The server itself has synced, and at least one replica.
+    private static let confirmations = (1...9).map { [UInt8]("*2\r\n:1\r\n:\($0)\r\n".utf8) }
 
     private unowned let generator: LoadGenerator
     /// Of all connections of the load, from 0.
@@ -22,6 +24,8 @@ final class LoadConnection {
     private var partial: [UInt8] = []
     /// Whether a reply of this batch asked to try again later.
     private var wasRefused = false
+    /// Requests that are answered, and count once the batch's confirmation is; `nil` when none is to come.
+    private var unconfirmedCount: Int?
     /// Whether the reply to AUTH is still to come.
     private var awaitsPassword = false
 
@@ -108,6 +112,7 @@ final class LoadConnection {
         answeredCount = 0
         sentByteCount = 0
         wasRefused = false
+        unconfirmedCount = batch.isConfirmed ? 0 : nil
         sentAt = RoundMeter.now()
         sendRest()
     }
@@ -131,7 +136,9 @@ final class LoadConnection {
             let used = check(joined.span)
             partial = Array(joined[used...])
         }
-        guard isReady, answeredCount == batch.count, batch.count > 0 else { return }
+        guard isReady, answeredCount == batch.count, batch.count > 0, unconfirmedCount == nil else {
+            return
+        }
         guard partial.isEmpty else {
             return generator.fail(.wrongReply("\(node.address) sent more replies than requests"))
         }
@@ -168,9 +175,27 @@ final class LoadConnection {
             }
             answeredCount += 1
         }
+        if let before = unconfirmedCount {
+            let byteCount =
+                answeredCount == batch.count ? checkConfirmation(bytes.extracting(position...)) : 0
+            position += byteCount
+            (good, unconfirmedCount) = byteCount > 0 ? (before + good, nil) : (0, before + good)
+        }
         generator.count(
             good: good, moved: moved, refused: refused, nanoseconds: RoundMeter.now() - sentAt)
         return position
+    }
+
+    /// - Returns: How long the reply to `WAITAOF` is; 0 while it isn't whole, or if it is wrong.
+    private func checkConfirmation(_ bytes: Span<UInt8>) -> Int {
+        let reply = [UInt8](copying: bytes)
+        if Self.confirmations.contains(reply) { return reply.count }
+        if !Self.confirmations.contains(where: { $0.starts(with: reply) }) {
+            let text = String(decoding: reply, as: UTF8.self)
+            generator.fail(
+                .wrongReply("\(node.address) answers WAITAOF with \(text.debugDescription)"))
+        }
+        return 0
     }
 
     private func finishBatch() {

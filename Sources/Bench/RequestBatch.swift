@@ -10,6 +10,8 @@ struct RequestBatch {
     private(set) var count = 0
 
     let capacity: Int
+    /// Whether ``Workload/confirmation`` follows them; such a batch is always full.
+    let isConfirmed: Bool
 
     init(_ workload: Workload, capacity: Int, values: ValuePool) {
         self.capacity = capacity
@@ -20,9 +22,13 @@ struct RequestBatch {
         template = KeyTemplate(requests, values: values)
         keys = [UInt32](repeating: 0, count: capacity)
         for _ in 0..<capacity { bytes += requests }
+        isConfirmed = workload.confirmation != nil
+        if let words = workload.confirmation {
+            bytes.append(request: words.map { [UInt8]($0.utf8) })
+        }
     }
 
-    var byteCount: Int { count * template.bytes.count }
+    var byteCount: Int { isConfirmed ? bytes.count : count * template.bytes.count }
 
     // MARK: Hot path
 

@@ -2,6 +2,8 @@
 package enum Workload: String, CaseIterable, Codable, Sendable {
     case ping
     case set
+    /// `SET`s, and `WAITAOF 1 1 0` behind each pipeline: for a Redis or Valkey with a replica.
+    case setWaitAOF = "set-waitaof"
     case get
     case incr
     case hset
@@ -53,7 +55,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     /// Which keys it works on. Each type has its own, so that one server can serve all loads.
     var keyPrefix: String {
         switch self {
-        case .ping, .set, .get: "key:"
+        case .ping, .set, .setWaitAOF, .get: "key:"
         case .incr: "ctr:"
         case .hset, .hget: "hsh:"
         case .hgetall, .hset10: "ten:"
@@ -80,7 +82,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .rpop, .lrange: .list100
         case .sadd, .sismember: .set100
         case .zadd, .zrange, .zrangebyscore: .zset100
-        case .ping, .set, .incr, .hset, .hset10, .xadd, .xadd100, .multi, .lock, .rate, .scripts,
+        case .ping, .set, .setWaitAOF, .incr, .hset, .hset10, .xadd, .xadd100, .multi, .lock, .rate,
+            .scripts,
             .lpush, .list100, .set100, .zset100:
             nil
         }
@@ -92,7 +95,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         let value = KeyTemplate.value(byteCount: valueByteCount)
         return switch self {
         case .ping: [["PING"]]
-        case .set: [["SET", key, value]]
+        case .set, .setWaitAOF: [["SET", key, value]]
         case .get: [["GET", key]]
         case .incr: [["INCR", key]]
         case .hset: [["HSET", key, "field", value]]
@@ -144,6 +147,9 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         }
     }
 
+    /// What follows each pipeline. Its requests count when that is answered.
+    var confirmation: [String]? { self == .setWaitAOF ? ["WAITAOF", "1", "1", "0"] : nil }
+
     private static let members = (100..<200).map { "member:\($0)" }
 
     private static func renewing(_ key: String, by command: String, _ words: [String]) -> [[String]]
@@ -160,7 +166,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         let value = KeyTemplate.value(byteCount: valueByteCount)
         return switch self {
         case .ping: "+PONG\r\n"
-        case .set: "+OK\r\n"
+        case .set, .setWaitAOF: "+OK\r\n"
         case .get, .hget: Self.bulk(value)
         case .hgetall: "*20\r\n" + Self.fields(value).map(Self.bulk).joined()
         case .incr, .hset, .hset10, .lpush: ":"
@@ -207,7 +213,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .rate: .numbers(3)
         case .windowScript: .number(1...Int.max)
         case .lockScript: .number(0...1)
-        case .ping, .set, .get, .hget, .hgetall, .xrange, .xreadgroup, .xadd100, .multi,
+        case .ping, .set, .setWaitAOF, .get, .hget, .hgetall, .xrange, .xreadgroup, .xadd100,
+            .multi,
             .slidingScript, .loopScript, .scripts, .rpop, .lrange, .sadd, .sismember, .zadd,
             .zrange,
             .zrangebyscore, .list100, .set100, .zset100:

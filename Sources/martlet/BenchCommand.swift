@@ -58,7 +58,8 @@ struct BenchCommand: ParsableCommand {
                 ping, set, get, incr, hset, hget, hgetall, hset10 (ten fields), xadd, xrange (100 \
                 entries), xreadgroup (10, with XACK), xadd100 (a stream of 100), multi (four SETs), \
                 lpush; on values of 100 elements rpop (with LPUSH), lrange, sadd (with SREM), \
-                sismember, zadd (with ZREM), zrange or zrangebyscore (10).
+                sismember, zadd (with ZREM), zrange or zrangebyscore (10). For a Redis or Valkey with a \
+                replica, set-waitaof (WAITAOF 1 1 0 behind each pipeline).
                 """))
         var command = Workload.set
 

@@ -38,7 +38,7 @@ struct RequestBatchTests {
                 }
             }
         }
-        #expect(try requests(batch) == expected)
+        #expect(try requests(batch) == expected + (workload.confirmation.map { [$0] } ?? []))
     }
 
     @Test("takes what is left, and then nothing")

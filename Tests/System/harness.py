@@ -288,13 +288,13 @@ def admin(node, path):
 
 
 @contextlib.contextmanager
-def redis_server(*options, tls=False):
+def redis_server(*options, tls=False, program="redis-server"):
     """A redis-server of its own on a free port, which may be one of TLS; yields (port, pid)."""
     with folder() as path:
         port = free_base_port()
         log = open(path / "log", "wb")
         process = subprocess.Popen(
-            ["redis-server", *(["--port", "0", "--tls-port"] if tls else ["--port"]), str(port), "--bind", "127.0.0.1", "--dir", str(path),
+            [program, *(["--port", "0", "--tls-port"] if tls else ["--port"]), str(port), "--bind", "127.0.0.1", "--dir", str(path),
              "--save", "", *options],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         try:

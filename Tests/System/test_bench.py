@@ -165,6 +165,33 @@ def moved_while_filling(nodes, port, pid):
         member.server_close()
 
 
+class Primary(socketserver.ThreadingTCPServer):
+    """Passes for a server with replicas, and notes the names of its requests."""
+    allow_reuse_address = daemon_threads = True
+
+    def __init__(self, confirmation):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.port, self.confirmation, self.names = self.server_address[1], confirmation, []
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def answer(self, words):
+        self.names.append(words[0])
+        return b"+OK\r\n" if words[0] == b"SET" else self.confirmation
+
+
+@suite.test
+def confirmed(nodes, port, pid):
+    """set-waitaof counts a pipeline only when a replica has synced it"""
+    words = ["--command", "set-waitaof", "--pipeline", 3, "--clients", 1, "--requests", 30, "--warmup", 0]
+    with Primary(b"*2\r\n:1\r\n:2\r\n") as server:
+        assert report("--port", server.port, *words)["median"]["requests"] == 30
+        assert server.names[:40] == [b"SET", b"SET", b"SET", b"WAITAOF"] * 10, server.names
+        server.shutdown()
+    with Primary(b"*2\r\n:1\r\n:0\r\n") as server:
+        assert "answers WAITAOF with" in bench("--port", server.port, *words, status=70).stderr
+        server.shutdown()
+
+
 def view(nodes, number):
     with nodes.connect(number) as client:
         return slots_by_port(client)
