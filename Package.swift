@@ -2,9 +2,8 @@
 import PackageDescription
 
 /// What every Swift target of ours is built with.
-let strict: [SwiftSetting] = [
+let common: [SwiftSetting] = [
     .strictMemorySafety(),
-    .enableUpcomingFeature("InternalImportsByDefault"),
     .enableExperimentalFeature("Lifetimes"),
     .treatAllWarnings(as: .error),
     // Debug builds check that nothing is changed while it is being read; in release that takes a sixth of the time
@@ -17,11 +16,24 @@ let strict: [SwiftSetting] = [
             "-enable-testing", "-cross-module-optimization",
             "-Xllvm", "-cmo-function-size-limit=200",
         ], .when(configuration: .release)),
+    // LLVM gets a target as a whole, not file by file, and so inlines what Swift's own optimizer has left.
+    .unsafeFlags(
+        ["-Xfrontend", "-enable-single-module-llvm-emission"], .when(configuration: .release)),
+    // Backtraces and profiles need the lines only. Given to the driver, SwiftPM's own `-g` would overrule it.
+    .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release)),
 ]
+
+let strict = common + [.enableUpcomingFeature("InternalImportsByDefault")]
 
 /// A target of the pure core (docs/architecture.md): no I/O, clock, thread or global randomness.
 func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, swiftSettings: strict)
+}
+
+/// A target of the core whose small functions other targets call for each request. The compiler inlines none there that
+/// uses what isn't imported publicly (docs/decisions/0016).
+func inlinedCore(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .target(name: name, dependencies: dependencies, swiftSettings: common)
 }
 
 /// A target of unit tests, which run in release (docs/decisions/0022).
@@ -77,12 +89,12 @@ let package = Package(
         .target(name: "CCrashMarker"),
         .target(name: "CLua", linkerSettings: lua),
         core("Primitives", ["CPrimitives"]),
-        core("RESP", ["Primitives"]),
+        inlinedCore("RESP", ["Primitives"]),
         core("HTTP", []),
-        core("Keyspace", ["Primitives", "RESP", "CPrimitives", "CXXHash"]),
+        inlinedCore("Keyspace", ["Primitives", "RESP", "CPrimitives", "CXXHash"]),
         core("Lua", ["Primitives", "RESP", "CLua"]),
-        core("Commands", ["Primitives", "RESP", "Keyspace", "Lua", "CCrypto"]),
-        core("Consensus", ["Primitives", deque]),
+        inlinedCore("Commands", ["Primitives", "RESP", "Keyspace", "Lua", "CCrypto"]),
+        inlinedCore("Consensus", ["Primitives", deque]),
         core("Gossip", ["Primitives"]),
         core("Topology", ["Primitives"]),
         core("Journal", ["Primitives", deque]),

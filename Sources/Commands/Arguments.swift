@@ -21,14 +21,24 @@ extension Span<UInt8> {
         return true
     }
 
-    /// Up to 8 bytes from `start` on, in lower case, the first in the highest place.
+    /// Up to 8 bytes from `start` on, in lower case, the first in the lowest place.
+    @inline(__always)
     func lowercasedWord(from start: Int) -> UInt64 {
-        var word: UInt64 = 0
-        var index = start
-        let end = Swift.min(start &+ 8, count)
-        while index < end {
-            word = word << 8 | UInt64(self[index])
-            index &+= 1
+        let rest = extracting(start...)
+        let word: UInt64
+        if rest.count >= 4 {
+            // The two may overlap.
+            let second = Swift.min(rest.count, 8) &- 4
+            word =
+                UInt64(rest.littleEndianWord(at: 0)) | UInt64(rest.littleEndianWord(at: second))
+                &<< (8 &* second)
+        } else if rest.count > 0 {
+            let (middle, last) = (rest.count >> 1, rest.count &- 1)
+            word =
+                UInt64(rest[0]) | UInt64(rest[middle]) &<< (8 &* middle) | UInt64(rest[last])
+                &<< (8 &* last)
+        } else {
+            word = 0
         }
         // The highest bit of each byte from `A` to `Z`, which is moved to the bit of lower case.
         let ones: UInt64 = 0x0101_0101_0101_0101

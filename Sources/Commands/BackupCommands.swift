@@ -1,5 +1,5 @@
 import Keyspace
-package import Primitives
+import Primitives
 import RESP
 
 /// `BACKUP.…`: what `martlet backup` and `martlet restore` ask for. docs/decisions/0029 says what they take and answer.

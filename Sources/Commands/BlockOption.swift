@@ -1,4 +1,4 @@
-package import RESP
+import RESP
 
 /// Where a request says for how long it may wait: in `BLOCK milliseconds`, among the options that a command's line has; or in
 /// seconds, as its first or last argument, `timeout:double`.

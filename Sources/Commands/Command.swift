@@ -1,6 +1,6 @@
-package import Keyspace
-package import Primitives
-package import RESP
+import Keyspace
+import Primitives
+import RESP
 
 /// A write as it is applied: checks everything, then changes; an error leaves no trace.
 package typealias WriteBody =
@@ -88,6 +88,7 @@ package final class Command: Sendable {
     ///   - body: What runs it.
     ///   - wholeBody: What runs it on a whole database.
     ///   - subcommands: The rows of a container.
+    @inline(never)
     init(
         _ line: String, _ summary: String, since: String, group: CommandDocumentation.Group,
         complexity: String, flags: CommandFlags, keys: String = "", keyNotes: String? = nil,

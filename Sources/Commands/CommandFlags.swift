@@ -5,6 +5,12 @@ package struct CommandFlags: OptionSet, Sendable {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
+    /// Not inlined: the compiler would unroll it for each row of the command table.
+    @inline(never)
+    package init(arrayLiteral flags: CommandFlags...) {
+        rawValue = flags.reduce(0) { $0 | $1.rawValue }
+    }
+
     package static let write = CommandFlags(rawValue: 1 << 0)
     package static let readonly = CommandFlags(rawValue: 1 << 1)
     /// May use more memory.

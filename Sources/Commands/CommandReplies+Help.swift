@@ -1,4 +1,4 @@
-package import RESP
+import RESP
 
 extension CommandReplies {
     /// Writes the reply to the `HELP` of a container: its subcommands, and what each does.

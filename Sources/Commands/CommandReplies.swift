@@ -1,5 +1,5 @@
 import Keyspace
-package import RESP
+import RESP
 
 /// The replies of `COMMAND`, written from the table.
 package enum CommandReplies {

@@ -1,4 +1,4 @@
-package import RESP
+import RESP
 
 /// All commands, found by name in a few nanoseconds.
 package struct CommandTable: Sendable {
@@ -100,11 +100,12 @@ package struct CommandTable: Sendable {
         var bucket = packed.bucket
         while buckets[bucket].index >= 0 {
             if buckets[bucket].name == packed { return buckets[bucket].index }
-            bucket = (bucket + 1) % Self.bucketCount
+            bucket = (bucket &+ 1) & (Self.bucketCount - 1)
         }
         return nil
     }
 
+    @inline(__always)
     private static func pack(_ name: Span<UInt8>) -> PackedName? {
         guard 1...nameByteLimit ~= name.count else { return nil }
         var packed = PackedName()

@@ -1,6 +1,6 @@
 import Keyspace
 import Primitives
-package import RESP
+import RESP
 
 /// Commands without keys that concern one database, as they are on a whole database.
 package enum DatabaseCommands {

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What a command may know besides its arguments and the keyspace, and what it reports besides its reply.
 package struct ExecutionContext: Sendable {
@@ -136,7 +136,7 @@ package struct CommandReport: Sendable {
         misses = 0
         work = 0
         commonWork = 0
-        wait = nil
+        if wait != nil { wait = nil }
     }
 }
 

@@ -1,5 +1,5 @@
 import Primitives
-package import RESP
+import RESP
 
 /// Which arguments are keys. Small, since dispatch copies it.
 package struct KeyPositions: Sendable {
@@ -22,8 +22,8 @@ package struct KeyPositions: Sendable {
     /// behind it are keys. `nil` when their places don't depend on a word.
     package var token: String? {
         guard packedToken != 0 else { return nil }
-        let bytes = (0..<8).map { UInt8(truncatingIfNeeded: packedToken >> (56 - $0 * 8)) }
-        return String(decoding: bytes.drop { $0 == 0 }, as: UTF8.self).uppercased()
+        let bytes = (0..<8).map { UInt8(truncatingIfNeeded: packedToken >> ($0 * 8)) }
+        return String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self).uppercased()
     }
 
     package static let none = KeyPositions(first: 0, last: 0, step: 0)

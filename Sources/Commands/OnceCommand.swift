@@ -1,6 +1,6 @@
-package import Keyspace
+import Keyspace
 import Primitives
-package import RESP
+import RESP
 
 /// `ONCE`: the transaction that it begins is done once at most, and its replies are kept for whoever asks again.
 ///

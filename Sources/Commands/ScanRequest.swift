@@ -1,5 +1,5 @@
-package import Keyspace
-package import RESP
+import Keyspace
+import RESP
 
 /// The arguments of `SCAN`; the node walks its shards with them.
 package struct ScanRequest: Sendable {

@@ -23,9 +23,9 @@ extension StringCommands {
         let options = try IncrexOptions(parsing: request)
         let place = try context.locate(request[1], of: .string, in: keyspace)
         _ = try options.deadline(request, instead: Keyspace.noDeadline, now: context.present)
-        let start = reply.bytes.count
+        let start = reply.buffer.count
         guard try sum(options, request, place, keyspace, &context, &reply) == nil else {
-            reply.bytes.removeSubrange(start...)
+            reply.buffer.truncate(to: start)
             return false
         }
         return true

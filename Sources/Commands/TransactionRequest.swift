@@ -1,6 +1,6 @@
 import Keyspace
-package import Primitives
-package import RESP
+import Primitives
+import RESP
 
 /// What the client's node asks of a shard's leader for `WATCH` and `EXEC`: a request of its own, which goes the way of
 /// any other. Clients can't make one, as its name is no command's.

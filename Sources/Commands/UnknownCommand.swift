@@ -1,4 +1,4 @@
-package import RESP
+import RESP
 
 /// What is answered to a command that is not in the table (Redis 7.0, `server.c`).
 package enum UnknownCommand {

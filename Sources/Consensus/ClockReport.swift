@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What a voter knows of the shard clock when it votes.
 package enum ClockReport: Equatable, Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What keeps a replica from taking in entries, or from applying them. The numbers go over the wire: append only.
 package enum Hindrance: UInt8, Sendable {

@@ -1,5 +1,5 @@
 import DequeModule
-package import Primitives
+import Primitives
 
 /// What a leader keeps for one other member.
 struct Progress: Sendable {

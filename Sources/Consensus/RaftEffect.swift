@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What the host must do for a group, in the order given.
 ///

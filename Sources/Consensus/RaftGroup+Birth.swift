@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// A group whose log goes on from an entry of another group's (docs/decisions/0053). Its replicas get their first state by
 /// ``RaftGroup/restore(_:now:into:)``, each when it has applied that entry.

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 extension RaftGroup {
     /// Begins to change who takes part, through a joint configuration if voters change

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 extension RaftGroup {
     /// The `persist` effects up to and with number `sequence` are durable.

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 extension RaftGroup {
     /// Asks when a read that has just come in may be served.

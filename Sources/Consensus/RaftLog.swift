@@ -24,8 +24,8 @@ struct RaftLog: Sendable {
 
     var firstIndex: LogIndex { boundaryIndex.next }
     var lastIndex: LogIndex { boundaryIndex + entries.count }
-    var lastTerm: Term { entries.last?.term ?? boundaryTerm }
-    var lastStamp: Int64 { entries.last?.stamp ?? boundaryStamp }
+    var lastTerm: Term { entries.isEmpty ? boundaryTerm : entries[entries.count - 1].term }
+    var lastStamp: Int64 { entries.isEmpty ? boundaryStamp : entries[entries.count - 1].stamp }
 
     func term(at index: LogIndex) -> Term? {
         if index == boundaryIndex { return boundaryTerm }

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 extension RaftMessage {
     /// Numbers on the wire: append only.
@@ -16,13 +16,15 @@ extension RaftMessage {
     }
 
     package func encode(into bytes: inout [UInt8]) {
-        bytes.append(littleEndian: group.rawValue)
-        for member in [from, to] {
-            bytes.append(littleEndian: member.replica.rawValue)
-            bytes.append(littleEndian: member.node.rawValue)
+        bytes.append(addingCapacity: 45) { fields in
+            fields.append(littleEndian: group.rawValue)
+            fields.append(littleEndian: from.replica.rawValue)
+            fields.append(littleEndian: from.node.rawValue)
+            fields.append(littleEndian: to.replica.rawValue)
+            fields.append(littleEndian: to.node.rawValue)
+            fields.append(littleEndian: term.rawValue)
+            fields.append(kind.rawValue)
         }
-        bytes.append(littleEndian: term.rawValue)
-        bytes.append(kind.rawValue)
         switch body {
         case .preVote(let request), .vote(let request): request.encode(into: &bytes)
         case .preVoteResponse(let response), .voteResponse(let response):
@@ -162,18 +164,23 @@ extension RaftMessage.Rejection {
 
 extension RaftMessage.Append {
     fileprivate func encode(into bytes: inout [UInt8]) {
-        bytes.append(littleEndian: previousIndex.rawValue)
-        bytes.append(littleEndian: previousTerm.rawValue)
-        bytes.append(littleEndian: commitIndex.rawValue)
-        bytes.append(littleEndian: clock)
-        bytes.append(littleEndian: session)
-        bytes.append(littleEndian: nonce)
-        bytes.append(littleEndian: UInt32(entries.count))
+        bytes.append(addingCapacity: 48) { fields in
+            fields.append(littleEndian: previousIndex.rawValue)
+            fields.append(littleEndian: previousTerm.rawValue)
+            fields.append(littleEndian: commitIndex.rawValue)
+            fields.append(littleEndian: clock)
+            fields.append(littleEndian: session)
+            fields.append(littleEndian: nonce)
+            fields.append(littleEndian: UInt32(entries.count))
+        }
         for entry in entries {
-            bytes.append(littleEndian: entry.term.rawValue)
-            bytes.append(entry.kind.rawValue)
-            bytes.append(littleEndian: entry.stamp)
-            bytes.append(sized: entry.payload)
+            bytes.append(addingCapacity: 21 + entry.payload.count) { fields in
+                fields.append(littleEndian: entry.term.rawValue)
+                fields.append(entry.kind.rawValue)
+                fields.append(littleEndian: entry.stamp)
+                fields.append(littleEndian: UInt32(entry.payload.count))
+                fields.append(copying: entry.payload.span)
+            }
         }
     }
 

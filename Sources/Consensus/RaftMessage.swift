@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What one replica of a group tells another.
 package struct RaftMessage: Equatable, Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// One shard's clock as a replica knows it, in milliseconds since the epoch.
 ///

@@ -35,27 +35,28 @@ struct BatchHeader: Equatable, Sendable {
     /// What the checksums of the batch's records start from: an intact record of another segment,
     /// or of another place, never passes for one of this batch.
     var checksumSeed: UInt32 {
-        let words: InlineArray<3, UInt64> = [sequence, segmentID, UInt64(offset)]
-        let bytes = InlineArray<24, UInt8> { index in
-            UInt8(truncatingIfNeeded: words[index / 8] >> UInt64(8 * (index % 8)))
-        }
-        return crc32c(bytes.span)
+        let words: InlineArray<3, UInt64> = [
+            sequence.littleEndian, segmentID.littleEndian, UInt64(offset).littleEndian,
+        ]
+        return unsafe crc32c(Span<UInt8>(_bytes: words.span.bytes))
     }
 
     func encode(into bytes: inout [UInt8]) {
         let start = bytes.count
-        bytes.append(littleEndian: Self.magic)
-        bytes.append(littleEndian: UInt32(batchByteCount))
-        bytes.append(littleEndian: sequence)
-        bytes.append(littleEndian: segmentID)
-        bytes.append(littleEndian: UInt64(offset))
-        bytes.append(littleEndian: number)
-        bytes.append(littleEndian: UInt64(syncedThrough))
-        bytes.append(littleEndian: moment.boot.nanoseconds)
-        bytes.append(littleEndian: moment.wallMilliseconds)
-        bytes.append(littleEndian: bootID)
-        bytes.append(littleEndian: UInt32(recordCount))
-        bytes.append(littleEndian: UInt64(0))
+        bytes.append(addingCapacity: Self.byteCount) { fields in
+            fields.append(littleEndian: Self.magic)
+            fields.append(littleEndian: UInt32(batchByteCount))
+            fields.append(littleEndian: sequence)
+            fields.append(littleEndian: segmentID)
+            fields.append(littleEndian: UInt64(offset))
+            fields.append(littleEndian: number)
+            fields.append(littleEndian: UInt64(syncedThrough))
+            fields.append(littleEndian: moment.boot.nanoseconds)
+            fields.append(littleEndian: moment.wallMilliseconds)
+            fields.append(littleEndian: bootID)
+            fields.append(littleEndian: UInt32(recordCount))
+            fields.append(littleEndian: UInt64(0))
+        }
         bytes.append(littleEndian: crc32c(bytes.span.extracting(start..<bytes.count)))
     }
 

@@ -138,11 +138,12 @@ extension Journal {
         guard let place = groups.index(of: group) else {
             preconditionFailure("group \(group) is not here: \(record)")
         }
-        let before = groups[valueAt: place].state
+        let lastIndex = groups[valueAt: place].state.lastIndex
+        let keptSnapshotIndex = groups[valueAt: place].state.keptSnapshotIndex
         var keepsLog = false
         if case .snapshot(_, let metadata) = record {
             keepsLog = groups[valueAt: place].log.term(at: metadata.index) == metadata.term
-            noteSnapshot(group, metadata.index, before: before)
+            noteSnapshot(group, metadata.index, before: groups[valueAt: place].state)
         }
         let change: GroupState.LogChange
         do {
@@ -155,10 +156,10 @@ extension Journal {
         switch change {
         case .none: break
         case .append(let entry):
-            if entry.index <= before.lastIndex { (mustSync, mayReclaim) = (true, true) }
+            if entry.index <= lastIndex { (mustSync, mayReclaim) = (true, true) }
         case .cut, .compact, .replace: mayReclaim = true
         }
-        if let index = before.keptSnapshotIndex,
+        if let index = keptSnapshotIndex,
             groups[valueAt: place].state.keptSnapshotIndex == nil
         {
             supersededFiles.append(.snapshot(group, index))

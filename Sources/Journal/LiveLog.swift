@@ -43,7 +43,7 @@ struct LiveLog: Sendable {
         switch change {
         case .none: break
         case .append(let entry):
-            cut(after: entry.index.previous)
+            if let last = runs.last?.last, last >= entry.index { cut(after: entry.index.previous) }
             append(entry, segment: segment)
         case .cut(let last): cut(after: last)
         case .compact(let last): drop(through: last)

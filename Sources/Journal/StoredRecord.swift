@@ -107,8 +107,7 @@ enum StoredRecord: Equatable, Sendable {
     private static func encode(
         _ entry: LogEntry, as kind: RecordKind, of group: GroupID, into bytes: inout [UInt8]
     ) -> RecordHead {
-        bytes.append(littleEndian: entry.stamp)
-        bytes.append(contentsOf: entry.payload)
+        bytes.append(littleEndian: UInt64(bitPattern: entry.stamp), then: entry.payload.span)
         var head = RecordHead(kind: kind, group: group)
         head.detail = entry.kind.rawValue
         head.term = entry.term

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Drawing keys at random (`RANDOMKEY`).
 extension Keyspace {

@@ -1,5 +1,5 @@
 import CPrimitives
-package import Primitives
+import Primitives
 
 /// Loads the memory that look-ups will need into the processor's cache.
 ///
@@ -95,11 +95,11 @@ extension TableBlock {
     /// The first one with the hash's low bits, as ``find(_:hash:)`` looks for it: in a small table half
     /// of the keys are not in their home buckets.
     private func firstBucket(_ hash: UInt64) -> Int? {
-        let mask = capacity - 1
+        let mask = capacity &- 1
         var index = home(hash)
         while self[index] != 0 {
             if self[index] >> 48 == hash & 0xFFFF { return index }
-            index = (index + 1) & mask
+            index = (index &+ 1) & mask
         }
         return nil
     }
@@ -107,7 +107,8 @@ extension TableBlock {
     func prefetchEntry(ofBucket index: Int) {
         let word = self[index]
         guard word != 0, word != Self.tombstone else { return }
-        unsafe martlet_prefetch_two(
+        // What a look-up reads last of an entry, its use, is at its end.
+        unsafe martlet_prefetch_128(
             UnsafeRawPointer(bitPattern: UInt(truncatingIfNeeded: word & 0xFFFF_FFFF_FFFF)))
     }
 }

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Restoring keys one by one from what a snapshot or a dump holds of them.
 extension Keyspace {

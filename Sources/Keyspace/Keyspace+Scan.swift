@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Where a walk over the keys stands: a slot, and where in the order of its keys' hashes.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Giving the keys of some slots to another keyspace. They stay where they are in memory.
 extension Keyspace {

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The keys that a shard has of one database, with their values and deadlines.
 ///
@@ -111,9 +111,15 @@ package struct Keyspace: ~Copyable {
     // MARK: Hot path
 
     /// Every change of a key comes by here; only ``removeAll()`` has its own way.
+    @inline(__always)
     mutating func note(_ kind: KeyChanges.Kind, of entry: Entry) {
         entry.version = version
-        if changes.areHeard { changes.append(kind, of: entry.key) }
+        if changes.areHeard { tell(kind, of: entry) }
+    }
+
+    @inline(never)
+    private mutating func tell(_ kind: KeyChanges.Kind, of entry: Entry) {
+        changes.append(kind, of: entry.key)
     }
 
     /// Looks `key` up.

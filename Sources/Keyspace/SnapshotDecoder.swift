@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Makes a keyspace of a snapshot's records, as they come.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// A hash of the state that a snapshot holds, made of its records as they come.
 ///

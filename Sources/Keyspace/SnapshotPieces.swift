@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Cuts a snapshot's records of one database into what belongs to each key, as they come.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Requests that wait until one of their keys changes, such as `XREADGROUP … BLOCK`, in the order in which they
 /// came.

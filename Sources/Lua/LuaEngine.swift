@@ -137,7 +137,7 @@ package import RESP
         for index in 3..<request.count { unsafe words.append(martlet_lua_bytes(request[index])) }
         let padding = job.padding.map { [UInt8](repeating: 0, count: $0) }
         if let padding { unsafe words.append(martlet_lua_bytes(padding.span)) }
-        let hasRoom = reply.bytes.count < reply.byteLimit
+        let hasRoom = reply.buffer.count < reply.byteLimit
         let version = reply.isDiscarding || !hasRoom ? 0 : Int32(reply.version.rawValue)
         let result = withoutActuallyEscaping(call) { call in
             var host = Host(engine: self, call: call, check: job.check)
@@ -153,7 +153,7 @@ package import RESP
             }
         }
         withExtendedLifetime((job, padding)) {}
-        if answer.bytes.capacity > 1 << 20 { answer.bytes = [] }
+        if answer.buffer.capacity > 1 << 20 { answer.buffer = ByteBuffer() }
         let work = unsafe Int(result.work)
         if unsafe result.ending == MARTLET_LUA_OUT_OF_WORK { return (.outOfWork, work) }
         if unsafe result.ending == MARTLET_LUA_OUT_OF_MEMORY { return (.outOfMemory, work) }
@@ -200,7 +200,7 @@ package import RESP
         private func answer(
             _ request: UnsafeBufferPointer<UInt8>, version: Int32
         ) -> martlet_lua_answer {
-            engine.answer.bytes.removeAll(keepingCapacity: true)
+            engine.answer.buffer.truncate(to: 0)
             engine.answer.begin(version: version == 3 ? .three : .two, countsErrors: false)
             engine.answer.byteLimit = LuaEngine.memoryLimit
             var work = unsafe call(request.span, &engine.answer)
@@ -210,9 +210,12 @@ package import RESP
                 work += LuaEngine.memoryLimit / 8
             }
             // The engine keeps them until the next call.
-            let bytes = engine.answer.bytes
             return unsafe martlet_lua_answer(
-                reply: martlet_lua_bytes(bytes.span), work: Int64(work))
+                reply: Self.written(by: engine.answer), work: Int64(work))
+        }
+
+        private static func written(by writer: borrowing ReplyWriter) -> martlet_lua_bytes {
+            unsafe martlet_lua_bytes(writer.buffer.span)
         }
 
         private func log(_ text: UnsafeBufferPointer<UInt8>, level: Int32) {

@@ -21,14 +21,30 @@ extension [UInt8] {
         append(addingCapacity: MemoryLayout<Value>.size) { $0.append(littleEndian: value) }
     }
 
+    /// Appends a word and bytes at once.
+    package mutating func append(littleEndian word: UInt64, then bytes: Span<UInt8>) {
+        append(addingCapacity: 8 + bytes.count) { output in
+            unsafe output.withUnsafeMutableBufferPointer { buffer, count in
+                let start = unsafe UnsafeMutableRawPointer(buffer.baseAddress.unsafelyUnwrapped)
+                unsafe start.storeBytes(of: word.littleEndian, as: UInt64.self)
+                unsafe bytes.withUnsafeBytes { source in
+                    guard let first = source.baseAddress else { return }
+                    unsafe (start + 8).copyMemory(from: first, byteCount: source.count)
+                }
+                count = 8 &+ bytes.count
+            }
+        }
+    }
+
     /// Overwrites the bytes at `offset` with `value`, the lowest byte first.
     @inlinable
-    package mutating func store<Value: FixedWidthInteger>(littleEndian value: Value, at offset: Int)
-    {
-        var rest = value
-        for position in offset..<offset + MemoryLayout<Value>.size {
-            self[position] = UInt8(truncatingIfNeeded: rest)
-            rest >>= 8
+    package mutating func store<Value: FixedWidthInteger & BitwiseCopyable>(
+        littleEndian value: Value, at offset: Int
+    ) {
+        precondition(
+            offset >= 0 && count - offset >= MemoryLayout<Value>.size, "no room for the value")
+        unsafe withUnsafeMutableBytes {
+            unsafe $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: Value.self)
         }
     }
 
@@ -86,10 +102,18 @@ extension OutputSpan<UInt8> {
 
 extension Span<UInt8> {
     /// The `UInt32` at `offset`, the lowest byte first.
+    @inline(__always)
     package func littleEndianWord(at offset: Int) -> UInt32 {
-        UInt32(
-            littleEndian: unsafe bytes.unsafeLoadUnaligned(
-                fromByteOffset: offset, as: UInt32.self))
+        littleEndian(UInt32.self, at: offset)
+    }
+
+    /// The integer at `offset`, the lowest byte first.
+    @inlinable @inline(__always)
+    package func littleEndian<Value: FixedWidthInteger & BitwiseCopyable>(
+        _ type: Value.Type, at offset: Int
+    ) -> Value {
+        Value(
+            littleEndian: unsafe bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: Value.self))
     }
 }
 
@@ -111,39 +135,17 @@ package struct ByteReader: Sendable {
     package var remainingByteCount: Int { end - offset }
     package var isAtEnd: Bool { offset == end }
 
-    @inlinable
-    package mutating func read<Value: FixedWidthInteger>(
+    @inlinable @inline(__always)
+    package mutating func read<Value: FixedWidthInteger & BitwiseCopyable>(
         _ type: Value.Type, _ what: String
     ) throws(DecodingFailure) -> Value {
-        Value(truncatingIfNeeded: try readWord(MemoryLayout<Value>.size, what))
+        guard end &- offset >= MemoryLayout<Value>.size else { throw failure(what) }
+        defer { offset &+= MemoryLayout<Value>.size }
+        return bytes.span.littleEndian(type, at: offset)
     }
 
-    /// An integer of up to eight bytes; the generic ``read(_:_:)`` is only a shell around it, so that
-    /// no arithmetic goes through protocol witnesses.
-    package mutating func readWord(
-        _ byteCount: Int, _ what: String
-    ) throws(DecodingFailure) -> UInt64 {
-        precondition(byteCount <= 8, "an integer of \(byteCount) bytes")
-        guard end - offset >= byteCount else {
-            throw DecodingFailure(what: what, offset: offset)
-        }
-        defer { offset += byteCount }
-        let raw = unsafe bytes.span.bytes
-        switch byteCount {
-        case 8:
-            return UInt64(
-                littleEndian: unsafe raw.unsafeLoadUnaligned(
-                    fromByteOffset: offset, as: UInt64.self))
-        case 4:
-            return UInt64(bytes.span.littleEndianWord(at: offset))
-        default:
-            var word: UInt64 = 0
-            for position in (offset..<offset + byteCount).reversed() {
-                word = word << 8 | UInt64(bytes[position])
-            }
-            return word
-        }
-    }
+    @usableFromInline @inline(never)
+    func failure(_ what: String) -> DecodingFailure { DecodingFailure(what: what, offset: offset) }
 
     /// `byteCount` bytes.
     package mutating func readBytes(_ byteCount: Int, _ what: String) throws(DecodingFailure)

@@ -10,27 +10,36 @@ package func crc32c(_ bytes: Span<UInt8>, continuing crc: UInt32 = 0) -> UInt32 
 /// Eight bytes at a time, each by a table of its own (Kounavis and Berry, "A systematic approach to
 /// building high performance software-based CRC generators", 2005).
 package func crc16(_ bytes: Span<UInt8>) -> UInt16 {
+    let tables = crc16Tables.span
     var crc: UInt16 = 0
     var index = 0
-    while index + 8 <= bytes.count {
-        let high = bytes[index] ^ UInt8(truncatingIfNeeded: crc >> 8)
-        let low = bytes[index + 1] ^ UInt8(truncatingIfNeeded: crc)
-        let head = crc16Tables[7 << 8 | Int(high)] ^ crc16Tables[6 << 8 | Int(low)]
-        let middle =
-            crc16Tables[5 << 8 | Int(bytes[index + 2])]
-            ^ crc16Tables[4 << 8 | Int(bytes[index + 3])]
-            ^ crc16Tables[3 << 8 | Int(bytes[index + 4])]
-        let tail =
-            crc16Tables[2 << 8 | Int(bytes[index + 5])]
-            ^ crc16Tables[1 << 8 | Int(bytes[index + 6])] ^ crc16Tables[Int(bytes[index + 7])]
-        crc = head ^ middle ^ tail
-        index += 8
+    while index &+ 8 <= bytes.count {
+        crc = crc16(
+            of: bytes.littleEndian(UInt64.self, at: index), after: crc, byteCount: 8, tables)
+        index &+= 8
+    }
+    if index &+ 4 <= bytes.count {
+        crc = crc16(of: UInt64(bytes.littleEndianWord(at: index)), after: crc, byteCount: 4, tables)
+        index &+= 4
     }
     while index < bytes.count {
-        crc = crc << 8 ^ crc16Tables[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ bytes[index])]
-        index += 1
+        crc = crc << 8 ^ tables[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ bytes[index])]
+        index &+= 1
     }
     return crc
+}
+
+/// One step, for the low bytes of a word.
+@inline(__always)
+private func crc16(of word: UInt64, after crc: UInt16, byteCount: Int, _ tables: Span<UInt16>)
+    -> UInt16
+{
+    let word = word ^ UInt64(crc.byteSwapped)
+    var next: UInt16 = 0
+    for place in 0..<byteCount {
+        next ^= tables[(byteCount - 1 - place) << 8 | Int(word &>> (8 * place) & 0xFF)]
+    }
+    return next
 }
 
 /// Eight tables of 256. Table n, counted from 0, has the checksum of each byte followed by n zeros.
@@ -92,13 +101,31 @@ extension SlotID {
     }
 
     /// The part of `key` that decides its slot (Redis Cluster specification, "Hash tags").
+    @inline(__always)
     package static func hashTag(of key: Span<UInt8>) -> Range<Int> {
         let whole = 0..<key.count
-        var open = 0
-        while open < key.count, key[open] != UInt8(ascii: "{") { open += 1 }
-        guard open < key.count else { return whole }
-        var close = open + 1
-        while close < key.count, key[close] != UInt8(ascii: "}") { close += 1 }
-        return close == key.count || close == open + 1 ? whole : open + 1..<close
+        guard let open = key.firstIndex(of: UInt8(ascii: "{"), from: 0),
+            let close = key.firstIndex(of: UInt8(ascii: "}"), from: open &+ 1), close > open &+ 1
+        else { return whole }
+        return open &+ 1..<close
+    }
+}
+
+extension Span<UInt8> {
+    /// Looks at eight bytes at a time (Warren, Hacker's Delight, 6-1).
+    @inline(__always)
+    fileprivate func firstIndex(of byte: UInt8, from start: Int) -> Int? {
+        var index = start
+        while index &+ 8 <= count {
+            let word = littleEndian(UInt64.self, at: index) ^ 0x0101_0101_0101_0101 &* UInt64(byte)
+            let zeros = (word &- 0x0101_0101_0101_0101) & ~word & 0x8080_8080_8080_8080
+            if zeros != 0 { return index &+ zeros.trailingZeroBitCount >> 3 }
+            index &+= 8
+        }
+        while index < count {
+            if self[index] == byte { return index }
+            index &+= 1
+        }
+        return nil
     }
 }

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The protocol a connection speaks: RESP2 until `HELLO 3`.
 package enum RESPVersion: UInt8, Sendable {
@@ -6,26 +6,33 @@ package enum RESPVersion: UInt8, Sendable {
     case three = 3
 }
 
-/// Writes replies in either version of RESP, appending to ``bytes``.
+/// Writes replies in either version of RESP, appending to ``buffer``.
 ///
 /// Aggregates are written as their header; the caller then writes as many elements as it said.
 package struct ReplyWriter: ~Copyable, Sendable {
-    package var bytes: [UInt8]
+    package var buffer = ByteBuffer()
     package var version: RESPVersion
     /// Whether replies are thrown away: a follower applies without a client to answer.
     package private(set) var isDiscarding: Bool
-    /// The most bytes that ``bytes`` may have. Otherwise a short request could fill the memory by asking
+    /// The most bytes that ``buffer`` may have. Otherwise a short request could fill the memory by asking
     /// for one large value many times.
     package var byteLimit = Int.max
-    /// Whether a string was left out, because ``bytes`` would have grown beyond ``byteLimit``. Then
+    /// Whether a string was left out, because ``buffer`` would have grown beyond ``byteLimit``. Then
     /// ``replaceTooLong(by:)`` must end the reply.
     package private(set) var isTooLong = false
-    /// Where the reply begins in ``bytes``.
+    /// Where the reply begins in ``buffer``.
     package private(set) var replyStart = 0
     /// How many bytes of the reply are written.
-    package var replyByteCount: Int { bytes.count - replyStart }
+    package var replyByteCount: Int { buffer.count - replyStart }
     /// Whether the reply is an error.
-    package var isError: Bool { replyStart < bytes.count && bytes[replyStart] == UInt8(ascii: "-") }
+    package var isError: Bool {
+        replyStart < buffer.count && buffer[replyStart] == UInt8(ascii: "-")
+    }
+    /// The first bytes of that error: enough for its code.
+    package var errorBeginning: String {
+        let start = buffer.span.extracting((replyStart + 1)...).extracting(first: 12)
+        return String(decoding: [UInt8](copying: start), as: UTF8.self)
+    }
     /// Whether errors are counted. Not for the parts that a client's request was split into: what the
     /// client is answered counts.
     package private(set) var countsErrors = true
@@ -35,10 +42,12 @@ package struct ReplyWriter: ~Copyable, Sendable {
     package private(set) var errorCounts = SortedMap<String, Int>()
 
     package init(version: RESPVersion = .two, isDiscarding: Bool = false) {
-        bytes = []
         self.version = version
         self.isDiscarding = isDiscarding
     }
+
+    /// A copy of all that is written.
+    package var bytes: [UInt8] { [UInt8](copying: buffer.span) }
 
     /// Begins a reply. All that belongs to the one before is replaced, so that nothing has to be reset.
     package mutating func begin(
@@ -47,19 +56,19 @@ package struct ReplyWriter: ~Copyable, Sendable {
         self.version = version
         self.isDiscarding = isDiscarding
         self.countsErrors = countsErrors
-        replyStart = bytes.count
+        replyStart = buffer.count
         isTooLong = false
     }
 
-    /// Begins the reply after others' replies, which are in ``bytes`` already.
-    package mutating func beginReply() { replyStart = bytes.count }
+    /// Begins the reply after others' replies, which are in ``buffer`` already.
+    package mutating func beginReply() { replyStart = buffer.count }
 
     /// Begins an element of the reply that an error, if there is one, replaces without the elements before it.
     ///
     /// - Returns: Where the reply begins, for ``endElements(of:)``.
     package mutating func beginElement() -> Int {
         let start = replyStart
-        replyStart = bytes.count
+        replyStart = buffer.count
         return start
     }
 
@@ -68,17 +77,16 @@ package struct ReplyWriter: ~Copyable, Sendable {
 
     // MARK: Hot path
 
+    @inline(__always)
     package mutating func ok() {
-        if isDiscarding { return }
-        let reply: InlineArray<5, UInt8> = [0x2B, 0x4F, 0x4B, 0x0D, 0x0A]
-        bytes.append(copying: reply.span)
+        if !isDiscarding { buffer.append(5, of: 0x0A_0D4B_4F2B) }
     }
 
     /// What a command is answered after `MULTI`.
     package mutating func queued() {
         if isDiscarding { return }
         let reply: InlineArray<9, UInt8> = [0x2B, 0x51, 0x55, 0x45, 0x55, 0x45, 0x44, 0x0D, 0x0A]
-        bytes.append(copying: reply.span)
+        buffer.append(copying: reply.span)
     }
 
     package mutating func null() {
@@ -93,12 +101,11 @@ package struct ReplyWriter: ~Copyable, Sendable {
     }
 
     private mutating func minusOne(_ type: Unicode.Scalar) {
-        let reply: InlineArray<5, UInt8> = [UInt8(ascii: type), 0x2D, 0x31, 0x0D, 0x0A]
-        bytes.append(copying: reply.span)
+        buffer.append(5, of: 0x0A_0D31_2D00 | UInt64(UInt8(ascii: type)))
     }
 
     private mutating func nullOfThree() {
-        bytes.append(UInt8(ascii: "_"))
+        buffer.append(UInt8(ascii: "_"))
         endLine()
     }
 
@@ -108,20 +115,23 @@ package struct ReplyWriter: ~Copyable, Sendable {
 
     package mutating func bulk(_ value: Span<UInt8>) {
         if isDiscarding { return }
-        guard bytes.count + value.count <= byteLimit else {
+        guard buffer.count + value.count <= byteLimit else {
             isTooLong = true
             return
         }
         if value.count >= largeByteCount { makeRoom(for: value.count) }
-        bytes.append(bulk: value)
+        buffer.makeRoom(for: value.count &+ 32)
+        buffer.append(header: "$", Int64(value.count))
+        buffer.append(copying: value)
+        endLine()
     }
 
     /// Has a reply of several large values copied less often than an array that doubles its size: all of it would be moved
     /// in one turn. Memory that isn't written to costs nothing.
     private mutating func makeRoom(for byteCount: Int) {
-        let needed = bytes.count + byteCount + 64
-        guard bytes.count >= largeByteCount, needed > bytes.capacity else { return }
-        bytes.reserveCapacity(max(2 * needed, min(8 * needed, needed + mostSpareByteCount)))
+        let needed = buffer.count + byteCount + 64
+        guard buffer.count >= largeByteCount, needed > buffer.capacity else { return }
+        buffer.reserveCapacity(max(2 * needed, min(8 * needed, needed + mostSpareByteCount)))
     }
 
     package mutating func bulk(_ value: [UInt8]) { bulk(value.span) }
@@ -154,8 +164,8 @@ package struct ReplyWriter: ~Copyable, Sendable {
     package mutating func error(_ text: String) {
         if isDiscarding { return }
         if countsErrors { countError(text) }
-        bytes.append(UInt8(ascii: "-"))
-        for byte in text.utf8 { bytes.append(byte == 0x0D || byte == 0x0A ? 0x20 : byte) }
+        buffer.append(UInt8(ascii: "-"))
+        for byte in text.utf8 { buffer.append(byte == 0x0D || byte == 0x0A ? 0x20 : byte) }
         endLine()
     }
 
@@ -171,7 +181,7 @@ package struct ReplyWriter: ~Copyable, Sendable {
 
     /// Removes what has been written of the reply.
     package mutating func dropReply() {
-        bytes.removeSubrange(replyStart...)
+        buffer.truncate(to: replyStart)
         isTooLong = false
     }
 
@@ -179,9 +189,7 @@ package struct ReplyWriter: ~Copyable, Sendable {
     package mutating func replaceTooLong(by text: String) {
         isTooLong = false
         // Gives back the memory: most replies are short.
-        var kept: [UInt8] = []
-        kept.append(copying: bytes.span.extracting(0..<replyStart))
-        bytes = kept
+        buffer = ByteBuffer([UInt8](copying: buffer.span.extracting(0..<replyStart)))
         error(text)
     }
 
@@ -190,8 +198,8 @@ package struct ReplyWriter: ~Copyable, Sendable {
 
     package mutating func double(_ text: Span<UInt8>) {
         if version == .two || isDiscarding { return bulk(text) }
-        bytes.append(UInt8(ascii: ","))
-        bytes.append(copying: text)
+        buffer.append(UInt8(ascii: ","))
+        buffer.append(copying: text)
         endLine()
     }
 
@@ -205,31 +213,33 @@ package struct ReplyWriter: ~Copyable, Sendable {
         if isDiscarding { return }
         let body = [UInt8](text.utf8)
         header("=", Int64(body.count + 4))
-        bytes.append(contentsOf: "\(format):".utf8)
-        bytes.append(contentsOf: body)
+        buffer.append(copying: [UInt8]("\(format):".utf8).span)
+        buffer.append(copying: body.span)
         endLine()
     }
 
     /// Bytes that are a whole reply already.
     package mutating func raw(_ reply: [UInt8]) {
-        if !isDiscarding { bytes.append(contentsOf: reply) }
+        raw(reply.span)
     }
 
     /// The same without a copy, if nothing is written yet; `reply` is empty then.
     package mutating func raw(taking reply: inout [UInt8]) {
-        guard bytes.isEmpty, !isDiscarding else { return raw(reply) }
-        swap(&bytes, &reply)
+        guard buffer.isEmpty, !isDiscarding else { return raw(reply) }
+        var taken: [UInt8] = []
+        swap(&taken, &reply)
+        buffer = ByteBuffer(taken)
     }
 
     /// The same for bytes that are borrowed.
     package mutating func raw(_ reply: Span<UInt8>) {
-        if !isDiscarding { bytes.append(copying: reply) }
+        if !isDiscarding { buffer.append(copying: reply) }
     }
 
     /// A whole reply that was made elsewhere, under the rules for one that is written here. Empty if there was no room for it.
     package mutating func relay(_ reply: Span<UInt8>) {
         if isDiscarding { return }
-        guard !reply.isEmpty, bytes.count + reply.count <= byteLimit else {
+        guard !reply.isEmpty, buffer.count + reply.count <= byteLimit else {
             isTooLong = true
             return
         }
@@ -237,104 +247,22 @@ package struct ReplyWriter: ~Copyable, Sendable {
             let line = reply.extracting(1..<reply.count - 2).extracting(first: 64)
             countError(String(decoding: [UInt8](copying: line), as: UTF8.self))
         }
-        bytes.append(copying: reply)
+        buffer.append(copying: reply)
     }
 
     private mutating func line(_ type: Unicode.Scalar, _ text: String) {
         if isDiscarding { return }
-        bytes.append(UInt8(ascii: type))
-        bytes.append(contentsOf: text.utf8)
+        buffer.append(UInt8(ascii: type))
+        buffer.append(copying: text.utf8.span)
         endLine()
     }
 
     private mutating func header(_ type: Unicode.Scalar, _ value: Int64) {
-        if !isDiscarding { bytes.append(header: type, value) }
+        if !isDiscarding { buffer.append(header: type, value) }
     }
 
-    private mutating func endLine() {
-        bytes.append(0x0D)
-        bytes.append(0x0A)
-    }
-}
-
-extension [UInt8] {
-    /// Appends `value` in decimal.
-    package mutating func append(decimal value: Int64) {
-        if 0...9 ~= value { return append(UInt8(ascii: "0") + UInt8(value)) }
-        var text = InlineArray<23, UInt8>(repeating: 0)
-        let first = write(decimal: value, to: &text, before: 23)
-        append(copying: text.span.extracting(first..<23))
-    }
-
-    /// Appends a line with a number, such as `$3`, which begins a string of three bytes.
-    package mutating func append(header type: Unicode.Scalar, _ value: Int64) {
-        // Written from its end on, and appended at once.
-        let (line, first) = headerLine(type, value)
-        append(copying: line.span.extracting(first..<23))
-    }
-
-    /// Appends a string with its line in front, all at once.
     @inline(__always)
-    package mutating func append(bulk value: Span<UInt8>) {
-        guard value.count < 100_000 else {
-            return append(longBulk: value)
-        }
-        // The line is made in a register: bytes that are stored one by one can't be loaded together at once.
-        var (line, lineByteCount): (UInt64, Int) = (0x0A0D, 3)
-        var rest = UInt32(truncatingIfNeeded: value.count)
-        repeat {
-            line = line << 8 | UInt64(0x30 &+ rest % 10)
-            lineByteCount &+= 1
-            rest /= 10
-        } while rest > 0
-        append(addingCapacity: value.count &+ 10) { output in
-            output.append(littleEndian: line << 8 | UInt64(UInt8(ascii: "$")))
-            output.removeLast(8 &- lineByteCount)
-            output.append(copying: value)
-            output.append(littleEndian: UInt16(0x0A0D))
-        }
-    }
-
-    @inline(never)
-    private mutating func append(longBulk value: Span<UInt8>) {
-        let (line, first) = headerLine("$", Int64(value.count))
-        append(addingCapacity: 23 - first + value.count + 2) { output in
-            output.append(copying: line.span.extracting(first..<23))
-            output.append(copying: value)
-            output.append(littleEndian: UInt16(0x0A0D))
-        }
-    }
-}
-
-/// A line with a number, written from its end on, and where it begins.
-@inline(__always)
-private func headerLine(
-    _ type: Unicode.Scalar, _ value: Int64
-) -> (line: InlineArray<23, UInt8>, first: Int) {
-    var line = InlineArray<23, UInt8>(repeating: 0x0A)
-    line[21] = 0x0D
-    let first = write(decimal: value, to: &line, before: 21) - 1
-    line[first] = UInt8(ascii: type)
-    return (line, first)
-}
-
-/// Writes `value` in decimal so that it ends before `end`.
-///
-/// - Returns: Where it begins.
-private func write(
-    decimal value: Int64, to text: inout InlineArray<23, UInt8>, before end: Int
-) -> Int {
-    var first = end
-    var rest = value.magnitude
-    repeat {
-        let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)
-        first -= 1
-        text[first] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: digit)
-        rest = quotient
-    } while rest > 0
-    guard value < 0 else { return first }
-    text[first - 1] = UInt8(ascii: "-")
-    return first - 1
+    private mutating func endLine() { buffer.append(2, of: 0x0A0D) }
 }
 
 /// How many different error codes are counted.

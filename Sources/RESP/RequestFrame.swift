@@ -22,7 +22,7 @@ package struct RequestFrame: ~Copyable, Sendable {
 
     /// The arguments, the command's name first.
     package var arguments: Span<Argument> {
-        @_lifetime(borrow self)
+        @_lifetime(borrow self) @inline(__always)
         borrowing get {
             count <= Self.inlineCount ? inline.span.extracting(0..<count) : overflow.span
         }
@@ -33,10 +33,14 @@ package struct RequestFrame: ~Copyable, Sendable {
         if !overflow.isEmpty { overflow.removeAll(keepingCapacity: overflow.count <= 1024) }
     }
 
-    /// Copies the arguments of a request that was parsed before.
-    package mutating func assign(_ known: Span<Argument>) {
-        removeAll()
-        for index in known.indices { append(known[index]) }
+    /// See ``RequestParser/parse(usual:into:from:)``.
+    ///
+    /// - Returns: How long the request is.
+    @inline(__always)
+    mutating func take(usual bytes: Span<UInt8>, by parser: RequestParser) -> Int? {
+        guard let found = parser.parse(usual: bytes, into: &inline, from: 0) else { return nil }
+        count = found.argumentCount
+        return found.byteCount
     }
 
     mutating func append(_ argument: Argument) {
@@ -56,12 +60,18 @@ package struct RequestFrame: ~Copyable, Sendable {
 package struct Request: ~Escapable {
     /// The request's bytes as they came, all of them and no more.
     package let bytes: Span<UInt8>
-    private let arguments: Span<Argument>
+    package let arguments: Span<Argument>
 
-    @_lifetime(copy bytes, borrow frame)
+    @_lifetime(copy bytes, borrow frame) @inline(__always)
     package init(bytes: Span<UInt8>, frame: borrowing RequestFrame) {
         self.bytes = bytes
         arguments = frame.arguments
+    }
+
+    @_lifetime(copy bytes, copy arguments) @inline(__always)
+    package init(bytes: Span<UInt8>, arguments: Span<Argument>) {
+        self.bytes = bytes
+        self.arguments = arguments
     }
 
     /// How many arguments there are, the command's name included; at least 1.
@@ -69,11 +79,13 @@ package struct Request: ~Escapable {
 
     /// Argument `index`; 0 is the command's name.
     package subscript(index: Int) -> Span<UInt8> {
-        @_lifetime(copy self)
+        @_lifetime(copy self) @inline(__always)
         get {
             let argument = arguments[index]
             let start = Int(argument.offset)
-            return bytes.extracting(start..<start + Int(argument.byteCount))
+            let end = start &+ Int(argument.byteCount)
+            precondition(end <= bytes.count, "an argument beyond its request")
+            return unsafe bytes.extracting(unchecked: Range(uncheckedBounds: (start, end)))
         }
     }
 

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Why bytes can never become a valid request. The connection gets the message and is closed.
 package enum RequestError: Error, Equatable, Sendable {
@@ -84,8 +84,11 @@ package struct RequestParser: Sendable {
     package func parse(
         _ bytes: Span<UInt8>, into frame: inout RequestFrame
     ) throws(RequestError) -> Progress {
+        if let byteCount = frame.take(usual: bytes, by: self) {
+            return .complete(byteCount: byteCount)
+        }
         var partial = PartialRequest()
-        return try parse(bytes, resuming: &partial, into: &frame)
+        return try parseAny(bytes, resuming: &partial, into: &frame)
     }
 
     /// The same for a request that arrives in pieces: arguments checked before are not checked again.
@@ -99,6 +102,55 @@ package struct RequestParser: Sendable {
     /// - Throws: ``RequestError`` when the bytes can't become a valid request.
     /// - Complexity: O(header bytes not seen before), and once more for a request that is complete.
     package func parse(
+        _ bytes: Span<UInt8>, resuming partial: inout PartialRequest,
+        into frame: inout RequestFrame
+    ) throws(RequestError) -> Progress {
+        if partial.isEmpty, let byteCount = frame.take(usual: bytes, by: self) {
+            return .complete(byteCount: byteCount)
+        }
+        return try parseAny(bytes, resuming: &partial, into: &frame)
+    }
+
+    /// Parses a request like nearly all: it is whole, and no argument has more than 999 bytes.
+    ///
+    /// - Parameters:
+    ///   - bytes: The unread part of the connection's input.
+    ///   - arguments: Gets the request's, if there is room for them. May be changed for any request.
+    ///   - first: From where on.
+    /// - Returns: `nil` for any other bytes, whether they are a request or not.
+    @inlinable @inline(__always)
+    package func parse<let room: Int>(
+        usual bytes: Span<UInt8>, into arguments: inout InlineArray<room, Argument>, from first: Int
+    ) -> (argumentCount: Int, byteCount: Int)? {
+        var offset = 0
+        guard takesUsual,
+            let count = Self.shortLength(in: bytes, at: &offset, sign: UInt8(ascii: "*")),
+            count > 0, count <= argumentLimit, first >= 0, count <= room &- first
+        else { return nil }
+        var index = first
+        repeat {
+            guard let byteCount = Self.shortLength(in: bytes, at: &offset, sign: UInt8(ascii: "$"))
+            else { return nil }
+            unsafe arguments[unchecked: index] = Argument(
+                offset: UInt32(truncatingIfNeeded: offset),
+                byteCount: UInt32(truncatingIfNeeded: byteCount))
+            offset &+= byteCount &+ 2
+            index &+= 1
+        } while index < first &+ count
+        return offset <= bytes.count ? (count, offset) : nil
+    }
+
+    @usableFromInline var takesUsual: Bool { limits.bulkByteCount >= 999 }
+
+    @usableFromInline var argumentLimit: Int {
+        isAuthenticated
+            ? limits.argumentCount
+            : min(limits.argumentCount, RequestLimits.unauthenticatedArgumentCount)
+    }
+
+    /// Parses whatever may come.
+    @inline(never)
+    func parseAny(
         _ bytes: Span<UInt8>, resuming partial: inout PartialRequest,
         into frame: inout RequestFrame
     ) throws(RequestError) -> Progress {
@@ -198,33 +250,38 @@ package struct RequestParser: Sendable {
         return Argument(offset: UInt32(start), byteCount: UInt32(byteCount))
     }
 
-    /// Fast path for a header line of up to three digits, as nearly all are: the number, and `offset` moves past the
-    /// line. `nil` for any other line.
-    @inline(__always)
-    private static func shortLength(
+    /// Fast path for a header line of up to three digits, as nearly all are: the number, and `offset`, which isn't negative,
+    /// moves past the line. `nil` for any other line.
+    @inlinable @inline(__always)
+    static func shortLength(
         in bytes: Span<UInt8>, at offset: inout Int, sign: UInt8
     ) -> Int? {
-        guard bytes.count - offset >= 5 else { return nil }
+        // Nothing is shorter than an empty string, or an array with one.
+        guard offset <= bytes.count &- 6 else { return nil }
         let line = UInt32(
             littleEndian: unsafe bytes.bytes.unsafeLoadUnaligned(
-                fromByteOffset: offset, as: UInt32.self))
-        let digit = (line >> 8 & 0xFF) &- UInt32(UInt8(ascii: "0"))
-        if line & 0xFFFF_00FF == 0x0A0D_0000 | UInt32(sign), digit <= 9 {
-            offset += 4
+                fromUncheckedByteOffset: offset, as: UInt32.self))
+        // Of a line with one digit, only that is left.
+        let rest = line &- (0x0A0D_3000 | UInt32(sign))
+        let digit = rest &>> 8 | rest &<< 24
+        if digit <= 9 {
+            offset &+= 4
             return Int(digit)
         }
-        let second = (line >> 16 & 0xFF) &- UInt32(UInt8(ascii: "0"))
-        guard line & 0xFF == UInt32(sign), 1...9 ~= digit, second <= 9 else { return nil }
-        if line >> 24 == 0x0D, bytes[offset + 4] == 0x0A {
-            offset += 5
-            return Int(digit * 10 + second)
+        let end = UInt32(
+            littleEndian: unsafe bytes.bytes.unsafeLoadUnaligned(
+                fromUncheckedByteOffset: offset &+ 2, as: UInt32.self))
+        let first = (line &>> 8 & 0xFF) &- UInt32(UInt8(ascii: "0"))
+        let second = (end & 0xFF) &- UInt32(UInt8(ascii: "0"))
+        guard line & 0xFF == UInt32(sign), first &- 1 <= 8, second <= 9 else { return nil }
+        if end &>> 8 & 0xFFFF == 0x0A0D {
+            offset &+= 5
+            return Int(first &* 10 &+ second)
         }
-        let third = (line >> 24) &- UInt32(UInt8(ascii: "0"))
-        guard third <= 9, bytes.count - offset >= 6, bytes[offset + 4] == 0x0D,
-            bytes[offset + 5] == 0x0A
-        else { return nil }
-        offset += 6
-        return Int(digit * 100 + second * 10 + third)
+        let third = (line &>> 24) &- UInt32(UInt8(ascii: "0"))
+        guard third <= 9, end &>> 16 == 0x0A0D else { return nil }
+        offset &+= 6
+        return Int(first &* 100 &+ second &* 10 &+ third)
     }
 
     /// The number of a header line whose digits start at `offset`, which moves past the line's end;

@@ -23,6 +23,8 @@ final class LoopShell {
     var core: LoopCore
     var home: HomeShell?
     var listeners: Listeners?
+    /// By which they know the shell.
+    var reference: ShellReference?
     var mailboxes: [Mailbox<ShellMail>] = []
 
     // Clients and peers.
@@ -87,6 +89,8 @@ final class LoopShell {
         servingLoopCount = context.loopCount
         secrets = context.secrets
     }
+
+    deinit { reference?.shell = nil }
 
     /// Starts the disk threads, the clock and the core.
     func start(mailboxes: [Mailbox<ShellMail>]) throws(SystemError) {
@@ -475,6 +479,11 @@ final class LoopShell {
         context.log(.warning, text)
     }
 }
+
+/// Lets the listeners be opened before the shell is made. Confined to the loop.
+///
+/// The shell clears it at its end. One weak reference would make each count of the shell's references several times dearer.
+final class ShellReference { unowned var shell: LoopShell? }
 
 /// How long a loop's turns take: what its clients and peers may have to wait before it looks at them.
 ///

@@ -95,6 +95,7 @@ struct LoopThread: Sendable {
             context: context, index: index, nodeID: nodeID, loop: loop, journal: journal,
             core: core)
         shellReference.shell = shell
+        shell.reference = shellReference
         shell.listeners = listeners
         if let home = consume home {
             shell.cluster = home.clusterID
@@ -108,9 +109,6 @@ struct LoopThread: Sendable {
         }
         return shell
     }
-
-    /// Lets the listeners be opened before the shell is made. Confined to the loop.
-    private final class ShellReference { weak var shell: LoopShell? }
 
     private func makeHome(_ listeners: Listeners, now: Moment) throws(StartError) -> HomeCore {
         let configuration = context.configuration

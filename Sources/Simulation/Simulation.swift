@@ -17,7 +17,7 @@ package enum Simulation {
     ///   - seed: Everything random comes from it.
     ///   - bug: Planted in every node.
     ///   - isJudged: Whether the checkers look on. A second run needs none of them: it takes the same course
-    ///     exactly when it has the same digest.
+    ///     exactly when it has the same digest. Its nodes don't take the short way, which must make no difference.
     ///   - traceLineCount: How many of the last things that happened are reported if it fails.
     ///   - observer: Gets what happens, line by line, while it happens.
     /// - Returns: The result.
@@ -28,6 +28,7 @@ package enum Simulation {
         let plan = SimulationPlan(seed: seed, bug: bug)
         let world = World(
             plan: plan, bug: bug, isJudged: isJudged, traceCapacity: max(4_000, traceLineCount))
+        world.takesShortWay = isJudged
         if let observer { world.trace.observer = { observer($0.description) } }
         world.trace.record(.fault, at: 0, host: 0, text: "plan: \(plan)")
         var undecidedCount = 0

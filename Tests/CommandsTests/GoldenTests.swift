@@ -57,7 +57,7 @@ import Testing
             guard let once = try OnceCommand(of: transaction) else { return "no ONCE" }
             if try !once.answerAgain(transaction, runner.keyspace, &context, &reply) {
                 reply.raw([UInt8](runner.run(parts[1]).utf8))
-                once.keep(reply.bytes.span, to: transaction, in: &runner.keyspace, &context)
+                once.keep(reply.buffer.span, to: transaction, in: &runner.keyspace, &context)
             }
         } catch {
             reply.error(error.text)

@@ -42,7 +42,8 @@ import Testing
         _ = try forwarding.receiveReplies(
             PeerFrame(type: .forwarded, body: body), now: ComponentRig.now,
             using: &services)
-        #expect(services.connections[client].hasRefusedRequests)
+        let isHeldBack = services.connections[client].hasRefusedRequests
+        #expect(isHeldBack)
         #expect(forwarding.takeResending().map(\.index) == [client])
         let again = forwarding.requestsToResend(
             of: client, 0, now: ComponentRig.later(100), using: &services)

@@ -37,7 +37,8 @@ import Testing
         let address = ChannelAddress(
             key: channel, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
             attempt: 0)
-        services.outbox.sendReply([43, 13, 10], sequence: 0, to: .channel(address))
+        var reply = ByteBuffer([43, 13, 10])
+        services.outbox.sendReply(&reply, sequence: 0, to: .channel(address))
         services.outbox.forward(request(0), [65].span, to: .node(other))
         services.outbox.linkChanged(
             other, .bulk, isUp: false, takesSizes: true, now: ComponentRig.now)
@@ -57,7 +58,8 @@ import Testing
             key: channel, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
             attempt: 2)
         let late = ForwardNumber(attempt: 1, number: 0)
-        services.outbox.sendReply([43, 13, 10], sequence: late.sequence, to: .channel(address))
+        var reply = ByteBuffer([43, 13, 10])
+        services.outbox.sendReply(&reply, sequence: late.sequence, to: .channel(address))
         services.outbox.endTurn(now: ComponentRig.now.boot)
         #expect(services.takeEffects().isEmpty)
     }

@@ -46,6 +46,21 @@ import Testing
         #expect(SlotID(key: [UInt8](left.utf8).span) == SlotID(key: [UInt8](right.utf8).span))
     }
 
+    @Test("a hash tag is found wherever it lies") func placesOfTags() {
+        var generator = SeededGenerator(seed: 1)
+        // Beside the braces, bytes that differ from them in one bit.
+        let letters: [UInt8] = [0x7B, 0x7D, 0x7A, 0x7C, 0xFB, 0xFD, 0, 1, 0x61, 0x62, 0x63, 0x64]
+        for _ in 0..<5000 {
+            let key = (0..<generator.below(40)).map { _ in letters[generator.below(letters.count)] }
+            var expected = key.indices
+            if let open = key.firstIndex(of: 0x7B), let close = key[open...].firstIndex(of: 0x7D), close > open + 1 {
+                expected = open + 1..<close
+            }
+            let found = SlotID.hashTag(of: key.span)
+            #expect(found == expected, "\(key)")
+        }
+    }
+
     @Test("an empty hash tag does not count") func emptyTag() {
         let key = [UInt8]("foo{}{bar}".utf8)
         #expect(SlotID(key: key.span).rawValue == crc16(key.span) & 0x3FFF)

@@ -1,6 +1,7 @@
 import Primitives
-import RESP
 import Testing
+
+@testable import RESP
 
 @Suite("RequestParser") struct RequestParserTests {
     private func parse(
@@ -23,6 +24,46 @@ import Testing
         let (progress, words) = try parse(set + "*1\r\n")
         #expect(progress == .complete(byteCount: set.utf8.count))
         #expect(words == ["SET", "k", "hello"])
+    }
+
+    @Test("the quick way for usual requests finds what the general one does, or nothing")
+    func usual() throws {
+        var generator = SeededGenerator(seed: 1)
+        let marks = [UInt8]("*$\r\n0129/:-".utf8)
+        var takenCount = 0
+        for _ in 0..<20_000 {
+            var bytes: [UInt8] = []
+            bytes.append(
+                request: (0..<generator.below(13)).map { _ in
+                    [UInt8](
+                        repeating: 0x31,
+                        count: [0, 1, 9, 10, 99, 100, 999, 1000, 3, 3, 3][generator.below(11)])
+                })
+            if generator.below(2) == 0 {
+                bytes[generator.below(min(bytes.count, 24))] = marks[generator.below(marks.count)]
+            }
+            if generator.below(4) == 0 { bytes.removeLast(generator.below(min(bytes.count, 8))) }
+            var limits = RequestLimits()
+            if generator.below(8) == 0 { limits.argumentCount = 5 }
+            if generator.below(8) == 0 { limits.bulkByteCount = 99 }
+            let parser = RequestParser(limits: limits, isAuthenticated: generator.below(4) > 0)
+            var arguments = InlineArray<14, Argument>(repeating: Argument(offset: 0, byteCount: 0))
+            guard let found = parser.parse(usual: bytes.span, into: &arguments, from: 3) else {
+                continue
+            }
+            takenCount += 1
+            var frame = RequestFrame()
+            var partial = PartialRequest()
+            let progress = try parser.parseAny(bytes.span, resuming: &partial, into: &frame)
+            let count = frame.count
+            #expect(
+                progress == .complete(byteCount: found.byteCount) && count == found.argumentCount)
+            for index in 0..<count {
+                let (quick, general) = (arguments[3 + index], frame.arguments[index])
+                #expect(quick == general)
+            }
+        }
+        #expect(takenCount > 3000)
     }
 
     @Test("waits at every prefix") func prefixes() throws {

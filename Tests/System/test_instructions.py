@@ -21,13 +21,13 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 6640,
-    "GET": 3685,
-    "INCR": 6775,
-    "HSET": 7170,
-    "XADD": 10580,
-    "MULTI": 6500,
-    "forwarded SET": 6370,
+    "SET": 4000,
+    "GET": 2405,
+    "INCR": 4200,
+    "HSET": 4590,
+    "XADD": 7430,
+    "MULTI": 4820,
+    "forwarded SET": 5185,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
@@ -126,8 +126,8 @@ class Node:
             total = re.search(r"^totals: (\d+)$", file.read_text(), re.MULTILINE)
             totals[file] = int(total[1]) if total else 0
         assert totals, "valgrind has written no counts"
-        # Other threads do next to nothing meanwhile.
-        loop = max(totals, key=lambda file: totals[file])
+        # Another thread works out the node's health each second, which may take more than a round.
+        loop = max(totals, key=lambda file: ("4Node8LoopCoreV" in file.read_text(), totals[file]))
         for file in totals:
             if file != loop:
                 file.unlink()

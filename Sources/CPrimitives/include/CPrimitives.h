@@ -33,4 +33,10 @@ static inline void martlet_prefetch_two(const void *address) {
   __builtin_prefetch(address, 0, 3);
   __builtin_prefetch((const char *)address + 64, 0, 3);
 }
+
+/// The same for all lines that 128 bytes from `address` on lie in.
+static inline void martlet_prefetch_128(const void *address) {
+  martlet_prefetch_two(address);
+  __builtin_prefetch((const char *)address + 127, 0, 3);
+}
 #endif

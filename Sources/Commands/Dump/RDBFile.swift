@@ -1,4 +1,4 @@
-package import Keyspace
+import Keyspace
 import Primitives
 
 /// Goes through a file that Redis or Valkey has saved, one key at a time. It holds as much of the file as its largest key needs.

@@ -1,6 +1,6 @@
-package import Keyspace
-package import Primitives
-package import RESP
+import Keyspace
+import Primitives
+import RESP
 
 /// A question of `PUBSUB`. Each shard, or each loop, answers it with a list of ``Count``s, and the reply is made of all lists.
 package struct Census: Sendable {

@@ -1,6 +1,6 @@
-package import Keyspace
+import Keyspace
 import Primitives
-package import RESP
+import RESP
 
 /// The keyspace events of one write (Redis: "Redis keyspace notifications").
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The rows of pub/sub (Redis: "Pub/Sub"), and what nodes ask each other for it.
 package enum MessageCommands {

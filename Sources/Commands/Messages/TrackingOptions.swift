@@ -1,6 +1,6 @@
 import Keyspace
 import Primitives
-package import RESP
+import RESP
 
 /// What `CLIENT TRACKING` says (Redis: "Client-side caching reference").
 package struct TrackingOptions: Sendable {

@@ -1,4 +1,4 @@
-package import Lua
+import Lua
 import Primitives
 import RESP
 

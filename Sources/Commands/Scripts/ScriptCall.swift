@@ -1,6 +1,6 @@
-package import Lua
+import Lua
 import Primitives
-package import RESP
+import RESP
 
 /// What a request such as `EVAL` or `FCALL` asks to run.
 package struct ScriptCall {

@@ -1,5 +1,5 @@
 import Lua
-package import Primitives
+import Primitives
 
 /// The scripts and functions that a shard knows; part of its replicated state.
 ///

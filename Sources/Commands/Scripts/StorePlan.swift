@@ -1,5 +1,5 @@
-package import Primitives
-package import RESP
+import Primitives
+import RESP
 
 /// How the client's node does `SCRIPT` and `FUNCTION`, with ``StoreRequests``.
 package enum StorePlan: Sendable {

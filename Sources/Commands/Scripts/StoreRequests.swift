@@ -1,6 +1,6 @@
-package import Lua
+import Lua
 import Primitives
-package import RESP
+import RESP
 
 /// What a client's node asks of shards for `SCRIPT` and `FUNCTION`: the client's words, with another first one. A change of
 /// functions has one more at its end, for ``FunctionChange``. Clients can't send these: they are in no command table.

@@ -1,5 +1,5 @@
 import Keyspace
-package import RESP
+import RESP
 
 /// Makes one reply of those of all partitions.
 enum PartitionMerge {

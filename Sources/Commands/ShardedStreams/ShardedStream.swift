@@ -1,6 +1,6 @@
-package import Keyspace
-package import Primitives
-package import RESP
+import Keyspace
+import Primitives
+import RESP
 
 /// What is to be done next for a command on a sharded stream.
 package indirect enum PartitionStep: Sendable {

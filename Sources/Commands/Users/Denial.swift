@@ -1,4 +1,4 @@
-package import RESP
+import RESP
 
 /// Why a user may not send a request. The texts are Redis 7.0's.
 package struct Denial: Equatable, Sendable {

@@ -1,5 +1,5 @@
-package import Primitives
-package import RESP
+import Primitives
+import RESP
 
 /// What a user may do who may not do everything. Shared by all of its connections.
 package final class Rights: Sendable {

@@ -1,5 +1,5 @@
-package import Primitives
-package import RESP
+import Primitives
+import RESP
 
 /// The replies of `ACL` that follow from users and the command table alone.
 package enum UserReplies {

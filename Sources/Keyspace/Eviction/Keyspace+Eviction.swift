@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// Which keys an eviction may remove. It is in the log, so all replicas remove the same.
 package struct EvictionScope: Equatable, Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The uses of keys, as a leader tells them to its followers, which see no reads. Each record is a ``KeyPrint`` and a ``KeyUse``.
 extension Keyspace {

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What a replica goes by when it judges which keys should go.
 package struct EvictionView: Sendable {

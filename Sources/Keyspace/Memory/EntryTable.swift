@@ -30,10 +30,14 @@ struct EntryTable {
 
     // MARK: Hot path
 
+    @inline(__always)
     func find(_ key: Span<UInt8>, hash: UInt64) -> Entry? {
-        guard let block else { return nil }
-        if let entry = block.find(key, hash: hash) { return entry }
-        return block.older?.find(key, hash: hash)
+        var next = block
+        while let block = next {
+            if let entry = block.find(key, hash: hash) { return entry }
+            next = block.older
+        }
+        return nil
     }
 
     /// Adds `entry`, whose key must not be in the table.

@@ -90,16 +90,16 @@ import Glibc
 
     /// The bucket at `index`, which must be below the capacity.
     func address(ofBucket index: Int) -> UnsafeRawPointer {
-        unsafe UnsafeRawPointer(base + Self.headerByteCount + index << 3)
+        unsafe UnsafeRawPointer(base + (Self.headerByteCount &+ index << 3))
     }
 
     subscript(index: Int) -> UInt64 {
         get {
-            unsafe base.load(fromByteOffset: Self.headerByteCount + index << 3, as: UInt64.self)
+            unsafe base.load(fromByteOffset: Self.headerByteCount &+ index << 3, as: UInt64.self)
         }
         nonmutating set {
             unsafe base.storeBytes(
-                of: newValue, toByteOffset: Self.headerByteCount + index << 3, as: UInt64.self)
+                of: newValue, toByteOffset: Self.headerByteCount &+ index << 3, as: UInt64.self)
         }
     }
 
@@ -115,6 +115,7 @@ import Glibc
         return Int(truncatingIfNeeded: number &+ (number & ~7) &* stride) & (capacity &- 1)
     }
 
+    @inline(__always)
     func find(_ key: Span<UInt8>, hash: UInt64) -> Entry? {
         first(near: hash) { $0.hasKey(key) }
     }
@@ -122,7 +123,7 @@ import Glibc
     /// The first entry from the home of `hash` on that has its low bits and meets a condition.
     @inline(__always)
     func first(near hash: UInt64, where matches: (Entry) -> Bool) -> Entry? {
-        let mask = capacity - 1
+        let mask = capacity &- 1
         var index = home(hash)
         while true {
             let word = self[index]
@@ -132,33 +133,33 @@ import Glibc
             {
                 return entry
             }
-            index = (index + 1) & mask
+            index = (index &+ 1) & mask
         }
     }
 
     /// Where the bucket with `word` is; `nil` when this block doesn't hold it.
     func index(of word: UInt64, hash: UInt64) -> Int? {
-        let mask = capacity - 1
+        let mask = capacity &- 1
         var index = home(hash)
         while self[index] != word {
             if self[index] == 0 { return nil }
-            index = (index + 1) & mask
+            index = (index &+ 1) & mask
         }
         return index
     }
 
     /// Puts `word` into the first free bucket from its home on.
     func place(_ word: UInt64, hash: UInt64) {
-        let mask = capacity - 1
+        let mask = capacity &- 1
         var index = home(hash)
-        while self[index] != 0 { index = (index + 1) & mask }
+        while self[index] != 0 { index = (index &+ 1) & mask }
         self[index] = word
     }
 
     /// Empties the bucket at `index` and moves later ones of its run back, so that no search ends
     /// early (Knuth, TAOCP 3, 6.4, algorithm R).
     func vacate(_ index: Int, secret: UInt64) {
-        let mask = capacity - 1
+        let mask = capacity &- 1
         var hole = index
         var next = (index + 1) & mask
         while let entry = Entry(word: self[next]) {

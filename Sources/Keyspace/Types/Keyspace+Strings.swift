@@ -76,7 +76,9 @@ extension Keyspace {
             replace(entry, with: current, at: place)
         }
         current.deadline = deadline
-        expiries.update(current, hash: place.hash)
+        if deadline != Self.noDeadline || type != .string {
+            expiries.update(current, hash: place.hash)
+        }
         refresh(&place, entry: current)
     }
 

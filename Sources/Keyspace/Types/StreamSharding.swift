@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// What the key of a sharded stream holds: how the entries are spread over partitions.
 ///

@@ -203,8 +203,9 @@ extension Keyspace {
 
 extension Entry {
     /// When the key ends: at its own deadline, or with the last of its elements.
-    var end: Int64 {
-        if isCompact { return deadline }
+    var end: Int64 { @inline(__always) get { isCompact ? deadline : endOfSpread } }
+
+    private var endOfSpread: Int64 {
         switch type {
         case .string, .stream, .lock, .rate, .once, .sharding, .list, .set, .sortedSet:
             return deadline

@@ -22,8 +22,8 @@ struct Connections: ~Copyable {
     private var suspended: [SessionIndex] = []
     /// Those that are closed at the end of the turn.
     private var doomed: [SessionReference] = []
-    /// What is known of the next requests of the session that is being served.
-    var requestsAhead = RequestsAhead()
+    /// Whether the keys of the requests that are being served are prefetched already.
+    var areKeysPrefetched = false
     /// What `CLIENT PAUSE` holds back.
     var pause = ClientPause() { didSet { noteScreening() } }
     /// Whether a client is subscribed or tracked, or the node has a monitor.
@@ -86,7 +86,7 @@ struct Connections: ~Copyable {
     mutating func remove(_ index: SessionIndex) {
         sessions[index].isOpen = false
         sessions[index].input = []
-        sessions[index].output = []
+        sessions[index].output = ByteBuffer()
         sessions[index].sentByteCount = 0
         sessions[index].begin(subrequestsAt: [])
         sessions[index].waitReason = nil
@@ -227,6 +227,7 @@ struct Connections: ~Copyable {
 
     /// Why the session's next request must wait, if that is for replies: for pending ones to come, or for the
     /// client to take them.
+    @inline(__always)
     func replyWaitReason(of index: SessionIndex) -> WaitReason? {
         if sessions[index].unsentByteCount > settings.limits.outputPauseByteCount,
             sessions[index].hasSocket
@@ -364,12 +365,13 @@ struct Connections: ~Copyable {
         guard sessions[index].hasNoPendingReplies, !sessions[index].muting.isMuted else {
             return OpenReply(.queue, of: index)
         }
-        swap(&writer.bytes, &sessions[index].output)
+        swap(&writer.buffer, &sessions[index].output)
         writer.beginReply()
         return OpenReply(.output, of: index)
     }
 
     /// Reserves the session's next reply, which comes later.
+    @inline(__always)
     mutating func reserveReply(for requester: Requester) -> ReplyTicket {
         let index = requester.session
         return ReplyTicket(
@@ -396,7 +398,7 @@ struct Connections: ~Copyable {
         guard !sessions[index].isRemote, sessions[index].replies.head == ticket.sequence else {
             return OpenReply(.reserved, of: index, sequence: ticket.sequence)
         }
-        swap(&writer.bytes, &sessions[index].output)
+        swap(&writer.buffer, &sessions[index].output)
         writer.beginReply()
         return OpenReply(.outputInTurn, of: index, sequence: ticket.sequence)
     }
@@ -408,13 +410,13 @@ struct Connections: ~Copyable {
         replyByteCountInTurn += writer.replyByteCount
         switch destination {
         case .output:
-            swap(&writer.bytes, &sessions[index].output)
+            swap(&writer.buffer, &sessions[index].output)
             listForOutput(index)
             return
         case .outputInTurn:
             if writer.isError { noteError(of: index) }
-            sessions[index].replies.advance(into: &writer.bytes)
-            swap(&writer.bytes, &sessions[index].output)
+            sessions[index].replies.advance(into: &writer.buffer)
+            swap(&writer.buffer, &sessions[index].output)
             listForOutput(index)
             wake(index)
             if sessions[index].isClosing, sessions[index].hasNoPendingReplies {
@@ -423,16 +425,16 @@ struct Connections: ~Copyable {
             return
         case .nowhere: return
         case .queue:
-            if !sessions[index].muting.isMuted { append(writer.bytes, to: index) }
+            if !sessions[index].muting.isMuted { appendWritten(to: index) }
         case .reserved:
             if writer.isError { noteError(of: index) }
             if sessions[index].isRemote {
-                outbox.sendReply(writer.bytes, sequence: sequence, to: sessions[index].origin)
+                outbox.sendReply(&writer.buffer, sequence: sequence, to: sessions[index].origin)
             } else {
-                sessions[index].replies.store(writer.bytes, sequence: sequence)
+                sessions[index].replies.store(writer.buffer, sequence: sequence)
             }
         }
-        writer.bytes.removeAll(keepingCapacity: writer.bytes.count <= 1 << 16)
+        writer.buffer.removeAll()
     }
 
     /// Discards what is written of the reply: it is written again later.
@@ -440,23 +442,24 @@ struct Connections: ~Copyable {
         let (destination, index, _) = reply.end()
         writer.dropReply()
         switch destination {
-        case .output, .outputInTurn: swap(&writer.bytes, &sessions[index].output)
+        case .output, .outputInTurn: swap(&writer.buffer, &sessions[index].output)
         case .nowhere, .queue, .reserved: break
         }
     }
 
-    /// Adds a whole reply behind the pending ones. When there are none it goes to the output: the command may
+    /// Adds the writer's reply behind the pending ones. When there are none it goes to the output: the command may
     /// have ended a `CLIENT REPLY OFF`.
-    private mutating func append(_ reply: [UInt8], to index: SessionIndex) {
+    private mutating func appendWritten(to index: SessionIndex) {
         if sessions[index].hasNoPendingReplies {
-            sessions[index].output.append(contentsOf: reply)
+            sessions[index].output.append(contentsOf: writer.buffer)
             listForOutput(index)
         } else {
-            sessions[index].replies.append(ready: reply)
+            sessions[index].replies.append(ready: writer.buffer)
         }
     }
 
     /// Replaces a reply that is too long by an error: the writer has left out a part of it.
+    @inline(never)
     mutating func replaceTooLongReply(by error: CommandError? = nil) {
         replyByteCountInTurn += writer.replyByteCount
         writer.replaceTooLong(by: (error ?? .replyTooLong(writer.byteLimit)).text)
@@ -465,21 +468,19 @@ struct Connections: ~Copyable {
     /// Hands out a whole reply that was written for no session of this loop.
     mutating func takeWritten() -> [UInt8] {
         if writer.isTooLong { replaceTooLongReply() }
-        var written: [UInt8] = []
-        swap(&written, &writer.bytes)
-        return written
+        return writer.buffer.take()
     }
 
     /// Looks whether the error in ``writer`` is one that a failover has caused.
     @inline(never)
     private mutating func noteError(of index: SessionIndex) {
-        let text = String(
-            decoding: writer.bytes[(writer.replyStart + 1)...].prefix(12), as: UTF8.self)
+        let text = writer.errorBeginning
         if sessions[index].hasSocket, text.hasPrefix("UNCERTAIN ") { unknownOutcomeCount += 1 }
         closeIfFailover(text, index)
     }
 
     /// A request of the session has been used.
+    @inline(__always)
     mutating func requestUsed(by index: SessionIndex) {
         guard !sessions[index].muting.isIdle else { return }
         sessions[index].muting.commandUsed(
@@ -488,8 +489,13 @@ struct Connections: ~Copyable {
 
     // MARK: Output
 
+    @inline(__always)
     mutating func listForOutput(_ index: SessionIndex) {
-        guard !sessions[index].isListedForOutput else { return }
+        if !sessions[index].isListedForOutput { list(index) }
+    }
+
+    @inline(never)
+    private mutating func list(_ index: SessionIndex) {
         sessions[index].isListedForOutput = true
         if sessions[index].hasSocket {
             listedForOutput.append(index)
@@ -537,13 +543,13 @@ struct Connections: ~Copyable {
     ///   - send: Gets the bytes; says how many of them the socket took.
     /// - Returns: How many it took.
     mutating func sendOutput(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
-        var output: [UInt8] = []
+        var output = ByteBuffer()
         swap(&output, &sessions[index].output)
         var first = sessions[index].sentByteCount
         let sent = send(output.span.extracting(first..<output.count))
         first += sent
         if first == output.count {
-            output.removeAll(keepingCapacity: first <= 1 << 16)
+            output.removeAll()
             first = 0
         } else if first >= output.count / 2 {
             // Moving the rest only when half is sent keeps the cost of a long reply linear.

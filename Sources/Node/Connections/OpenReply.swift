@@ -52,6 +52,9 @@ struct OpenReply: ~Copyable {
         self.sequence = sequence
     }
 
+    /// Who gets it; `nil` when nobody here does.
+    var recipient: SessionIndex? { destination == .nowhere ? nil : session }
+
     deinit { Self.fail(session, sequence) }
 
     /// A function of its own, as the compiler warns of a `deinit` that never returns.

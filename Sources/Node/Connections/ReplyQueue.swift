@@ -1,17 +1,27 @@
+import BasicContainers
 import Primitives
 
 /// The pending replies of a connection, in the order of its requests.
 ///
-/// A reply that is ready before an earlier one waits in a side buffer.
-struct ReplyQueue: Sendable {
-    private enum Reply: Sendable {
-        case waiting
-        case ready(offset: Int, byteCount: Int)
+/// A reply that is ready before an earlier one waits here: a short one in its place, any other in a side buffer.
+struct ReplyQueue: ~Copyable, Sendable {
+    struct Reply: Sendable {
+        static let waiting = Reply(word: 0, byteCount: -1)
+        static let shortByteCount = 8
+
+        /// The bytes of a short one, the first in the lowest place; else where they are in the side buffer.
+        var word: UInt64
+        var byteCount: Int
+
+        var isReady: Bool { byteCount >= 0 }
+        var isShort: Bool { byteCount <= Self.shortByteCount }
+        var range: Range<Int> { Int(word)..<Int(word) + byteCount }
     }
 
-    private var replies: [Reply] = []
+    /// From `firstReply` on, those from ``head`` to the last one that is ready. So it is empty while replies come in order.
+    private var replies = UniqueArray<Reply>()
     private var firstReply = 0
-    private var side: [UInt8] = []
+    private var side = ByteBuffer()
     /// How many bytes of `side` belong to replies that were moved to the output.
     private var spentByteCount = 0
     /// The sequence number of the oldest pending reply.
@@ -21,89 +31,93 @@ struct ReplyQueue: Sendable {
     private(set) var next: UInt64 = 0
 
     /// Bytes of replies that are ready and wait for earlier ones.
-    var readyByteCount: Int { side.count - spentByteCount }
+    private(set) var readyByteCount = 0
     /// How much memory they take.
-    var heldByteCount: Int { side.count }
+    var heldByteCount: Int { readyByteCount + spentByteCount }
+
+    // MARK: Hot path
 
     /// Whether the reply `sequence` has not come.
     func isWaiting(_ sequence: UInt64) -> Bool {
         guard sequence >= head, sequence < next else { return false }
-        guard case .waiting = replies[firstReply + Int(sequence - head)] else { return false }
-        return true
+        let index = firstReply + Int(sequence - head)
+        return index >= replies.count || !replies[index].isReady
     }
 
     /// Reserves a reply that comes later, and returns its sequence number.
+    @inline(__always)
     mutating func append() -> UInt64 {
-        replies.append(.waiting)
-        next += 1
-        return next - 1
+        defer { next &+= 1 }
+        return next
     }
 
     /// Adds a reply that is ready, behind all pending ones.
-    mutating func append(ready reply: [UInt8]) {
-        replies.append(.ready(offset: side.count, byteCount: reply.count))
-        next += 1
-        side.append(copying: reply.span)
-    }
+    mutating func append(ready reply: borrowing ByteBuffer) { store(reply, sequence: append()) }
 
     /// Keeps the reply `sequence` until all earlier ones have come.
-    mutating func store(_ reply: [UInt8], sequence: UInt64) {
-        replies[index(of: sequence)] = .ready(offset: side.count, byteCount: reply.count)
-        side.append(copying: reply.span)
+    mutating func store(_ reply: borrowing ByteBuffer, sequence: UInt64) {
+        precondition(
+            sequence >= head && sequence < next,
+            "reply \(sequence) is not owed (\(head)..<\(next))")
+        let index = firstReply + Int(sequence - head)
+        while replies.count <= index { replies.append(.waiting) }
+        readyByteCount += reply.count
+        if reply.count <= Reply.shortByteCount {
+            replies[index] = Reply(word: reply.firstWord, byteCount: reply.count)
+        } else {
+            replies[index] = Reply(word: UInt64(side.count), byteCount: reply.count)
+            side.append(copying: reply.span)
+        }
     }
 
     /// The reply `head` has been written: moves every reply that is ready behind it to `output`.
-    mutating func advance(into output: inout [UInt8]) {
-        firstReply += 1
-        head += 1
-        // Most lie one behind the other, and are copied together.
-        var run = 0..<0
-        while firstReply < replies.count,
-            case .ready(let offset, let byteCount) = replies[firstReply]
-        {
-            if offset != run.upperBound {
-                output.append(copying: side.span.extracting(run))
-                run = offset..<offset
-            }
-            run = run.lowerBound..<offset + byteCount
-            spentByteCount += byteCount
-            firstReply += 1
-            head += 1
-        }
-        if !run.isEmpty { output.append(copying: side.span.extracting(run)) }
-        if firstReply == replies.count {
-            replies.removeAll(keepingCapacity: replies.count <= 4096)
-            side.removeAll(keepingCapacity: side.count <= 1 << 16)
-            spentByteCount = 0
-            firstReply = 0
-            return
-        }
-        if firstReply > 4096, firstReply * 2 > replies.count {
-            replies.removeFirst(firstReply)
-            firstReply = 0
-        }
-        // A connection that always asks for more before all is answered never has an empty queue.
-        if spentByteCount > 1 << 16, spentByteCount > readyByteCount { dropSpent() }
+    @inline(__always)
+    mutating func advance(into output: inout ByteBuffer) {
+        head &+= 1
+        if !replies.isEmpty { moveReady(into: &output) }
     }
 
-    /// Frees the memory of replies that were moved to the output.
+    private mutating func moveReady(into output: inout ByteBuffer) {
+        firstReply += 1
+        while firstReply < replies.count, replies[firstReply].isReady {
+            let reply = replies[firstReply]
+            if reply.isShort {
+                output.append(reply.byteCount, of: reply.word)
+            } else {
+                output.append(copying: side.span.extracting(reply.range))
+                spentByteCount += reply.byteCount
+            }
+            readyByteCount &-= reply.byteCount
+            firstReply &+= 1
+            head &+= 1
+        }
+        if firstReply == replies.count {
+            replies.removeAll(keepingCapacity: replies.count <= 4096)
+            side.removeAll()
+            spentByteCount = 0
+            firstReply = 0
+        } else if firstReply > 4096 || spentByteCount > 1 << 16 {
+            dropSpent()
+        }
+    }
+
+    /// Frees the memory of replies that were moved to the output, where that is most of it. A connection that always asks
+    /// for more before all is answered never has an empty queue.
+    @inline(never)
     private mutating func dropSpent() {
-        var rest: [UInt8] = []
-        rest.reserveCapacity(readyByteCount)
-        for index in firstReply..<replies.count {
-            guard case .ready(let offset, let byteCount) = replies[index] else { continue }
-            replies[index] = .ready(offset: rest.count, byteCount: byteCount)
-            rest.append(copying: side.span.extracting(offset..<offset + byteCount))
+        if firstReply > 4096, firstReply * 2 > replies.count {
+            replies.removeSubrange(0..<firstReply)
+            firstReply = 0
+        }
+        guard spentByteCount > 1 << 16, spentByteCount > readyByteCount else { return }
+        var rest = ByteBuffer()
+        rest.reserveCapacity(side.count - spentByteCount)
+        for index in firstReply..<replies.count where !replies[index].isShort {
+            let range = replies[index].range
+            replies[index].word = UInt64(rest.count)
+            rest.append(copying: side.span.extracting(range))
         }
         side = rest
         spentByteCount = 0
-    }
-
-    private func index(of sequence: UInt64) -> Int {
-        let index = firstReply + Int(sequence - head)
-        precondition(
-            sequence >= head && index < replies.count,
-            "reply \(sequence) is not owed (\(head)..<\(next))")
-        return index
     }
 }

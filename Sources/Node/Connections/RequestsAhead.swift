@@ -1,84 +1,86 @@
 import Primitives
 import RESP
 
-/// The requests that come next in a pipeline, as far as they were looked at.
-struct RequestsAhead: Sendable {
-    /// What is known of one.
-    struct Known: Sendable {
-        /// The slot of its first argument; `nil` where it isn't known.
-        var slot: SlotID?
-        /// How long it is; 0 when it was not kept, and is to be parsed again.
-        var byteCount: Int
-    }
-
-    private struct Item: Sendable {
-        var slot: SlotID?
-        var byteCount: UInt32 = 0
-        var firstArgument: UInt16 = 0
-        var argumentCount: UInt16 = 0
-    }
-
-    private var items = InlineArray<16, Item>(repeating: Item())
+/// The requests that come next in a pipeline or an entry. They are parsed once: to prefetch their keys, and to run them.
+///
+/// `Note` is what else was found out about each.
+struct RequestsAhead<Note>: ~Copyable {
+    private let addressOnly = OwnedAddressOnly()
+    private var items: InlineArray<16, (parsed: ParsedRequest, note: Note)>
     /// The arguments of the requests, one request after the other, as far as there is room.
-    private var arguments = InlineArray<64, Argument>(
+    private var arguments = InlineArray<96, Argument>(
         repeating: Argument(offset: 0, byteCount: 0))
     private var argumentCount = 0
     private var count = 0
     private var used = 0
-    private var areHints = false
-    /// The session whose requests they are. A command may be split: then those of another session are
-    /// executed in between.
-    private var session: SessionIndex?
 
-    /// Forgets all requests, and begins with those of `session`.
-    mutating func begin(of session: SessionIndex?, areHints: Bool) {
-        count = 0
-        used = 0
-        argumentCount = 0
-        self.session = session
-        self.areHints = areHints
-    }
-
-    /// The same for one request, whose key is being prefetched.
-    mutating func replace(by slot: SlotID?, of session: SessionIndex) {
-        begin(of: session, areHints: slot != nil)
-        items[0] = Item(slot: slot)
-        count = 1
-    }
-
-    mutating func removeAll() { begin(of: nil, areHints: false) }
-
-    /// Adds a request that was parsed; `slot` is `nil` where it has no argument.
-    mutating func append(_ known: Span<Argument>, byteCount: Int, slot: SlotID?) {
-        var item = Item(slot: slot)
-        if argumentCount + known.count <= arguments.count {
-            item.byteCount = UInt32(clamping: byteCount)
-            item.firstArgument = UInt16(argumentCount)
-            item.argumentCount = UInt16(known.count)
-            for index in known.indices { arguments[argumentCount + index] = known[index] }
-            argumentCount += known.count
-        }
-        items[count] = item
-        count += 1
-    }
-
-    var isEmpty: Bool { count == 0 }
+    /// - Parameter blank: Any note.
+    @inline(__always)
+    init(blank: Note) { items = InlineArray(repeating: (ParsedRequest(), blank)) }
 
     /// Whether there is no room for another one.
     var isFull: Bool { count == items.count }
 
-    /// Whether ``next(of:into:)`` has told of all.
+    /// Whether ``next()`` has told of all.
     var isUsedUp: Bool { used == count }
 
-    /// What is known of the session's next request, with its arguments in `frame` if it was kept.
-    mutating func next(of session: SessionIndex, into frame: inout RequestFrame) -> Known {
-        guard used < count, session == self.session else { return Known(slot: nil, byteCount: 0) }
-        let item = items[used]
-        used += 1
-        if item.byteCount > 0 {
-            let first = Int(item.firstArgument)
-            frame.assign(arguments.span.extracting(first..<first + Int(item.argumentCount)))
+    mutating func removeAll() { (count, used, argumentCount) = (0, 0, 0) }
+
+    // MARK: Hot path
+
+    /// Keeps the arguments of the request at the start of `bytes`, if it is a usual one and there is room.
+    @inline(__always)
+    mutating func parse(_ bytes: Span<UInt8>, by parser: RequestParser) -> ParsedRequest {
+        let first = argumentCount
+        guard let found = parser.parse(usual: bytes, into: &arguments, from: first) else {
+            return ParsedRequest()
         }
-        return Known(slot: areHints ? item.slot : nil, byteCount: Int(item.byteCount))
+        argumentCount &+= found.argumentCount
+        return ParsedRequest(
+            argumentCount: UInt16(truncatingIfNeeded: found.argumentCount),
+            firstArgument: UInt16(truncatingIfNeeded: first),
+            byteCount: UInt32(truncatingIfNeeded: found.byteCount))
     }
+
+    /// The request at the start of `bytes`, which was kept.
+    @_lifetime(copy bytes, borrow self) @inline(__always)
+    borrowing func request(_ parsed: ParsedRequest, in bytes: Span<UInt8>) -> Request {
+        let first = Int(parsed.firstArgument)
+        return Request(
+            bytes: bytes.extracting(first: Int(parsed.byteCount)),
+            arguments: arguments.span.extracting(first..<first + Int(parsed.argumentCount)))
+    }
+
+    @inline(__always)
+    mutating func append(_ parsed: ParsedRequest, _ note: Note) {
+        items[count] = (parsed, note)
+        count &+= 1
+    }
+
+    @inline(__always)
+    mutating func next() -> (parsed: ParsedRequest, note: Note)? {
+        guard used < count else { return nil }
+        defer { used &+= 1 }
+        return items[used]
+    }
+}
+
+/// Where ``RequestsAhead`` has the arguments of a request.
+struct ParsedRequest: Sendable {
+    fileprivate var argumentCount: UInt16 = 0
+    fileprivate var firstArgument: UInt16 = 0
+    fileprivate(set) var byteCount: UInt32 = 0
+
+    /// If not, it is to be parsed again.
+    var isKept: Bool { argumentCount > 0 }
+
+    static var none: ParsedRequest { ParsedRequest() }
+}
+
+/// What is known of a client's request before it is routed.
+struct RequestHints: Sendable {
+    /// Of its command in the ``DispatchTable``; -1 where it is to be looked for.
+    var row: Int16 = -1
+    /// Of its first argument.
+    var slot: SlotID?
 }

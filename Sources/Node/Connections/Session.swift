@@ -1,3 +1,4 @@
+import BasicContainers
 import Commands
 import Primitives
 import RESP
@@ -50,7 +51,8 @@ enum WaitReason: Equatable, Sendable {
 /// What a loop knows of one connection.
 ///
 /// What only one kind of session has, such as ``client``, is there from the start or never.
-struct Session: Sendable {
+struct Session: ~Copyable, Sendable {
+    private let addressOnly = OwnedAddressOnly()
     private(set) var origin: SessionOrigin
     /// Whether its connection is on another loop or node.
     let isRemote: Bool
@@ -60,6 +62,8 @@ struct Session: Sendable {
     /// Whether other loops or nodes may do what it asks for (``Forwarding``). For clients of the cluster listener, only
     /// other loops of this node do.
     let usesForwarding: Bool
+    /// Whether it is a client of this loop.
+    let hasSocket: Bool
     /// Raised each time the session's index is given to another connection.
     var generation: UInt32
     /// Redis's client id: increasing, unique in this process.
@@ -90,7 +94,7 @@ struct Session: Sendable {
     /// How much of the request at the start of ``input`` is known to be valid.
     var partial = PartialRequest()
     /// Replies; the first ``sentByteCount`` bytes have left.
-    var output: [UInt8] = []
+    var output = ByteBuffer()
     var sentByteCount = 0
     var isListedForOutput = false
     /// What ``unreadPushByteCount`` was after the last push.
@@ -120,7 +124,7 @@ struct Session: Sendable {
     // What its next read must not overtake.
 
     /// For each shard of this loop, the number of this session's last write there.
-    private var lastWrites: [UInt64] = []
+    private var lastWrites = UniqueArray<UInt64>()
     /// Reads that wait for a round of heartbeats.
     var roundReadCount = 0
 
@@ -144,6 +148,7 @@ struct Session: Sendable {
             usesForwarding = true
             subrequests = Subrequests()
         }
+        hasSocket = if case .client = origin { true } else { false }
         database = .sharded
         self.generation = generation
         self.clientID = clientID
@@ -152,13 +157,14 @@ struct Session: Sendable {
 
     var takesRequests: Bool { isOpen && !isClosing }
 
+    /// Whether it is a client whose next request is neither queued nor refused for lack of a password.
+    var isOrdinary: Bool { hasSocket && isAuthenticated && !transaction.isOpen }
+
     /// Bytes of replies that have not left.
     var unsentByteCount: Int { output.count - sentByteCount }
 
     /// How many of these may be messages, and other things that the client hasn't asked for.
     var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }
-
-    var hasSocket: Bool { client != nil }
 
     /// What its client may do; `nil`: all. Requests without a socket were checked where they have one.
     var rights: Rights? { client?.login.rights }
@@ -169,9 +175,7 @@ struct Session: Sendable {
     }
 
     /// Whether every reply has been written.
-    var hasNoPendingReplies: Bool {
-        _read { yield replies.head == replies.next }
-    }
+    var hasNoPendingReplies: Bool { replies.head == replies.next }
 
     /// Whether a request of the session waits to be served.
     var waitsToBeServed: Bool { waitingSequence.map { replies.isWaiting($0) } ?? false }
@@ -217,8 +221,9 @@ struct Session: Sendable {
     }
 
     /// Goes to the database and the slot of the next subrequest, where each has its own.
+    @inline(__always)
     mutating func goToSubrequest() {
-        guard let next = subrequests?.next else { return }
+        guard !hasSocket, let next = subrequests?.next else { return }
         database = next.database
         shardSlot = next.slot
     }
@@ -229,9 +234,15 @@ struct Session: Sendable {
         subrequests?.nanoseconds &+= nanoseconds
     }
 
+    @inline(__always)
     mutating func noteWrite(_ number: UInt64, to shard: ShardIndex) {
-        while lastWrites.count <= shard.rawValue { lastWrites.append(0) }
+        if lastWrites.count <= shard.rawValue { extendLastWrites(through: shard) }
         lastWrites[shard.rawValue] = number
+    }
+
+    @inline(never)
+    private mutating func extendLastWrites(through shard: ShardIndex) {
+        while lastWrites.count <= shard.rawValue { lastWrites.append(0) }
     }
 
     /// The number of the last write to a shard of this loop; 0 without one.

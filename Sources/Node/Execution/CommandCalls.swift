@@ -76,6 +76,7 @@ package struct CommandCalls: Sendable {
     }
 
     /// Something is about to be executed.
+    @inline(__always)
     mutating func begin() {
         guard !isRunning, let stopwatch else { return }
         lastReading = stopwatch()
@@ -95,6 +96,7 @@ package struct CommandCalls: Sendable {
     ///   - endsRun: Whether it must be timed now, with those before it that were not.
     /// - Returns: How long it took, in nanoseconds, the mean of those that are timed with it; 0 where nothing
     ///   is timed, or not yet.
+    @inline(__always)
     mutating func executed(_ row: Int, failed: Bool, endsRun: Bool = true) -> UInt64 {
         counts[row].calls += 1
         if failed { counts[row].failed += 1 }
@@ -131,20 +133,25 @@ package struct CommandCalls: Sendable {
         add(duration, to: row, bucket: LatencyBuckets.index(nanoseconds: duration))
     }
 
-    private mutating func add(_ duration: UInt64, to row: Int, bucket: Int) {
-        counts[row].nanoseconds &+= duration
+    private mutating func add(_ duration: UInt64, times: UInt64 = 1, to row: Int, bucket: Int) {
+        counts[row].nanoseconds &+= duration &* times
         guard tracksLatency else { return }
-        buckets[row * LatencyBuckets.count + bucket] += 1
-        bucketNanoseconds[row] &+= duration
+        buckets[row * LatencyBuckets.count + bucket] += times
+        bucketNanoseconds[row] &+= duration &* times
     }
 
+    @inline(never)
     private mutating func endRun() -> UInt64 {
         guard let stopwatch else { return 0 }
         let reading = stopwatch()
         let duration = (reading &- lastReading) / UInt64(runCount)
         lastReading = reading
         let bucket = LatencyBuckets.index(nanoseconds: duration)
-        for index in 0..<runCount { add(duration, to: run[index], bucket: bucket) }
+        var first = 0
+        for end in 1...runCount where end == runCount || run[end] != run[first] {
+            add(duration, times: UInt64(end - first), to: run[first], bucket: bucket)
+            first = end
+        }
         runCount = 0
         return duration
     }

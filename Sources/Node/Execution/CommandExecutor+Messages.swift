@@ -64,7 +64,9 @@ extension CommandExecutor {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
         // Not an argument: the caller would retain it for every write.
-        guard let body = table.writes[row] else { preconditionFailure("a write without a body") }
+        guard let body = table.bodies[row].write else {
+            preconditionFailure("a write without a body")
+        }
         let (wantsEvents, database) = (machine.audience.wantsEvents, context.database)
         guard wantsEvents || machine.audience.wantsKeys else {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)

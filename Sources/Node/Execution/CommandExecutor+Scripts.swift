@@ -159,7 +159,8 @@ extension CommandExecutor {
             try check(request, row, from: script, context, work: &workOfRights)
             try call(request, row, from: &script, on: machine, &context, into: &reply)
             if script.counts {
-                calls.count(row, failed: reply.bytes.first == UInt8(ascii: "-"))
+                calls.count(
+                    row, failed: !reply.buffer.isEmpty && reply.buffer[0] == UInt8(ascii: "-"))
             }
         } catch {
             reply.error(error.text)
@@ -191,7 +192,7 @@ extension CommandExecutor {
             }
             throw denial.scriptError(for: request)
         }
-        if row.differsByReplica, table.scriptWalks[index] == nil {
+        if row.differsByReplica, table.bodies[index].scriptWalk == nil {
             throw CommandError(
                 "\(CommandError.notInScripts.text): each server has a reply of its own.")
         }
@@ -229,7 +230,7 @@ extension CommandExecutor {
             script.hasWritten = true
             write(row, request, on: machine, &context, into: &reply)
         case .read:
-            if let walk = table.scriptWalks[row] {
+            if let walk = table.bodies[row].scriptWalk {
                 try machine.read(walk, request, &context, &reply)
             } else {
                 let workBefore = workInTurn

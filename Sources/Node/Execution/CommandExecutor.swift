@@ -101,7 +101,7 @@ struct CommandExecutor: ~Copyable {
         machine.lastSlot = context.slot
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
-            if let body = table.reads[row] {
+            if let body = table.bodies[row].read {
                 try machine.read(body, request, &context, &reply)
 
             } else if table.heard[row].message != nil {
@@ -127,11 +127,11 @@ struct CommandExecutor: ~Copyable {
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         let byteLimit = reply.byteLimit
         if table.rows[row].handsOut, !context.isInScript {
-            reply.byteLimit = reply.bytes.count + handedOutByteLimit
+            reply.byteLimit = reply.buffer.count + handedOutByteLimit
         }
         defer { reply.byteLimit = byteLimit }
         do throws(CommandError) {
-            guard let body = table.writes[row] else {
+            guard let body = table.bodies[row].write else {
                 if let message = table.heard[row].message {
                     return write(message, request, on: machine, &context, into: &reply)
                 }
@@ -187,6 +187,7 @@ struct CommandExecutor: ~Copyable {
     }
 
     /// Tells a command what it may know of the shard beside its keys: see ``CommandFlags/coordinates``.
+    @inline(never)
     private func lend(
         _ machine: StateMachine, to context: inout ExecutionContext, for request: borrowing Request,
         row: Int
@@ -209,7 +210,7 @@ struct CommandExecutor: ~Copyable {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
-        guard let body = table.dryRuns[row] else {
+        guard let body = table.bodies[row].dryRun else {
             if let message = table.heard[row].message, machine.audience.term != nil {
                 send(message, request, on: machine, into: &reply)
                 return true
@@ -244,7 +245,7 @@ struct CommandExecutor: ~Copyable {
         appliedStamp: Int64, present: Int64
     ) -> Int {
         guard table.rows[row].mayGrow else { return 0 }
-        guard let body = table.growthEstimates[row] else {
+        guard let body = table.bodies[row].growthEstimate else {
             guard let queued = TransactionRequest.queued(in: request) else { return 0 }
             var sum = 0
             var frame = RequestFrame()

@@ -51,7 +51,7 @@ struct DispatchTable: Sendable {
         var isOnce: Bool
         /// See ``CommandFlags/condition``.
         var isCondition: Bool
-        /// With fewer arguments ``DispatchTable/dryRuns`` can't answer it; very many if it has none.
+        /// With fewer arguments ``Bodies/dryRun`` can't answer it; very many if it has none.
         var dryRunCount: Int16
         /// Whether a write may make much more than its request brings.
         var mayGrow: Bool
@@ -68,6 +68,11 @@ struct DispatchTable: Sendable {
         var runsInScripts: Bool
         /// Whether its reply tells how one replica keeps its data, or goes by that.
         var differsByReplica: Bool
+
+        /// Whether a shard reads or writes its one key, the first argument, and that is all that routing must know.
+        var isSimple = false
+        /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
+        var onlyLoggedCount: Int16 = 0
 
         func acceptsCount(_ count: Int) -> Bool {
             arity >= 0 ? count == Int(arity) : count >= -Int(arity)
@@ -144,15 +149,21 @@ struct DispatchTable: Sendable {
         var misses = MissRule.none
     }
 
+    /// What runs a command. In a struct, since a function that is an array's element is called through another one.
+    struct Bodies: Sendable {
+        var read: ReadBody?
+        var write: WriteBody?
+        var dryRun: PeekBody?
+        var growthEstimate: WeighBody?
+        /// See ``ScriptWalks``.
+        var scriptWalk: ReadBody?
+    }
+
     private let addressOnly = AddressOnly()
+    let names = CommandTable.standard
     private(set) var rows: [Row] = []
     private(set) var commands: [Command] = []
-    private(set) var reads: [ReadBody?] = []
-    private(set) var writes: [WriteBody?] = []
-    private(set) var dryRuns: [PeekBody?] = []
-    private(set) var growthEstimates: [WeighBody?] = []
-    /// See ``ScriptWalks``.
-    private(set) var scriptWalks: [ReadBody?] = []
+    private(set) var bodies: [Bodies] = []
     private(set) var heard: [Heard] = []
     /// Where the rows of ``PartitionRequests``, ``StoreRequests`` and ``MessageCommands/nodeRows`` are.
     private var partitionRows = 0..<0
@@ -191,11 +202,10 @@ struct DispatchTable: Sendable {
         row.mayRunScript = name.isWrite
         rows.append(row)
         commands.append(commands[origin])
-        reads.append(name == .watch ? TransactionRequest.watch : nil)
-        writes.append(nil)
-        dryRuns.append(name.isWrite ? TransactionRequest.peek : nil)
-        growthEstimates.append(nil)
-        scriptWalks.append(nil)
+        var own = Bodies()
+        if name == .watch { own.read = TransactionRequest.watch }
+        if name.isWrite { own.dryRun = TransactionRequest.peek }
+        bodies.append(own)
         heard.append(Heard())
     }
 
@@ -205,7 +215,7 @@ struct DispatchTable: Sendable {
         var peekCount = Int(Int16.max)
         var (script, runsScript): (ScriptCommand?, Bool) = (nil, false)
         var message: MessageCommand?
-        var bodies: (read: ReadBody?, write: WriteBody?, peek: PeekBody?, weigh: WeighBody?)
+        var bodies = Bodies(scriptWalk: ScriptWalks.body(of: command))
         switch command.body {
         case .session(let session): kind = .session(session)
         case .read(let body):
@@ -215,8 +225,8 @@ struct DispatchTable: Sendable {
             kind = .write
             if peek != nil { peekCount = count }
             bodies.write = body
-            bodies.peek = peek
-            bodies.weigh = weigh
+            bodies.dryRun = peek
+            bodies.growthEstimate = weigh
         case .script(let command):
             script = command
             kind = isRead ? .read : .write
@@ -242,7 +252,7 @@ struct DispatchTable: Sendable {
                 needsAuthentication: !command.flags.contains(.noAuth),
                 runsWhileLoading: command.flags.contains(.loading),
                 subcommands: 0..<0,
-                isBrief: bodies.weigh == nil
+                isBrief: bodies.growthEstimate == nil
                     && (command.flags.contains(.fast)
                         || command.documentation.complexity == "O(1)"),
                 arity: Int16(command.arity), level: command.level,
@@ -253,18 +263,22 @@ struct DispatchTable: Sendable {
                 handsOut: command.flags.contains(.handsOut),
                 isOfStreams: command.documentation.group == .stream, isOnce: command.name == "once",
                 isCondition: command.flags.contains(.condition), dryRunCount: Int16(peekCount),
-                mayGrow: bodies.weigh != nil,
+                mayGrow: bodies.growthEstimate != nil,
                 needsMemory: command.flags.contains(.denyOOM),
                 splitting: Splitting(command), shardedUse: ShardedUse(of: command), script: script,
                 mayRunScript: runsScript,
                 runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
                 differsByReplica: repliesOfOneReplica.contains(command.fullName)))
+        rows[rows.count - 1].isSimple =
+            kind.concernsShard && shardKind == nil && script == nil && message == nil
+            && command.keys.positions.isFirstArgument && abs(command.arity) > 1
+            && command.subcommands.isEmpty && !command.flags.contains(.blocking)
+            && ShardedUse(of: command) != .streamSet
+        if rows[rows.count - 1].isSimple, kind.isWrite, bodies.growthEstimate == nil {
+            rows[rows.count - 1].onlyLoggedCount = Int16(peekCount)
+        }
         commands.append(command)
-        reads.append(bodies.read)
-        writes.append(bodies.write)
-        dryRuns.append(bodies.peek)
-        growthEstimates.append(bodies.weigh)
-        scriptWalks.append(ScriptWalks.body(of: command))
+        self.bodies.append(bodies)
         heard.append(
             Heard(
                 message: message, events: KeyEventRule(of: command), misses: MissRule(of: command)))
@@ -274,7 +288,7 @@ struct DispatchTable: Sendable {
 
     /// The row of the command, or of the subcommand, that `request` is for; `nil` when there is none.
     func find(_ request: borrowing Request) -> Int? {
-        guard let found = CommandTable.standard.find(request[0]) else {
+        guard let found = names.find(request[0]) else {
             return transactionRow(request[0]) ?? scriptRow(request[0]) ?? partitionRow(request[0])
         }
         guard !rows[found].subcommands.isEmpty, request.count > 1 else { return found }
@@ -294,7 +308,7 @@ struct DispatchTable: Sendable {
     /// The row of `EVAL` or its like, if `word` is its name with ``ScriptRights``.
     func scriptRow(_ word: Span<UInt8>) -> Int? {
         guard let count = ScriptRights.nameByteCount(in: word),
-            let row = CommandTable.standard.find(word.extracting(..<count))
+            let row = names.find(word.extracting(..<count))
         else { return nil }
         return rows[row].mayRunScript ? row : nil
     }

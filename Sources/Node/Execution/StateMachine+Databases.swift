@@ -140,6 +140,13 @@ extension StateMachine {
         return mayHaveGarbage
     }
 
+    /// Requests have run, which leave garbage only in databases that are here.
+    func lookForGarbage() {
+        if keyspace.hasGarbage || heldDatabases.contains(where: { $0.keyspace.hasGarbage }) {
+            mayHaveGarbage = true
+        }
+    }
+
     /// See ``Keyspace/freeSome(limit:)``.
     func freeSome(limit: Int) {
         if keyspace.hasGarbage { return keyspace.freeSome(limit: limit) }

@@ -116,6 +116,7 @@ struct UnansweredRequests: Sendable {
 
     /// The record of the reply `sequence`.
     func index(of sequence: UInt64) -> Int? {
+        guard first < all.count, sequence <= all[all.count - 1].sequence else { return nil }
         var low = first
         var high = all.count
         while low < high {

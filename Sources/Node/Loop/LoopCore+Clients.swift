@@ -108,12 +108,13 @@ extension LoopCore {
     /// Closes clients that have taken none of their output for a long time, though there is much of it.
     mutating func dropStalledClients(now: Moment) {
         for (index, milliseconds) in services.connections.stalledSessions(now: now) {
-            let session = services.connections[index]
+            let clientID = services.connections[index].clientID
+            let byteCount = services.connections[index].unsentByteCount
             services.statistics.stalledClients += 1
             services.outbox.log(
                 .warning,
-                "client \(session.clientID) is closed: it has taken none of the "
-                    + "\(session.unsentByteCount) bytes that wait for it for \(milliseconds / 1000) s"
+                "client \(clientID) is closed: it has taken none of the "
+                    + "\(byteCount) bytes that wait for it for \(milliseconds / 1000) s"
             )
             drop(index, now: now)
         }

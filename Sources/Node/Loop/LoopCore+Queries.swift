@@ -265,7 +265,7 @@ extension LoopCore {
             }
             services.executor.calls.pause()
             services.executor.calls.begin()
-            let replies = SubrequestReplies(services.connections[session].output)
+            let replies = SubrequestReplies(services.connections[session].output.take())
             let nanoseconds = services.connections[session].subrequests?.nanoseconds ?? 0
             close([services.connections.reference(to: session)])
             if askShardsAgain(for: split, now: now) { continue }
@@ -382,8 +382,7 @@ extension LoopCore {
 
     /// Answers clients with what partitions have answered.
     private mutating func passReplies(from session: SessionIndex, now: Moment) {
-        var output: [UInt8] = []
-        swap(&output, &services.connections[session].output)
+        let output = services.connections[session].output.take()
         var start = 0
         while start < output.count, let request = gathers.pipelines.takeFirst(in: session) {
             let end = SubrequestReplies.end(of: output, at: start)
@@ -408,7 +407,7 @@ extension LoopCore {
     ) {
         var work = work
         let reference = services.connections.reference(to: session)
-        let output = services.connections[session].output
+        let output = services.connections[session].output.take()
         work.nanoseconds &+= services.connections[session].subrequests?.nanoseconds ?? 0
         close(split.sessions)
         let limit = services.settings.replyByteCount

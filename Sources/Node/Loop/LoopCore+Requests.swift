@@ -1,5 +1,6 @@
 package import Primitives
 import Commands
+import Keyspace
 import RESP
 
 /// A request that came alone, and waits in its session's input for the end of the turn.
@@ -30,7 +31,7 @@ extension LoopCore {
             services.connections[index].waitReason == nil
         {
             if arrive(bytes, of: index) { return }
-            let used = useRequests(in: bytes, of: index, now: now)
+            let used = useRequests(in: bytes, of: index, after: nil, now: now)
             if used < bytes.count, services.connections[index].takesRequests {
                 services.connections[index].input.append(
                     copying: bytes.extracting(used..<bytes.count))
@@ -45,12 +46,12 @@ extension LoopCore {
         services.connections.limitInput(of: index, into: &services.outbox)
     }
 
-    /// Uses the session's stored input as far as it goes.
-    mutating func useInput(of index: SessionIndex, now: Moment) {
+    /// Uses the session's stored input as far as it goes; `arrival`, if it begins with a request that came alone.
+    mutating func useInput(of index: SessionIndex, after arrival: Arrival? = nil, now: Moment) {
         var input: [UInt8] = []
         swap(&input, &services.connections[index].input)
         if input.count > services.settings.partByteCount { services.longInput = input }
-        let used = useRequests(in: input.span, of: index, now: now)
+        let used = useRequests(in: input.span, of: index, after: arrival, now: now)
         services.longInput = []
         guard services.connections[index].takesRequests else { return }
         if used == input.count {
@@ -138,8 +139,7 @@ extension LoopCore {
             guard !services.connections[index].isClosing,
                 services.connections[index].waitReason == nil
             else { continue }
-            services.connections.requestsAhead.replace(by: arrival.slot, of: index)
-            useInput(of: index, now: now)
+            useInput(of: index, after: arrival, now: now)
             services.connections.limitInput(of: index, into: &services.outbox)
         }
         present.removeAll(keepingCapacity: true)
@@ -152,15 +152,17 @@ extension LoopCore {
     ///
     /// - Returns: How many bytes were used.
     private mutating func useRequests(
-        in bytes: Span<UInt8>, of index: SessionIndex, now: Moment
+        in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
         services.executor.calls.pause()
-        var frame = RequestFrame()
+        var ahead = RequestsAhead(blank: RequestHints())
+        if let arrival { ahead.append(.none, RequestHints(slot: arrival.slot)) }
+        services.connections.areKeysPrefetched = arrival != nil
         var used = 0
         var parser = services.connections.parser(for: index)
         var mayHaveKeys = true
         defer {
-            services.connections.requestsAhead.removeAll()
+            services.connections.areKeysPrefetched = false
             services.executor.calls.pause()
         }
         while used < bytes.count {
@@ -172,50 +174,34 @@ extension LoopCore {
             }
             if parser.isAuthenticated != services.connections[index].isAuthenticated {
                 parser = services.connections.parser(for: index)
-                services.connections.requestsAhead.removeAll()
+                ahead.removeAll()
             }
-            let rest = bytes.extracting(used..<bytes.count)
+            let rest = bytes.extracting(droppingFirst: used)
             // Enough bytes for a few requests: a pipeline.
-            if mayHaveKeys, services.connections.requestsAhead.isUsedUp, rest.count > 128,
+            if ahead.isUsedUp, mayHaveKeys, rest.count > 128,
                 services.connections[index].partial.isEmpty
             {
-                let database = services.connections[index].database
-                // The slots of a numbered database are no hints, whatever the connection selects meanwhile.
-                services.connections.requestsAhead.begin(of: index, areHints: database.isSharded)
                 replicas.prefetchKeys(
-                    of: rest, by: parser, database: database,
-                    into: &services.connections.requestsAhead)
-                mayHaveKeys = services.connections.requestsAhead.isFull
+                    of: rest, by: parser, database: services.connections[index].database,
+                    into: &ahead, using: services)
+                mayHaveKeys = ahead.isFull
+                services.connections.areKeysPrefetched = !ahead.isUsedUp
             }
-            let known = services.connections.requestsAhead.next(of: index, into: &frame)
-            var progress = RequestParser.Progress.complete(byteCount: known.byteCount)
-            if known.byteCount == 0 {
-                do throws(RequestError) {
-                    progress = try parser.parse(
-                        rest, resuming: &services.connections[index].partial,
-                        into: &frame)
-                } catch {
-                    refuse(index, error)
-                    return used
-                }
-            }
+            let (parsed, hints) = ahead.next() ?? (.none, RequestHints())
             let disposition: Disposition
             let usedByteCount: Int
-            switch progress {
-            case .incomplete: return used
-            case .empty(let byteCount):
-                disposition = .executed
-                usedByteCount = byteCount
-            case .inline(let byteCount):
-                disposition = useInline(rest.extracting(0..<byteCount), of: index, now: now)
-                usedByteCount = byteCount
-            case .complete(let byteCount):
+            if parsed.isKept {
+                usedByteCount = Int(parsed.byteCount)
                 services.connections[index].goToSubrequest()
-                disposition = execute(
-                    Request(bytes: rest.extracting(0..<byteCount), frame: frame),
-                    for: Requester(index), slot: known.slot, isFollowed: byteCount < rest.count,
-                    now: now)
-                usedByteCount = byteCount
+                disposition = executeInPlace(
+                    ahead.request(parsed, in: rest), for: Requester(index), hints,
+                    isFollowed: usedByteCount < rest.count, now: now)
+            } else if let done = parseAndExecute(
+                rest, by: parser, of: index, slot: hints.slot, now: now)
+            {
+                (disposition, usedByteCount) = done
+            } else {
+                return used
             }
             switch disposition {
             case .refused where services.connections[index].isClosing: return bytes.count
@@ -240,6 +226,37 @@ extension LoopCore {
             }
         }
         return used
+    }
+
+    /// Executes the request at the start of `bytes`.
+    ///
+    /// - Returns: `nil` when it isn't whole, or can't be read.
+    @inline(never)
+    private mutating func parseAndExecute(
+        _ bytes: Span<UInt8>, by parser: RequestParser, of index: SessionIndex, slot hint: SlotID?,
+        now: Moment
+    ) -> (Disposition, byteCount: Int)? {
+        var frame = RequestFrame()
+        do throws(RequestError) {
+            switch try parser.parse(
+                bytes, resuming: &services.connections[index].partial, into: &frame)
+            {
+            case .incomplete: return nil
+            case .empty(let byteCount): return (.executed, byteCount)
+            case .inline(let byteCount):
+                return (useInline(bytes.extracting(0..<byteCount), of: index, now: now), byteCount)
+            case .complete(let byteCount):
+                services.connections[index].goToSubrequest()
+                let disposition = execute(
+                    Request(bytes: bytes.extracting(0..<byteCount), frame: frame),
+                    for: Requester(index), slot: hint, isFollowed: byteCount < bytes.count, now: now
+                )
+                return (disposition, byteCount)
+            }
+        } catch {
+            refuse(index, error)
+            return nil
+        }
     }
 
     private mutating func useInline(
@@ -274,14 +291,33 @@ extension LoopCore {
     ///   - isFollowed: Whether more of a pipeline follows.
     ///   - now: The time.
     /// - Returns: Whether the request is used up.
+    @inline(never)
     private mutating func execute(
         _ request: borrowing Request, for requester: Requester, slot hint: SlotID? = nil,
         isFollowed: Bool = false, now: Moment
     ) -> Disposition {
+        executeInPlace(
+            request, for: requester, RequestHints(slot: hint), isFollowed: isFollowed, now: now)
+    }
+
+    /// The same without a call, for the loop through a pipeline.
+    @inline(__always)
+    private mutating func executeInPlace(
+        _ request: borrowing Request, for requester: Requester, _ hints: RequestHints,
+        isFollowed: Bool, now: Moment
+    ) -> Disposition {
         services.executor.calls.begin()
         let errorCount = services.connections.writer.errorCount
-        var row = -1
-        let disposition = route(request, for: requester, slot: hint, row: &row, now: now)
+        var row =
+            hints.row >= 0 ? Int(hints.row) : services.executor.table.names.find(request[0]) ?? -1
+        let disposition: Disposition
+        if let done = takeShortWay(request, row, for: requester, slot: hints.slot, now: now) {
+            disposition = done
+        } else {
+            var found = row
+            disposition = route(request, for: requester, slot: hints.slot, row: &found, now: now)
+            row = found
+        }
         if replicas.hasEvents { takeReplicaEvents(now: now) }
         switch disposition {
         case .wait: return disposition
@@ -302,6 +338,77 @@ extension LoopCore {
                 isFollowed: isFollowed)
         }
         return disposition
+    }
+
+    /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a simple command of a client to which nothing
+    /// special applies, on a shard that this loop leads. No flag says so that might be out of date.
+    ///
+    /// - Returns: `nil`, and nothing is done, for any other request.
+    @inline(__always)
+    private mutating func takeShortWay(
+        _ request: borrowing Request, _ row: Int, for requester: Requester, slot hint: SlotID?,
+        now: Moment
+    ) -> Disposition? {
+        let index = requester.session
+        guard requester.sequence == nil, services.connections[index].isOrdinary,
+            !services.connections.needsScreening, services.cluster.standing == .serves,
+            services.settings.takesShortWay,
+            row >= 0,
+            services.executor.table.rows[row].isSimple,
+            services.executor.table.rows[row].acceptsCount(request.count),
+            services.executor.table.rows[row].level <= services.cluster.directory.level,
+            !PartitionKey.isOne(request[1])
+        else { return nil }
+        let database = services.connections[index].database
+        let slot = if let slot = database.slot ?? hint { slot } else { SlotID(key: request[1]) }
+        guard let shard = replicas.shard(of: slot) else { return nil }
+        let isStandalone = services.connections[index].isStandaloneClient
+        guard !isStandalone || isForwardedAsItIs(request.bytes.count, in: database),
+            replicas.servesAnyKey(shard, now: now)
+        else { return nil }
+        let group = replicas.shards[shard].group
+        guard
+            !isStandalone
+                || forwarding.beginRequest(
+                    of: requester, to: group, at: .here(replicas.shards[shard].view.term),
+                    using: services)
+        else { return nil }
+        services.statistics.commands += 1
+        services.connections[index].noteCommand(row)
+        let location = KeyLocation(slot: slot, database: database)
+        let isWrite = services.executor.table.rows[row].kind.isWrite
+        let sequence = services.connections[index].replies.next
+        let done: Disposition? =
+            if !isWrite {
+                replicas.read(
+                    request, row, at: location, on: shard, for: requester, now: now,
+                    using: &services)
+            } else if replicas.takeAsItIs(
+                request, row, at: location, on: shard, for: requester, using: &services)
+            {
+                .accepted
+            } else {
+                replicas.write(
+                    request, row, at: location, on: shard, for: requester, now: now,
+                    using: &services)
+            }
+        guard let done else { return waitForLeader(group, for: requester, now: now) }
+        if isStandalone, case .accepted = done {
+            let ticket = ReplyTicket(
+                session: services.connections.reference(to: index), sequence: sequence,
+                version: services.connections[index].version)
+            forwarding.noteRequestHere(
+                request, ticket, isWrite: isWrite, at: location, of: group, using: services)
+        }
+        return done
+    }
+
+    /// Whether a standalone client's request is certainly neither too long nor for a sharded stream.
+    @inline(__always)
+    private func isForwardedAsItIs(_ byteCount: Int, in database: DatabaseID) -> Bool {
+        byteCount <= services.settings.limits.writeByteCount
+            && byteCount < replicas.memory.obtainable
+            && (!database.isSharded || services.cluster.shardedStreams.isEmpty)
     }
 
     // MARK: Other loops and nodes

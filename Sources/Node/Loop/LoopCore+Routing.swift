@@ -13,18 +13,16 @@ extension LoopCore {
     ///   - request: The request; not kept beyond the call.
     ///   - requester: Who asked.
     ///   - hint: The slot of the first argument, where it is known.
-    ///   - row: Gets the command's row in the ``DispatchTable``, if there is one.
+    ///   - row: That of the first word in the ``DispatchTable``, or -1. Gets the command's, if there is one.
     ///   - now: The time.
     /// - Returns: What became of the request.
+    @inline(never)
     mutating func route(
         _ request: borrowing Request, for requester: Requester, slot hint: SlotID?, row: inout Int,
         now: Moment
     ) -> Disposition {
-        guard let container = CommandTable.standard.find(request[0]) else {
-            return routeOther(request, for: requester, row: &row, now: now)
-        }
-        row = container
-        var found = container
+        guard row >= 0 else { return routeOther(request, for: requester, row: &row, now: now) }
+        var found = row
         guard services.executor.table.rows[found].acceptsCount(request.count) else {
             return services.refuse(requester, services.wrongArgumentCount(of: found))
         }
@@ -120,6 +118,7 @@ extension LoopCore {
 
     /// Does a request that is no command's: another loop or node may send a transaction, a script with rights, or what it
     /// needs of a sharded stream or of a shard's scripts.
+    @inline(never)
     private mutating func routeOther(
         _ request: borrowing Request, for requester: Requester, row: inout Int, now: Moment
     ) -> Disposition {
@@ -153,6 +152,7 @@ extension LoopCore {
     }
 
     /// Has a request done by the shard of its keys.
+    @inline(never)
     mutating func send(
         _ request: borrowing Request, _ row: Int, isWrite: Bool, at location: KeyLocation,
         for requester: Requester, now: Moment
@@ -428,6 +428,7 @@ extension LoopCore {
     }
 
     /// Makes the request wait for a leader, or refuses it when it has waited long enough.
+    @inline(never)
     mutating func waitForLeader(
         _ group: GroupID, for requester: Requester, now: Moment
     ) -> Disposition {

@@ -89,12 +89,12 @@ extension LoopServices {
             connections.writer.begin(version: once.version, countsErrors: false)
         }
         connections.writer.version = once.version
-        let start = connections.writer.bytes.count
+        let start = connections.writer.buffer.count
         context.isReplyKept = true
         run(queued, of: request, on: machine, &context, for: session)
         context.isReplyKept = false
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-            once.keep(reply.bytes.span.extracting(start...), to: request, in: &keyspace, &context)
+            once.keep(reply.buffer.span.extracting(start...), to: request, in: &keyspace, &context)
         }
         try machine.write(keep, request, isHeard: machine.hasWaiters, &context, &connections.writer)
         connections.writer.version = version
@@ -114,7 +114,7 @@ extension LoopServices {
             let word = request[position]
             var frame = RequestFrame()
             guard let row = executor.parseKept(word.extracting(1..<word.count), into: &frame),
-                executor.table.rows[row].isCondition, let body = executor.table.reads[row],
+                executor.table.rows[row].isCondition, let body = executor.table.bodies[row].read,
                 executor.table.rows[row].acceptsCount(frame.count)
             else { throw .unreadableTransaction }
             var reply = ReplyWriter(isDiscarding: true)
@@ -182,7 +182,7 @@ extension LoopServices {
                     "ERR the transaction has worked on too many elements while all other clients wait. "
                         + "This command was not done")
             }
-            if isSpent { connections.writer.byteLimit = connections.writer.bytes.count }
+            if isSpent { connections.writer.byteLimit = connections.writer.buffer.count }
             executor.write(row, request, on: machine, &context, into: &connections.writer)
             connections.writer.byteLimit = byteLimit
             writeWork += max(0, context.report.commonWork - frame.count * workOfArgument)

@@ -134,6 +134,7 @@ struct LoopServices: ~Copyable {
         }
     }
 
+    @inline(never)
     private mutating func noteSlow(
         _ row: Int, _ bytes: Span<UInt8>, _ nanoseconds: UInt64, _ session: SessionIndex?
     ) {

@@ -44,6 +44,8 @@ package struct LoopSettings: Sendable {
     package var turnWorkByteCount = 4 << 20
     /// Whether to note each applied entry, for the simulator's checkers.
     package var tracksHistory = false
+    /// Whether simple requests skip the questions of routing. The simulator compares both ways.
+    package var takesShortWay = true
     /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.
     package var plainDatabaseZero = DatabaseID.whole(0)
     package var password: [UInt8]?

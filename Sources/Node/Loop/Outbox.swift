@@ -178,39 +178,41 @@ struct Outbox: Sendable {
     // MARK: Replies to other loops and nodes
 
     /// Sends a reply to where its connection is.
-    mutating func sendReply(_ reply: [UInt8], sequence: UInt64, to origin: SessionOrigin) {
+    mutating func sendReply(_ reply: inout ByteBuffer, sequence: UInt64, to origin: SessionOrigin) {
         switch origin {
         case .channel(let address):
             let number = ForwardNumber(sequence: sequence)
-            if number.attempt == address.attempt { sendReply(reply, number, to: address) }
+            if number.attempt == address.attempt { sendReply(&reply, number, to: address) }
         case .client, .split: preconditionFailure("\(origin) is a session of this loop")
         }
     }
 
     private mutating func sendReply(
-        _ reply: [UInt8], _ number: ForwardNumber, to address: ChannelAddress
+        _ reply: inout ByteBuffer, _ number: ForwardNumber, to address: ChannelAddress
     ) {
         let node = address.origin.node
         if node != settings.nodeID,
             reply.count > settings.partByteCount || isSendingReply(to: address)
         {
-            return longItems[node, default: LongItems()].add(.reply(number, to: address), reply)
+            return longItems[node, default: LongItems()].add(
+                .reply(number, to: address), reply.take())
         }
         var start = 0
         repeat {
             let end = min(start + settings.partByteCount, reply.count)
-            add(start..<end, of: reply, number, to: address)
+            add(start..<end, of: reply.span, number, to: address)
             start = end
         } while start < reply.count
     }
 
     /// Adds a reply, or a part of it, to what is collected for its client's loop.
     private mutating func add(
-        _ part: Range<Int>, of reply: [UInt8], _ number: ForwardNumber, to address: ChannelAddress
+        _ part: Range<Int>, of reply: Span<UInt8>, _ number: ForwardNumber,
+        to address: ChannelAddress
     ) {
         beginReplies(to: address)
         ForwardFrame.append(
-            chunk: part, of: reply.span, number, address.key,
+            chunk: part, of: reply, number, address.key,
             to: &replies[address.origin, default: []])
         if replies[address.origin, default: []].count >= frameByteCount {
             sendReplies(to: address.origin)
@@ -231,7 +233,7 @@ struct Outbox: Sendable {
             switch part.item {
             case .request(let item): send(part.range, of: part.bytes, item, to: node)
             case .reply(let number, let address):
-                add(part.range, of: part.bytes, number, to: address)
+                add(part.range, of: part.bytes.span, number, to: address)
                 sendReplies(to: address.origin)
             }
         }

@@ -33,7 +33,7 @@ struct ShardIndex: TypedIndex {
 /// `Array` inside another struct, reading one field of a large element copies all of it.
 ///
 /// The type of its elements must not be private: Swift 6.3 can't build that for debugging.
-struct TypedArray<Index: TypedIndex, Element>: ~Copyable {
+struct TypedArray<Index: TypedIndex, Element: ~Copyable>: ~Copyable {
     private var elements = UniqueArray<Element>()
 
     init() {}
@@ -44,7 +44,7 @@ struct TypedArray<Index: TypedIndex, Element>: ~Copyable {
     /// The index of the last element; there must be one.
     var lastIndex: Index { Index(elements.count - 1) }
 
-    mutating func append(_ element: Element) { elements.append(element) }
+    mutating func append(_ element: consuming Element) { elements.append(element) }
 
     /// Makes sure that there is an element at `index`; those that are missing are `element`.
     mutating func extend(through index: Index, with element: @autoclosure () -> Element) {
@@ -59,4 +59,4 @@ struct TypedArray<Index: TypedIndex, Element>: ~Copyable {
     }
 }
 
-extension TypedArray: Sendable where Element: Sendable {}
+extension TypedArray: Sendable where Element: Sendable & ~Copyable {}

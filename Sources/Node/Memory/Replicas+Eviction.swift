@@ -163,7 +163,7 @@ extension Replicas {
         of state: DatabaseMemory, in index: ShardIndex, now: Moment
     ) -> EvictionView {
         let (machine, applied) = (shards[index].machine, shards[index].appliedIndex)
-        let present = max(shards[index].appliedStamp, shards[index].raft.stamp(now: now))
+        let present = max(shards[index].appliedStamp, shards[index].stamp(now: now))
         // A version tells no more entries apart.
         let oldest = applied.rawValue - min(applied.rawValue, UInt64(UInt32.max / 2))
         return EvictionView(

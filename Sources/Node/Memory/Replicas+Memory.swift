@@ -112,7 +112,7 @@ extension Replicas {
             memory.allowance = Allowance(limit: memory.limit)
         }
         machine.memory.startingByteCount = isStarting ? machine.memoryByteCount : nil
-        let age = shards[index].raft.stamp(now: now) - shards[index].appliedStamp
+        let age = shards[index].stamp(now: now) - shards[index].appliedStamp
         let isBehind = machine.memory.isBehind(
             applied: applied, ageMilliseconds: age, now: now.boot)
         if isStarting || isBehind { memory.own.isCatchingUp = true }

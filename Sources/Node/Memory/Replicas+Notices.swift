@@ -61,7 +61,7 @@ extension Replicas {
         let keyCount = min(Int(state.usesCredit), usesAtOnce.upperBound)
         guard keyCount >= min(usesAtOnce.lowerBound, machine.keyCount(of: database)) else { return }
         state.usesCredit = 0
-        let present = max(shards[index].raft.stamp(now: now), state.usesRounds.last)
+        let present = max(shards[index].stamp(now: now), state.usesRounds.last)
         var (records, endsRound) = ([UInt8](), false)
         machine.withKeyspace(of: database) { keyspace in
             endsRound = keyspace.writeUses(
@@ -138,7 +138,7 @@ extension Replicas {
         case .uses(let database, let turnaround, let endsRound, let records):
             guard !shards[index].isLeader else { return }
             machine.memory.pace.adopt(turnaroundMilliseconds: turnaround)
-            try machine.readUses(records, of: database, now: shards[index].raft.stamp(now: now))
+            try machine.readUses(records, of: database, now: shards[index].stamp(now: now))
             if endsRound { machine.memory.toldRoundCount += 1 }
         case .consent(let consent): memory.consents[node] = (consent, now.boot)
         }

@@ -141,8 +141,7 @@ struct Announcements {
         guard
             let position = (0..<lines.count).first(where: { lines[valueAt: $0].session == session })
         else { return false }
-        var output: [UInt8] = []
-        swap(&output, &services.connections[session].output)
+        let output = services.connections[session].output.take()
         var start = 0
         while start < output.count, let request = lines[valueAt: position].requests.popFirst() {
             let hasFailed = output[start] == UInt8(ascii: "-")

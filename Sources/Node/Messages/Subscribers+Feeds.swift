@@ -234,7 +234,7 @@ extension Subscribers {
         event: EventOrigin?, using services: inout LoopServices
     ) {
         var beginning = ReplyWriter()
-        swap(&beginning.bytes, &encodedBeginning)
+        swap(&beginning.buffer, &encodedBeginning)
         switch kind {
         case .pattern:
             beginning.raw(Self.patternHeader)
@@ -243,20 +243,16 @@ extension Subscribers {
         case .channel, .prefix: beginning.raw(Self.header)
         }
         beginning.bulk(channel)
-        var header: [UInt8] = []
-        swap(&header, &beginning.bytes)
         var writer = ReplyWriter()
-        swap(&writer.bytes, &encoded)
+        swap(&writer.buffer, &encoded)
         var offset = 0
         starts.removeAll(keepingCapacity: true)
         while let record = FeedRecord(records, at: offset) {
             offset = record.end
-            starts.append(writer.bytes.count)
-            writer.raw(header.span)
+            starts.append(writer.buffer.count)
+            writer.raw(beginning.buffer.span)
             writer.bulk(records.extracting(record.text))
         }
-        var bytes: [UInt8] = []
-        swap(&bytes, &writer.bytes)
         var version = RESPVersion.two
         for index in topics[kind, valueAt: place].members {
             if let event {
@@ -267,14 +263,16 @@ extension Subscribers {
             }
             if services.connections[index].version != version {
                 version = services.connections[index].version
-                for start in starts { bytes[start] = UInt8(ascii: version == .two ? "*" : ">") }
+                for start in starts {
+                    writer.buffer[start] = UInt8(ascii: version == .two ? "*" : ">")
+                }
             }
-            push(bytes.span, to: index, using: &services)
+            push(writer.buffer.span, to: index, using: &services)
         }
-        bytes.removeAll(keepingCapacity: bytes.count <= 1 << 16)
-        encoded = bytes
-        header.removeAll(keepingCapacity: header.count <= 1 << 16)
-        encodedBeginning = header
+        writer.buffer.removeAll()
+        swap(&writer.buffer, &encoded)
+        beginning.buffer.removeAll()
+        swap(&beginning.buffer, &encodedBeginning)
     }
 
     private static let header = Array("*3\r\n$7\r\nmessage\r\n".utf8)

@@ -69,8 +69,8 @@ struct Subscribers: ~Copyable {
     var limits = PushLimits()
 
     /// Memory for the messages that are being delivered, for what each of them begins with, and for where.
-    var encoded: [UInt8] = []
-    var encodedBeginning: [UInt8] = []
+    var encoded = ByteBuffer()
+    var encodedBeginning = ByteBuffer()
     var starts: [Int] = []
     var lastLimitCheckAt = Instant.zero
 

@@ -454,7 +454,13 @@ extension LoopCore {
         func shown(_ name: [UInt8]) -> String {
             String(decoding: name.prefix(nameByteLimit), as: UTF8.self)
         }
-        let session = services.connections[index]
+        return describe(services.connections[index], at: index, shown: shown, now: now)
+    }
+
+    private func describe(
+        _ session: borrowing Session, at index: SessionIndex, shown: ([UInt8]) -> String,
+        now: Moment
+    ) -> String {
         guard let client = session.client else { return "" }
         let listener = subscribers.client(index)
         let fields: [(String, String)] = [

@@ -77,8 +77,9 @@ extension LoopCore {
 
     /// The shards that other loops of this node have written to for a client of the cluster listener.
     private func groupsWrittenOnOtherLoops(by index: SessionIndex) -> [GroupID] {
-        let session = services.connections[index]
-        guard session.usesForwarding, !session.isStandaloneClient else { return [] }
+        guard services.connections[index].usesForwarding,
+            !services.connections[index].isStandaloneClient
+        else { return [] }
         return forwarding.groupsWrittenElsewhere(by: index)
     }
 

@@ -42,10 +42,12 @@ enum EntryPayload {
 
     /// Begins a payload in `bytes`, which are empty.
     static func begin(in bytes: inout [UInt8], level: UInt16, seed: UInt64) {
-        bytes.append(format)
-        bytes.append(littleEndian: level)
-        bytes.append(littleEndian: seed)
-        bytes.append(littleEndian: UInt32(0))
+        bytes.append(addingCapacity: headerByteCount) {
+            $0.append(format)
+            $0.append(littleEndian: level)
+            $0.append(littleEndian: seed)
+            $0.append(littleEndian: UInt32(0))
+        }
     }
 
     /// Ends a payload of so many commands.
@@ -66,10 +68,10 @@ enum EntryPayload {
         _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind = .request,
         to bytes: inout [UInt8]
     ) {
-        bytes.append(
-            littleEndian: UInt64(UInt32(request.count)) | UInt64(location.slot.rawValue) << 32
-                | UInt64(kind.rawValue) << 48 | UInt64(location.database.rawValue) << 56)
-        bytes.append(copying: request)
+        let header =
+            UInt64(UInt32(request.count)) | UInt64(location.slot.rawValue) << 32
+            | UInt64(kind.rawValue) << 48 | UInt64(location.database.rawValue) << 56
+        bytes.append(littleEndian: header, then: request)
     }
 
     /// Appends a part of a long request, as a command of its own.
@@ -127,9 +129,9 @@ enum EntryPayload {
             throw DecodingFailure(what: "entry header", offset: 0)
         }
         return Header(
-            level: UInt16(load(bytes, at: 1, byteCount: 2)),
-            seed: load(bytes, at: 3, byteCount: 8),
-            commandCount: Int(load(bytes, at: 11, byteCount: 4)))
+            level: bytes.littleEndian(UInt16.self, at: 1),
+            seed: bytes.littleEndian(UInt64.self, at: 3),
+            commandCount: Int(bytes.littleEndianWord(at: 11)))
     }
 
     /// Where a command is in a payload, and its keys.
@@ -140,15 +142,14 @@ enum EntryPayload {
     }
 
     /// The command at `offset`, which moves past it.
+    @inline(__always)
     static func command(
         of bytes: Span<UInt8>, at offset: inout Int
     ) throws(DecodingFailure) -> Command {
         guard bytes.count - offset >= commandHeaderByteCount else {
             throw DecodingFailure(what: "command header", offset: offset)
         }
-        let header = UInt64(
-            littleEndian: unsafe bytes.bytes.unsafeLoadUnaligned(
-                fromByteOffset: offset, as: UInt64.self))
+        let header = bytes.littleEndian(UInt64.self, at: offset)
         let byteCount = Int(header & 0xFFFF_FFFF)
         let start = offset + commandHeaderByteCount
         guard bytes.count - start >= byteCount else {
@@ -169,13 +170,5 @@ enum EntryPayload {
             request: start..<start + byteCount)
         offset = start + byteCount
         return command
-    }
-
-    private static func load(_ bytes: Span<UInt8>, at offset: Int, byteCount: Int) -> UInt64 {
-        var value: UInt64 = 0
-        for position in (offset..<offset + byteCount).reversed() {
-            value = value << 8 | UInt64(bytes[position])
-        }
-        return value
     }
 }

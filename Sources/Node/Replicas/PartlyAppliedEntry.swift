@@ -20,10 +20,9 @@ struct PartlyAppliedEntry: Sendable {
     var operation = 0
     /// Why this release can't apply the rest.
     var unknown: String?
-    /// For how many commands the keys have been prefetched.
-    var prefetchedCount: Int
 
-    init(_ entry: LogEntry, of shard: ShardIndex, kind: StateMachine.Kind, batch: Batch?) {
+    init(_ entry: LogEntry, of shard: ShardIndex, kind: StateMachine.Kind, batch: consuming Batch?)
+    {
         let header =
             entry.kind == .command && kind == .shard
             ? try? EntryPayload.header(of: entry.payload.span) : nil
@@ -34,12 +33,36 @@ struct PartlyAppliedEntry: Sendable {
         seed = header?.seed ?? 0
         context = ExecutionContext(
             now: entry.stamp, index: entry.index.rawValue, level: header?.level ?? 0)
-        // The keys of a batch from here were prefetched when its requests came.
-        prefetchedCount = batch == nil ? 0 : commandCount
+
     }
 
     var isDone: Bool {
         number == commandCount && operation == batch?.operations.count ?? 0 && unknown == nil
+    }
+
+    /// The operation of the present write, if the batch is this replica's; `operations` are the batch's.
+    @inline(__always)
+    mutating func takeOperation(of operations: Span<PendingOperation>) -> PendingOperation? {
+        guard batch != nil else { return nil }
+        defer { operation &+= 1 }
+        return operations[operation]
+    }
+
+    /// Goes back before the present write, whose command this release doesn't know.
+    @inline(never)
+    mutating func stopBeforeUnknown(hadOperation: Bool) {
+        number -= 1
+        if hadOperation { operation -= 1 }
+        unknown = "its command \(number) is unknown"
+    }
+
+    /// Goes back before the present command, which can't be read.
+    ///
+    /// - Returns: `false`.
+    mutating func stopBeforeUnreadable() -> Bool {
+        number -= 1
+        unknown = "its command \(number) can't be read"
+        return false
     }
 
     /// Whether a shard's operation `number`, which is not decided yet, is one of the batch's.
@@ -53,19 +76,14 @@ extension Replicas {
         partlyApplied.contains { $0.shard == index }
     }
 
-    mutating func takePartlyApplied(of index: ShardIndex) -> PartlyAppliedEntry? {
-        guard let position = partlyApplied.firstIndex(where: { $0.shard == index }) else {
-            return nil
-        }
-        return partlyApplied.remove(at: position)
-    }
-
     /// Gives up the rest of an entry, since the state that it was being applied to is replaced or dropped.
     /// Its clients are told that the outcome is unknown.
     mutating func dropPartlyApplied(
         of index: ShardIndex, using services: inout LoopServices
     ) {
-        guard let part = takePartlyApplied(of: index), var batch = part.batch else { return }
+        guard let position = partlyApplied.firstIndex(where: { $0.shard == index }) else { return }
+        let part = partlyApplied.remove(at: position)
+        guard var batch = part.batch else { return }
         batch.operations.removeFirst(part.operation)
         giveUp(on: batch, of: index, using: &services)
     }

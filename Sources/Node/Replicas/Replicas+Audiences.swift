@@ -109,8 +109,9 @@ extension Replicas {
         }
         machine.recentChannels.hasSent = true
         // What the client publishes next must come after these.
-        announcement.reply = Array(
-            services.connections.writer.bytes[services.connections.writer.replyStart...])
+        announcement.reply = [UInt8](
+            copying: services.connections.writer.buffer.span.extracting(
+                services.connections.writer.replyStart...))
         services.connections.cancelReply(reply)
         add(.announces(announcement))
     }

@@ -19,7 +19,7 @@ extension Replicas {
         {
             services.statistics.proposalsLost += 1
             let lost = shards[index].popProposed()
-            failProposal(lost.batch, of: index, now: now, using: &services)
+            failProposal(lost, of: index, now: now, using: &services)
         }
     }
 
@@ -83,7 +83,7 @@ extension Replicas {
                 now.boot.milliseconds(since: oldest.proposedAt)
                     >= services.settings.unknownMilliseconds
             {
-                let batch = shards[index].popProposed().batch
+                let batch = shards[index].popProposed()
                 giveUp(on: batch, of: index, using: &services)
             }
             answerFailedProposals(of: index, now: now, using: &services)

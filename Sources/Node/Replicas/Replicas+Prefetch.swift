@@ -6,44 +6,63 @@ import RESP
 /// needs what the one before has brought: the slot's table, the key's bucket in it, and the entry. Only the
 /// last step makes a look-up faster; the others are there so that no step has to wait.
 extension Replicas {
-    /// Parses the first requests in `bytes`, prefetches their keys, so that serving them need not wait for
-    /// each in turn, and works out their slots. It assumes that the first argument is the key, as it nearly
-    /// always is.
+    /// Parses the first requests in `bytes`, finds their commands and slots, and prefetches their keys, so that serving them
+    /// need not wait for each in turn. It assumes that the first argument is the key, as it nearly always is.
+    ///
+    /// The key of a write that only the log can answer is prefetched when that is applied: else it would be out of the
+    /// processor's reach again by then.
     func prefetchKeys(
         of bytes: Span<UInt8>, by parser: RequestParser, database: DatabaseID,
-        into ahead: inout RequestsAhead
+        into ahead: inout RequestsAhead<RequestHints>, using services: borrowing LoopServices
     ) {
-        var frame = RequestFrame()
         var keys = KeysAhead()
         var used = 0
         var isQueued = false
+        var last = LastCommand()
+        ahead.removeAll()
         while !ahead.isFull, used < bytes.count {
-            let rest = bytes.extracting(used..<bytes.count)
-            guard case .complete(let byteCount)? = try? parser.parse(rest, into: &frame)
-            else { break }
-            used += byteCount
-            guard frame.count > 1 else {
+            let rest = bytes.extracting(droppingFirst: used)
+            let parsed = ahead.parse(rest, by: parser)
+            var hints = RequestHints()
+            var isOnlyLogged = false
+            let outline: Outline
+            if parsed.isKept {
+                let request = ahead.request(parsed, in: rest)
+                outline = Outline(request, findsStream: false)
+                if !last.isOf(request) {
+                    last = LastCommand(of: request, in: services.executor.table)
+                }
+                hints.row = last.row
+                isOnlyLogged = request.count < last.onlyLoggedCount
+            } else {
+                outline = Outline(of: rest, by: parser)
+                if outline.byteCount == 0 { break }
+            }
+            used &+= outline.byteCount
+            if let key = outline.key {
+                let name = rest.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+                let slot = database.slot ?? SlotID(key: name)
+                // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
+                if database.isSharded { hints.slot = slot }
+                if !isQueued, !isOnlyLogged {
+                    keys.append(
+                        prefetchTable(of: name, at: KeyLocation(slot: slot, database: database)))
+                }
+            } else {
                 // It may be `MULTI`. What that queues is looked up much later.
                 isQueued = true
-                ahead.append(frame.arguments, byteCount: byteCount, slot: nil)
-                continue
             }
-            let key = frame.arguments[1]
-            let start = Int(key.offset)
-            let name = rest.extracting(start..<start + Int(key.byteCount))
-            let slot = database.slot ?? SlotID(key: name)
-            ahead.append(frame.arguments, byteCount: byteCount, slot: slot)
-            if isQueued { continue }
-            keys.append(prefetchTable(of: name, at: KeyLocation(slot: slot, database: database)))
+            ahead.append(parsed, hints)
         }
-        prefetch(keys)
+        keys.prefetch()
     }
 
     /// Prefetches the key of a write that came outside a pipeline, long before it is applied.
+    @inline(__always)
     mutating func prefetchKey(
         of request: borrowing Request, at location: KeyLocation, _ services: borrowing LoopServices
     ) {
-        guard services.connections.requestsAhead.isEmpty, request.count > 1 else { return }
+        guard !services.connections.areKeysPrefetched, request.count > 1 else { return }
         awaitKey(request[1], at: location)
     }
 
@@ -66,58 +85,50 @@ extension Replicas {
         awaitedTable = nil
     }
 
-    /// Prefetches the keys of the next commands of an entry.
+    /// Parses the next commands of an entry, and prefetches their keys. It ends before one of an unknown kind.
     ///
     /// - Parameters:
     ///   - payload: The entry's.
     ///   - offset: Where the commands begin.
     ///   - count: How many there are.
-    /// - Returns: How many of them it looked at.
-    func prefetchCommands(of payload: Span<UInt8>, from offset: Int, count: Int) -> Int {
+    ///   - machine: The state that they are for.
+    ///   - ahead: Gets them.
+    @inline(never)
+    func prefetchCommands(
+        of payload: Span<UInt8>, from offset: Int, count: Int, on machine: StateMachine,
+        into ahead: inout RequestsAhead<EntryPayload.Command>
+    ) {
         var keys = KeysAhead()
-        var seen = 0
-        var offset = offset
-        var frame = RequestFrame()
+        var (offset, left, hasStreams) = (offset, count, false)
         let parser = RequestParser(limits: .unlimited)
-        while seen < count, !keys.isFull,
+        ahead.removeAll()
+        while left > 0, !ahead.isFull,
             let command = try? EntryPayload.command(of: payload, at: &offset)
         {
-            seen += 1
+            left &-= 1
             let bytes = payload.extracting(command.request)
-            guard case .complete? = try? parser.parse(bytes, into: &frame), frame.count > 1
-            else { continue }
-            let request = Request(bytes: bytes, frame: frame)
-            // `XREADGROUP GROUP group consumer … STREAMS key id`
-            let isReader = request.count > 6 && request[1].equalsIgnoringCase(text: "group")
-            let key = request[isReader ? request.count - 2 : 1]
-            keys.append(prefetchTable(of: key, at: command.location))
+            let parsed = command.kind == .request ? ahead.parse(bytes, by: parser) : .none
+            ahead.append(parsed, command)
+            guard count > 1, command.kind == .request else { continue }
+            let outline =
+                parsed.isKept
+                ? Outline(ahead.request(parsed, in: bytes)) : Outline(of: bytes, by: parser)
+            guard let key = outline.stream ?? outline.key else { continue }
+            if outline.stream != nil { hasStreams = true }
+            let name = bytes.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+            keys.append(machine.prefetchTable(of: name, at: command.location))
         }
-        prefetch(keys)
-        var step = 0
-        while prefetchStreams(of: keys, step: step) { step += 1 }
-        return seen
+        keys.prefetch()
+        if hasStreams { keys.prefetchStreams() }
     }
 
-    /// Takes one of the steps that streams need besides; returns whether there are more.
-    private func prefetchStreams(of keys: borrowing KeysAhead, step: Int) -> Bool {
-        var hasMore = false
-        // Often a client does several things with one stream.
-        for index in 0..<keys.count where index == 0 || keys[index].hash != keys[index - 1].hash {
-            if keys[index].prefetchStream(step: step) { hasMore = true }
-        }
-        return hasMore
-    }
-
-    private func prefetch(_ keys: borrowing KeysAhead) {
-        for index in 0..<keys.count { keys[index].prefetchBucket() }
-        for index in 0..<keys.count { keys[index].prefetchEntry() }
-    }
-
+    @inline(__always)
     private func prefetchTable(of name: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
         guard let shard = readyShard(of: location.slot) else { return KeyAhead() }
-        return shards[shard].machine.prefetchTable(of: name, at: location)
+        return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
     }
 
+    @inline(__always)
     private func readyShard(of slot: SlotID) -> ShardIndex? {
         guard let shard = shard(of: slot), shards[shard].machine.isReady else { return nil }
         return shard
@@ -130,18 +141,102 @@ struct KeyHint: Sendable {
     var hash: UInt64
 }
 
+/// The command of the request before, which the next one of a pipeline mostly has too.
+private struct LastCommand {
+    /// The first 16 bytes of a request: its count of arguments, and a name of up to 8 letters.
+    private var beginning: (UInt64, UInt64) = (0, 0)
+    private var mask: UInt64 = 0
+    /// See ``RequestHints/row``.
+    private(set) var row: Int16 = -1
+    private(set) var onlyLoggedCount: Int16 = 0
+
+    init() {}
+
+    @inline(never)
+    init(of request: borrowing Request, in table: borrowing DispatchTable) {
+        guard let found = table.names.find(request[0]) else { return }
+        (row, onlyLoggedCount) = (Int16(found), table.rows[found].onlyLoggedCount)
+        let name = request.arguments[0]
+        guard name.offset == 8, name.byteCount <= 8, request.bytes.count >= 16 else { return }
+        mask = .max >> (64 - 8 * UInt64(name.byteCount))
+        beginning = Self.beginning(of: request, mask)
+    }
+
+    @inline(__always)
+    func isOf(_ request: borrowing Request) -> Bool {
+        request.bytes.count >= 16 && Self.beginning(of: request, mask) == beginning
+    }
+
+    @inline(__always)
+    private static func beginning(of request: borrowing Request, _ mask: UInt64) -> (UInt64, UInt64)
+    {
+        (
+            request.bytes.littleEndian(UInt64.self, at: 0),
+            request.bytes.littleEndian(UInt64.self, at: 8) & mask
+        )
+    }
+}
+
+/// How long a request is, and where its first argument.
+private struct Outline {
+    /// 0 when the bytes are no whole request.
+    var byteCount = 0
+    var key: Argument?
+    /// Of a command of streams, the key: that of `XREADGROUP GROUP group consumer … STREAMS key id` isn't first.
+    var stream: Argument?
+
+    @inline(__always)
+    init(_ request: borrowing Request, findsStream: Bool = true) {
+        byteCount = request.bytes.count
+        guard request.count > 1 else { return }
+        key = request.arguments[1]
+        guard findsStream, !request[0].isEmpty, request[0][0] | 0x20 == UInt8(ascii: "x") else {
+            return
+        }
+        let isReader = request.count > 6 && request[1].count == 5
+        stream =
+            request.arguments[
+                isReader && request[1].equalsIgnoringCase(text: "group") ? request.count - 2 : 1]
+    }
+
+    @inline(never)
+    init(of bytes: Span<UInt8>, by parser: RequestParser) {
+        var frame = RequestFrame()
+        guard case .complete(let byteCount)? = try? parser.parse(bytes, into: &frame) else {
+            return
+        }
+        self = Outline(Request(bytes: bytes.extracting(0..<byteCount), frame: frame))
+    }
+}
+
 /// As many keys as are worth prefetching together.
 private struct KeysAhead: ~Copyable {
-    private let addressOnly = AddressOnly()
+    private let addressOnly = OwnedAddressOnly()
     private var keys = InlineArray<16, KeyAhead>(repeating: KeyAhead())
-    private(set) var count = 0
+    private var count = 0
 
-    var isFull: Bool { count == keys.count }
-
-    subscript(index: Int) -> KeyAhead { keys[index] }
-
+    @inline(__always)
     mutating func append(_ key: KeyAhead) {
         keys[count] = key
-        count += 1
+        count &+= 1
+    }
+
+    /// Takes the second and the third step.
+    func prefetch() {
+        for index in 0..<count { keys[index].prefetchBucket() }
+        for index in 0..<count { keys[index].prefetchEntry() }
+    }
+
+    /// Takes the steps that streams need besides.
+    func prefetchStreams() {
+        var (step, hasMore) = (0, true)
+        while hasMore {
+            hasMore = false
+            // Often a client does several things with one stream.
+            for index in 0..<count where index == 0 || keys[index].hash != keys[index - 1].hash {
+                if keys[index].prefetchStream(step: step) { hasMore = true }
+            }
+            step += 1
+        }
     }
 }

@@ -106,7 +106,7 @@ extension Replicas {
         }
     }
 
-    private mutating func add(_ shard: Shard, now: Moment) {
+    private mutating func add(_ shard: consuming Shard, now: Moment) {
         shardIndexes[shard.group] = shards.endIndex
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
@@ -316,8 +316,9 @@ extension Replicas {
         shards[index].proposedByteCount += batch.byteCount
         shards[index].proposed.append(
             ProposedBatch(
-                index: entryIndex, term: shards[index].raft.term, batch: batch, proposedAt: now.boot
-            ))
+                proposal: Proposal(
+                    index: entryIndex, term: shards[index].raft.term, proposedAt: now.boot),
+                batch: batch))
         handleRaftEffects(of: index, now: now, using: &services)
     }
 
@@ -340,7 +341,7 @@ extension Replicas {
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].isExpiring,
                 !shards[index].isHalted,
                 let deadline = shards[index].machine.earliestDeadlineBound,
-                deadline <= shards[index].raft.stamp(now: now)
+                deadline <= shards[index].stamp(now: now)
             else { continue }
             appendCommand(Span<UInt8>(), at: .none, kind: .expire, to: index, using: &services)
             shards[index].open.isExpiring = true
@@ -473,7 +474,7 @@ extension Replicas {
         failLongRequest(of: index, now: now, using: &services)
         if services.settings.fault == .notDoneForCommitted {
             while shards[index].oldestProposed != nil {
-                let batch = shards[index].popProposed().batch
+                let batch = shards[index].popProposed()
                 failProposal(batch, of: index, now: now, using: &services)
             }
         }

@@ -44,32 +44,52 @@ extension Replicas {
                 services.statistics.leaseReads += 1
                 return disposition
             }
-            if view.lacksRoom, !journal.hasRoomForEntries {
-                return refuseForRoom(requester, using: &services)
-            }
-            guard
-                hasRoom(shard, for: request.bytes.count, limit: services.settings.proposalByteCount)
-            else {
-                return .wait(.backlog(group))
-            }
-            services.statistics.tickReads += 1
-            readAfterWrite(
-                request.bytes, at: location, on: shard, for: requester, hasLease: true,
-                using: &services)
-            return .accepted
+            return readAfterEntry(
+                request.bytes, at: location, on: shard, for: requester, using: &services)
         }
+        return readAfterRound(
+            request.bytes, at: location, on: shard, for: requester, now: now, using: &services)
+    }
+
+    /// Keeps a read that has met a deadline until an entry has decided about that.
+    @inline(never)
+    private mutating func readAfterEntry(
+        _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> Disposition {
+        if shards[shard].view.lacksRoom, !journal.hasRoomForEntries {
+            return refuseForRoom(requester, using: &services)
+        }
+        guard
+            hasRoom(shard, for: request.count, limit: services.settings.proposalByteCount)
+        else {
+            return .wait(.backlog(shards[shard].group))
+        }
+        services.statistics.tickReads += 1
+        readAfterWrite(
+            request, at: location, on: shard, for: requester, hasLease: true,
+            using: &services)
+        return .accepted
+    }
+
+    /// Keeps a read for which there is no lease until a round of heartbeats has confirmed the leader.
+    @inline(never)
+    private mutating func readAfterRound(
+        _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
         switch shards[shard].raft.requestRead(now: now, into: &raftEffects) {
         case .now:
             handleRaftEffects(of: shard, now: now, using: &services)
             shards[shard].viewTurn = 0
-            return .wait(.leader(group))
+            return .wait(.leader(shards[shard].group))
         case .afterRound(let round):
             services.statistics.roundReads += 1
             services.connections[requester.session].roundReadCount += 1
             shards[shard].roundReads.append(
                 RoundRead(
                     round: round, ticket: services.connections.reserveReply(for: requester),
-                    location: location, request: [UInt8](copying: request.bytes)))
+                    location: location, request: [UInt8](copying: request)))
             handleRaftEffects(of: shard, now: now, using: &services)
             return .accepted
         case .notReady, .notLeader: return nil
@@ -80,6 +100,7 @@ extension Replicas {
     ///
     /// - Returns: `nil` when the read met a deadline later than the last applied stamp: nothing is
     ///   written then, and the read must follow an entry.
+    @inline(__always)
     private mutating func serve(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
@@ -105,6 +126,7 @@ extension Replicas {
     /// Before the read came, a later leader may have committed that write's entry, and more entries after it.
     /// So only under the lease is that position new enough for the read. The next entry always is, if it is
     /// committed: it is proposed after the read came.
+    @inline(never)
     private mutating func readAfterWrite(
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, hasLease: Bool, using services: inout LoopServices
@@ -143,6 +165,7 @@ extension Replicas {
     ///   - services: The loop's.
     /// - Returns: Whether it is answered. If not, it must wait as the context says, or for an entry that decides about
     ///   a deadline.
+    @inline(__always)
     private mutating func answer(
         _ request: borrowing Request, _ row: Int, on shard: ShardIndex,
         _ context: inout ExecutionContext, _ reply: consuming OpenReply, for session: SessionIndex?,
@@ -150,7 +173,7 @@ extension Replicas {
     ) -> Bool {
         context.mayWait = true
         let errorCount = services.connections.writer.errorCount
-        services.read(row, request, on: shards[shard].machine, &context, for: session)
+        shards[shard].withMachine { services.read(row, request, on: $0, &context, for: session) }
         guard context.report.wait == nil, isBound || !context.report.sawUncertainDeadline else {
             services.connections.cancelReply(reply)
             return false
@@ -257,7 +280,7 @@ extension Replicas {
         }
         var context = services.executor.readContext(
             at: read.location, index: shards[index].appliedIndex,
-            appliedStamp: shards[index].appliedStamp, present: shards[index].raft.stamp(now: now))
+            appliedStamp: shards[index].appliedStamp, present: shards[index].stamp(now: now))
         services.executor.calls.pause()
         let isAnswered = answer(
             kept: read.request.span, at: read.location, on: index, &context, for: read.ticket,

@@ -9,26 +9,38 @@ extension Replicas {
     // MARK: Hot path
 
     /// What routing needs to know of a group, worked out again when something has happened to it.
+    @inline(__always)
     mutating func view(of shard: ShardIndex, now: Moment) -> RaftView {
-        if shards[shard].viewTurn != turn {
-            let standing = shards[shard].raft.standing(now: now)
-            let isSplitting = self.isSplitting(shard)
-            let isReadable =
-                shards[shard].machine.isReady && shards[shard].appliedIndex >= standing.readFloor
-                && !isSplitting
-            let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
-            let left = min(own, told - memory.rise)
-            shards[shard].view = RaftView(
-                isLeader: standing.isLeader, term: standing.term,
-                isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
-                lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
-                certainRoom: shards[shard].machine.memory.hasQuota ? 0 : left,
-                hasLongRequest: shards[shard].longRequest != nil,
-                level: shards[shard].machine.level,
-                readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
-            shards[shard].viewTurn = turn
-        }
+        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
         return shards[shard].view
+    }
+
+    /// Whether this node leads the shard, and no request has to be looked at for its keys.
+    @inline(__always)
+    mutating func servesAnyKey(_ shard: ShardIndex, now: Moment) -> Bool {
+        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        return shards[shard].view.isLeader && !shards[shard].view.isHalted
+            && shards[shard].machine.keyspace.shardedStreamCount == 0
+    }
+
+    @inline(never)
+    private mutating func makeView(of shard: ShardIndex, now: Moment) {
+        let standing = shards[shard].raft.standing(now: now)
+        let isSplitting = self.isSplitting(shard)
+        let isReadable =
+            shards[shard].machine.isReady && shards[shard].appliedIndex >= standing.readFloor
+            && !isSplitting
+        let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
+        let left = min(own, told - memory.rise)
+        shards[shard].view = RaftView(
+            isLeader: standing.isLeader, term: standing.term,
+            isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
+            lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
+            certainRoom: shards[shard].machine.memory.hasQuota ? 0 : left,
+            hasLongRequest: shards[shard].longRequest != nil,
+            level: shards[shard].machine.level,
+            readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
+        shards[shard].viewTurn = turn
     }
 
     /// The first key of a client's request that is a sharded stream's, going by what is applied.
@@ -39,6 +51,34 @@ extension Replicas {
         services.executor.shardedStream(
             in: request, row: row, of: shards[shard].machine, in: location.database,
             now: shards[shard].appliedStamp)
+    }
+
+    /// The short way of ``write(_:_:at:on:for:now:using:)``, for a small write that only the log can answer, and that nothing
+    /// holds up. It is no script and no transaction.
+    ///
+    /// - Returns: Whether it is in the open batch; else nothing is done.
+    @inline(__always)
+    mutating func takeAsItIs(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> Bool {
+        let byteCount = request.bytes.count
+        guard request.count < services.executor.table.rows[row].onlyLoggedCount,
+            shards[shard].view.takesWrites,
+            byteCount
+                <= min(services.settings.limits.writeByteCount, services.settings.partByteCount),
+            byteCount < shards[shard].view.certainRoom &- memory.awaitedGrowth,
+            hasRoom(shard, for: byteCount, limit: services.settings.proposalByteCount),
+            fitsIntoBatch(shard, byteCount),
+            services.connections[requester.session].roundReadCount == 0
+        else { return false }
+        prefetchKey(of: request, at: location, services)
+        let operation = PendingOperation(
+            ticket: services.connections.reserveReply(for: requester), location: location,
+            row: Int16(truncatingIfNeeded: row))
+        append(request.bytes, at: location, to: shard, operation, using: &services)
+        memory.awaitedGrowth += byteCount
+        return true
     }
 
     /// Takes a write into the shard's open batch, or answers it at once if it changes nothing.
@@ -52,6 +92,7 @@ extension Replicas {
     ///   - now: The time.
     ///   - services: The loop's.
     /// - Returns: `nil` while no leader of the shard can do it.
+    @inline(never)
     mutating func write(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
@@ -151,6 +192,7 @@ extension Replicas {
     }
 
     /// Adds a write to the shard's open batch.
+    @inline(__always)
     mutating func append(
         _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind = .request,
         to shard: ShardIndex, _ operation: PendingOperation, using services: inout LoopServices
@@ -175,6 +217,7 @@ extension Replicas {
     }
 
     /// Adds a command to the payload of the shard's open batch.
+    @inline(__always)
     mutating func appendCommand(
         _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind,
         to shard: ShardIndex, using services: inout LoopServices
@@ -186,6 +229,7 @@ extension Replicas {
     }
 
     /// Begins the payload of the shard's open batch, in the memory of an earlier one.
+    @inline(never)
     mutating func beginPayload(of shard: ShardIndex, using services: inout LoopServices) {
         if shards[shard].open.payload.capacity == 0, let spare = sparePayloads.popLast() {
             shards[shard].open.payload = spare
@@ -197,6 +241,7 @@ extension Replicas {
 
     /// Whether the shard may take an operation of `byteCount` bytes if `limit` may be in flight. A large one gets an
     /// entry of its own, so that no entry is larger than the limit and no larger than its largest request.
+    @inline(__always)
     func hasRoom(_ shard: ShardIndex, for byteCount: Int, limit: Int) -> Bool {
         let open = shards[shard].open.byteCount
         return shards[shard].proposedByteCount + open < limit
@@ -205,11 +250,13 @@ extension Replicas {
 
     /// Whether the open batch stays small with a request. Many of some hundred KB would else become one entry while the disk
     /// is busy, and what other shards write would wait for all of it.
+    @inline(__always)
     private func fitsIntoBatch(_ shard: ShardIndex, _ byteCount: Int) -> Bool {
         let open = shards[shard].open.payload.count
         return open == 0 || open + byteCount <= batchByteCount
     }
 
+    @inline(__always)
     func isBehindOwnWrite(
         _ session: SessionIndex, _ shard: ShardIndex, _ services: borrowing LoopServices
     ) -> Bool {

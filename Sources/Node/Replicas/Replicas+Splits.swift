@@ -79,7 +79,7 @@ extension Replicas {
         guard shards[index].machine.kind == .shard else { return }
         (shards[index].splitIndex, shards[index].viewTurn) = (.zero, 0)
         var next = last.next
-        while let entry = shards[index].raft.entry(at: next) {
+        while let entry = shards[index].entry(at: next) {
             guard EntryPayload.split(by: entry) == nil else {
                 return shards[index].splitIndex = next
             }
@@ -156,7 +156,7 @@ extension Replicas {
             shards[child].noteApplied(through: first)
         }
         if isNew {
-            let stamp = shards[parent].isLeader ? shards[parent].raft.stamp(now: now) : nil
+            let stamp = shards[parent].isLeader ? shards[parent].stamp(now: now) : nil
             shards[child].raft.beginLife(leadersStamp: stamp, now: now)
         }
         shards[parent].machine.endSplit(into: shards[child].machine)
@@ -190,7 +190,7 @@ extension Replicas {
     func parent(of child: GroupID, bornAt first: SnapshotMetadata) -> ShardIndex? {
         shards.indices.first { parent in
             guard shards[parent].group.family == child.family,
-                let entry = shards[parent].raft.entry(at: first.index), entry.term == first.term
+                let entry = shards[parent].entry(at: first.index), entry.term == first.term
             else { return false }
             return EntryPayload.split(by: entry)?.child == child
         }
@@ -217,7 +217,7 @@ extension Replicas {
     mutating func loseChildrenToDamage(using services: inout LoopServices) {
         for index in shards.indices where shards[index].splitIndex != .zero {
             var next = shards[index].splitIndex
-            while let entry = shards[index].raft.entry(at: next) {
+            while let entry = shards[index].entry(at: next) {
                 next = next.next
                 guard let child = EntryPayload.split(by: entry)?.child, shardIndexes[child] == nil,
                     retired[child] == nil

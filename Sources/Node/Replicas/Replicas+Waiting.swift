@@ -206,7 +206,7 @@ extension Replicas {
         var taken: [WaitingReads] = []
         swap(&taken, &unservedReads)
         for reads in taken {
-            let present = shards[reads.shard].raft.stamp(now: now)
+            let present = shards[reads.shard].stamp(now: now)
             guard reads.pausedUntil <= present else {
                 unservedReads.append(reads)
                 continue
@@ -257,9 +257,15 @@ extension Replicas {
         services.executor.calls.begin()
         let errorCount = services.connections.writer.errorCount
         let session = ticket.flatMap { services.connections.session($0.session) }
-        let row = runWrite(
-            bytes, row: -1, on: machine, context: &context, frame: &frame, for: session,
-            using: &services)
+        var row: Int?
+        if case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame) {
+            row = runWrite(
+                Request(bytes: bytes, frame: frame), row: -1, on: machine, context: &context,
+                for: session,
+                using: &services)
+        } else {
+            services.connections.writer.error(unreadableRequestText)
+        }
         services.executor.workInTurn += context.report.work
         if machine.audience.wantsKeys { machine.audience.tellChangedKeys(by: nil) }
         guard context.report.wait == nil else {

@@ -193,7 +193,10 @@ struct Replicas: ~Copyable {
 
     /// Makes entries of what has reached the shards, and writes them.
     mutating func closeBatches(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices { closeBatch(of: index, now: now, using: &services) }
+        for index in shards.indices
+        where !shards[index].open.isEmpty || shards[index].longRequest != nil {
+            closeBatch(of: index, now: now, using: &services)
+        }
         flushJournal(now: now, using: &services)
     }
 

@@ -63,9 +63,14 @@ struct Batch: Sendable {
 
 /// A batch that became an entry whose fate is open.
 struct ProposedBatch: Sendable {
+    var proposal: Proposal
+    var batch: Batch
+}
+
+/// Which entry a batch became, and when.
+struct Proposal: Sendable {
     var index: LogIndex
     var term: Term
-    var batch: Batch
     var proposedAt: Instant
 
     /// Whether `entry` is what the batch became.
@@ -120,10 +125,15 @@ struct RaftView: Sendable {
     var readableUntil = Instant.zero
     /// The shard clock when the view was made.
     var present: Int64 = 0
+
+    /// Whether a small write can be taken, whatever its command, if there is memory and the shard isn't busy.
+    var takesWrites: Bool {
+        !isPaused && !lacksRoom && !hasLongRequest && level >= ApplyLevel.newest
+    }
 }
 
 /// A replica that this loop hosts: its log, its state, and what its clients wait for.
-struct Shard {
+struct Shard: ~Copyable {
     private let addressOnly = AddressOnly()
     let group: GroupID
     let replica: ReplicaID
@@ -217,9 +227,21 @@ struct Shard {
         open.isEvicting || proposed[firstProposed...].contains { $0.batch.isEvicting }
     }
 
+    // Asked of ``raft`` from outside, these would copy it (docs/decisions/0016).
+
+    func entry(at index: LogIndex) -> LogEntry? { raft.entry(at: index) }
+
+    func stamp(now: Moment) -> Int64 { raft.stamp(now: now) }
+
+    /// Lends ``machine`` without counting the reference: a shard is never removed, and keeps it.
+    @inline(__always)
+    func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
+        unsafe Unmanaged.passUnretained(machine)._withUnsafeGuaranteedRef(body)
+    }
+
     /// The oldest batch whose fate is open.
-    var oldestProposed: ProposedBatch? {
-        firstProposed < proposed.count ? proposed[firstProposed] : nil
+    var oldestProposed: Proposal? {
+        firstProposed < proposed.count ? proposed[firstProposed].proposal : nil
     }
 
     /// The state is now that of a snapshot.
@@ -241,10 +263,10 @@ struct Shard {
         }
     }
 
-    mutating func popProposed() -> ProposedBatch {
-        let batch = proposed[firstProposed]
-        resolvedIndex = max(resolvedIndex, batch.index)
-        proposed[firstProposed].batch = Batch()
+    mutating func popProposed() -> Batch {
+        resolvedIndex = max(resolvedIndex, proposed[firstProposed].proposal.index)
+        var batch = Batch()
+        swap(&batch, &proposed[firstProposed].batch)
         firstProposed += 1
         if firstProposed == proposed.count {
             proposed.removeAll(keepingCapacity: true)
@@ -253,7 +275,7 @@ struct Shard {
             proposed.removeFirst(firstProposed)
             firstProposed = 0
         }
-        proposedByteCount -= batch.batch.byteCount
+        proposedByteCount -= batch.byteCount
         return batch
     }
 
@@ -271,6 +293,7 @@ struct Shard {
     /// Adds an operation to the open batch.
     ///
     /// - Returns: Its number.
+    @inline(__always)
     mutating func append(_ operation: PendingOperation) -> UInt64 {
         lastOperation += 1
         open.operations.append(operation)

@@ -395,7 +395,7 @@ extension Replicas {
         shards[index].noteApplied(through: metadata)
         indexSlots(by: services.cluster)
         while let oldest = shards[index].oldestProposed, oldest.index <= metadata.index {
-            let batch = shards[index].popProposed().batch
+            let batch = shards[index].popProposed()
             giveUp(on: batch, of: index, using: &services)
         }
         handleRaftEffects(of: index, now: now, using: &services)

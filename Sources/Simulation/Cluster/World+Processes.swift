@@ -132,6 +132,7 @@ extension World {
         settings.plainDatabaseZero = plan.plainDatabaseZero
         settings.applyLevel = nodes[node].applyLevel
         settings.tracksHistory = isJudged
+        settings.takesShortWay = takesShortWay
         settings.fault = bug?.nodeFault
         return settings
     }

@@ -84,6 +84,8 @@ final class World {
     /// More events than this in a virtual second are a storm; some thousands are usual. A loop that writes snapshots in the
     /// smallest slices has many more.
     private var stormLimit: Int { 100_000 + 20_000 * plan.nodeCount * plan.loopCount }
+    /// See ``LoopSettings/takesShortWay``.
+    var takesShortWay = true
 
     init(plan: SimulationPlan, bug: PlantedBug?, isJudged: Bool, traceCapacity: Int) {
         self.plan = plan

@@ -1,0 +1,301 @@
+import Commands
+import Consensus
+import Keyspace
+import Primitives
+import RESP
+
+/// Running the commands of an entry.
+extension Replicas {
+    // MARK: Hot path
+
+    /// Runs commands of an entry, and the reads that are bound to positions among them, until all are done or
+    /// have cost `budget`. The resulting state doesn't depend on where it stops.
+    ///
+    /// - Returns: What they cost: 1 for each, and 1 for each 256 bytes of the entry, of replies, or of other
+    ///   work (``LoopServices/workInTurn``).
+    mutating func runCommands(
+        of applying: inout PartlyAppliedEntry, budget: Int, now: Moment,
+        using services: inout LoopServices
+    ) -> Int {
+        let payload = applying.entry.payload
+        let bytes = payload.span
+        let machine = shards[applying.shard].machine
+        let operations = applying.batch?.operations ?? []
+        let reads = applying.batch?.readBytes ?? []
+        let (firstOffset, workBefore) = (applying.offset, services.workInTurn)
+        var (doneCount, writeCount, cost) = (0, 0, 0)
+        var ahead = RequestsAhead(
+            blank: EntryPayload.Command(location: .none, kind: .request, request: 0..<0))
+        services.executor.calls.pause()
+        // The entry may have waited long for its commit: what a read tells of remaining time counts from now.
+        let present = operations.isEmpty ? 0 : shards[applying.shard].stamp(now: now)
+        while cost < budget {
+            let isFollowed =
+                applying.number &+ 1 < applying.commandCount
+                || applying.operation &+ 1 < operations.count
+            if applying.operation < operations.count, !operations[applying.operation].isWrite {
+                runBound(
+                    operations[applying.operation], reads, on: applying.shard,
+                    context: applying.context, present: present,
+                    isLast: applying.number == applying.commandCount, isFollowed: isFollowed,
+                    now: now, using: &services)
+                applying.operation += 1
+            } else if applying.number < applying.commandCount {
+                if ahead.isUsedUp {
+                    prefetchCommands(
+                        of: bytes, from: applying.offset,
+                        count: applying.commandCount - applying.number,
+                        on: machine, into: &ahead)
+                }
+                guard let (parsed, command) = ahead.next() else {
+                    applying.unknown = "its command \(applying.number) is of an unknown kind"
+                    break
+                }
+                applying.offset = command.request.upperBound
+                applying.context.begin(
+                    in: command.location.database, slot: command.location.slot,
+                    seed: applying.seed &+ UInt64(truncatingIfNeeded: applying.number))
+                applying.number &+= 1
+                let request = bytes.extracting(command.request)
+                let isKnown: Bool
+                if parsed.isKept {
+                    let pending = applying.takeOperation(of: operations.span)
+                    isKnown = execute(
+                        ahead.request(parsed, in: request), at: command.location,
+                        on: applying.shard, machine, context: &applying.context, for: pending,
+                        isFollowed: isFollowed, now: now, using: &services)
+                    if !isKnown { applying.stopBeforeUnknown(hadOperation: pending != nil) }
+                    writeCount &+= 1
+                    if isKnown { services.executor.workInTurn += applying.context.report.work }
+                } else {
+                    if command.kind != .request { services.executor.calls.pause() }
+                    isKnown = runOther(
+                        command.kind, request, at: command.location, in: &applying, operations.span,
+                        isFollowed: isFollowed, writeCount: &writeCount, now: now, using: &services)
+                }
+                guard isKnown else { break }
+            } else {
+                precondition(
+                    applying.operation == operations.count,
+                    "entry \(applying.entry.index) answers \(applying.operation) of \(operations.count) operations"
+                )
+                break
+            }
+            doneCount &+= 1
+            let byteCount = applying.offset &- firstOffset &+ services.workInTurn &- workBefore
+            cost = doneCount &+ byteCount >> 8
+        }
+        services.executor.calls.pause()
+        machine.changeCount += writeCount
+        machine.writeCount += writeCount
+        if writeCount > 0 { machine.lastSlot = applying.context.slot }
+        machine.writtenByteCount += applying.offset - firstOffset
+        machine.lookForGarbage()
+        return cost
+    }
+
+    /// Runs a command that isn't a usual request.
+    ///
+    /// - Returns: Whether this release knows the command; else nothing was done.
+    @inline(never)
+    private mutating func runOther(
+        _ kind: EntryCommandKind, _ bytes: Span<UInt8>, at location: KeyLocation,
+        in applying: inout PartlyAppliedEntry, _ operations: Span<PendingOperation>,
+        isFollowed: Bool, writeCount: inout Int, now: Moment, using services: inout LoopServices
+    ) -> Bool {
+        let machine = shards[applying.shard].machine
+        if kind != .request { machine.mayHaveGarbage = true }
+        switch kind {
+        case .expire: expireStep(in: &applying, now: now, using: &services)
+        case .evict:
+            guard applyEviction(bytes, in: &applying, now: now, using: &services) else {
+                return applying.stopBeforeUnreadable()
+            }
+        case .checkState: beginStateCheck(of: applying.shard, at: applying.entry.index, now: now)
+        case .split: return applying.stopBeforeUnreadable()
+        case .part: machine.takePart(bytes)
+        case .scriptTerms:
+            guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
+            applying.context.scriptTerms = terms
+        case .endWait:
+            applyEndOfWait(
+                bytes, on: applying.shard, context: &applying.context, now: now, using: &services)
+        case .poison where services.settings.allowsDebug:
+            preconditionFailure(
+                "entry \(applying.entry.index) of group \(shards[applying.shard].group) is poison")
+        case .request, .joined, .flushDatabase, .poison:
+            let pending = applying.takeOperation(of: operations)
+            writeCount += 1
+            var isKnown = true
+            func run(_ request: Span<UInt8>) {
+                var frame = RequestFrame()
+                guard
+                    case .complete? = try? RequestParser(limits: .unlimited).parse(
+                        request, into: &frame)
+                else {
+                    isKnown = !serves(location.slot, machine, for: pending, using: &services)
+                    return
+                }
+                isKnown = execute(
+                    Request(bytes: request, frame: frame), at: location, on: applying.shard,
+                    machine, context: &applying.context, for: pending, isFollowed: isFollowed,
+                    now: now, using: &services)
+            }
+            if kind == .flushDatabase {
+                machine.flush(location.database)
+                serveWaiters(
+                    for: machine.takeChanges(in: location.database), on: applying.shard,
+                    context: &applying.context, now: now, using: &services)
+                if let pending { add(.shardDone(gather: pending.gather)) }
+            } else if kind == .joined {
+                machine.runRequestInParts(on: location.database) { whole in
+                    services.executor.workInTurn += whole.count
+                    run(whole)
+                }
+            } else {
+                run(bytes)
+            }
+            guard isKnown else {
+                applying.stopBeforeUnknown(hadOperation: pending != nil)
+                return false
+            }
+            services.executor.workInTurn += applying.context.report.work
+        }
+        return true
+    }
+
+    /// Removes keys whose time is over, or does what else is due.
+    private mutating func expireStep(
+        in applying: inout PartlyAppliedEntry, now: Moment, using services: inout LoopServices
+    ) {
+        let step = shards[applying.shard].machine.expireStep(
+            now: applying.entry.stamp, index: applying.entry.index, limit: expiryStepCount)
+        services.executor.workInTurn +=
+            step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
+        // There may be more to do: the next tick goes on.
+        if step.doneCount >= expiryStepCount { lastExpiryAt = .zero }
+        if applying.batch != nil { services.statistics.expiredKeys += step.removedCount }
+        serveWaiters(
+            for: step.changed, on: applying.shard, context: &applying.context, now: now,
+            using: &services)
+    }
+
+    /// Runs one write and answers it, if it came from here.
+    ///
+    /// - Returns: Whether this release knows the command; else nothing was done.
+    @inline(__always)
+    private mutating func execute(
+        _ request: borrowing Request, at location: KeyLocation, on shard: ShardIndex,
+        _ machine: StateMachine, context: inout ExecutionContext,
+        for operation: PendingOperation?, isFollowed: Bool, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        guard serves(location.slot, machine, for: operation, using: &services) else { return true }
+        let reply = services.connections.beginReply(operation?.ticket)
+        if operation != nil { services.executor.calls.begin() }
+        let errorCount = services.connections.writer.errorCount
+        let session = reply.recipient
+        context.mayWait = true
+        let found = runWrite(
+            request, row: Int(operation?.row ?? -1), on: machine, context: &context,
+            for: session, using: &services)
+        guard let row = found else {
+            services.connections.cancelReply(reply)
+            return false
+        }
+        if context.report.wait != nil {
+            services.connections.cancelReply(reply)
+            beginWait(
+                of: request, row: row, at: location, on: shard, context,
+                for: operation?.ticket, now: now, using: &services)
+            return true
+        }
+        if operation != nil {
+            services.countCall(
+                row, request.bytes, of: session,
+                hasFailed: services.connections.writer.errorCount != errorCount,
+                isFollowed: isFollowed)
+        }
+        if machine.isHeard {
+            endHeardWrite(
+                reply, for: operation?.ticket, stamp: context.now, on: shard, using: &services)
+            serveWaiters(
+                after: request, row: row, in: location.database, on: shard, context: &context,
+                now: now, using: &services)
+        } else {
+            services.endReply(reply)
+        }
+        return true
+    }
+
+    /// Whether the shard still has a write's slot. If not, the write is answered so.
+    @inline(__always)
+    private func serves(
+        _ slot: SlotID, _ machine: StateMachine, for operation: PendingOperation?,
+        using services: inout LoopServices
+    ) -> Bool {
+        if machine.slots.serves(slot) { return true }
+        if let operation { services.fail(operation.ticket, slotHasLeft(slot)) }
+        return false
+    }
+
+    /// A write has said that it must wait.
+    @inline(never)
+    private mutating func beginWait(
+        of request: borrowing Request, row: Int, at location: KeyLocation, on shard: ShardIndex,
+        _ context: borrowing ExecutionContext, for ticket: ReplyTicket?, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard let wait = context.report.wait else { return }
+        shards[shard].machine.forgetChanges(in: location.database)
+        shards[shard].machine.audience.tellChangedKeys(by: nil)
+        beginWait(
+            wait, request, row: row, at: location, on: shard, isRead: false, for: ticket, now: now,
+            using: &services)
+    }
+
+    /// Serves who waits for what a write has changed.
+    @inline(never)
+    private mutating func serveWaiters(
+        after request: borrowing Request, row: Int, in database: DatabaseID, on shard: ShardIndex,
+        context: inout ExecutionContext, now: Moment, using services: inout LoopServices
+    ) {
+        let machine = shards[shard].machine
+        guard machine.hasWaiters else { return }
+        let changed = changedKeys(
+            by: request, row: row, in: database, on: machine, using: &services)
+        serveWaiters(for: changed, on: shard, context: &context, now: now, using: &services)
+    }
+
+    /// Runs a write of an entry; `row` is its command's, or -1.
+    ///
+    /// - Returns: The command's row; `nil` when the request is none that this release knows.
+    @inline(__always)
+    mutating func runWrite(
+        _ request: borrowing Request, row: Int, on machine: StateMachine,
+        context: inout ExecutionContext, for session: SessionIndex?,
+        using services: inout LoopServices
+    ) -> Int? {
+        let found = row >= 0 ? row : services.executor.table.find(request) ?? -1
+        guard found >= 0, services.executor.table.rows[found].acceptsCount(request.count) else {
+            services.connections.writer.error(unreadableRequestText)
+            return nil
+        }
+        if !services.executor.table.rows[found].isBrief { services.executor.calls.endRunBefore() }
+        services.write(found, request, on: machine, &context, for: session)
+        if services.connections.writer.isTooLong {
+            services.connections.replaceTooLongReply(
+                by: .replyTooLongOfWrite(services.connections.writer.byteLimit))
+        }
+        return found
+    }
+}
+
+let unreadableRequestText = "ERR an entry holds a request that can't be read"
+
+/// About how many keys one expiry command removes at most, or entries that it lets enter their streams.
+let expiryStepCount = 500
+/// What each costs; see ``CommandReport/work``. Other than a request's key, none is in the processor's cache.
+private let workOfExpiry = 1024
+/// What it costs to find that a key's deadline has moved later.
+private let workOfPostponed = 512
