@@ -53,7 +53,9 @@ import Testing
         for _ in 0..<5000 {
             let key = (0..<generator.below(40)).map { _ in letters[generator.below(letters.count)] }
             var expected = key.indices
-            if let open = key.firstIndex(of: 0x7B), let close = key[open...].firstIndex(of: 0x7D), close > open + 1 {
+            if let open = key.firstIndex(of: 0x7B), let close = key[open...].firstIndex(of: 0x7D),
+                close > open + 1
+            {
                 expected = open + 1..<close
             }
             let found = SlotID.hashTag(of: key.span)

@@ -54,7 +54,7 @@ extension Replicas {
     }
 
     /// The short way of ``write(_:_:at:on:for:now:using:)``, for a small write that only the log can answer, and that nothing
-    /// holds up. It is no script and no transaction.
+    /// delays. It isn't used for scripts or transactions.
     ///
     /// - Returns: Whether it is in the open batch; else nothing is done.
     @inline(__always)
