@@ -55,6 +55,12 @@ static inline int martlet_write_out(int file, off_t offset, off_t byte_count) {
     return sync_file_range(file, offset, byte_count, 1 | 2 | 4);
 }
 
+/* Has a file's reads and writes pass the page cache by (O_DIRECT), or use it again. */
+static inline int martlet_set_direct(int file, int is_direct) {
+    int flags = fcntl(file, F_GETFL);
+    return flags < 0 ? flags : fcntl(file, F_SETFL, is_direct ? flags | __O_DIRECT : flags & ~__O_DIRECT);
+}
+
 /* Whether a path is on ext2, ext3 or ext4 (EXT4_SUPER_MAGIC). */
 static inline int martlet_keeps_room_for_root(const char *path) {
     struct statfs status;

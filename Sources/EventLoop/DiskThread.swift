@@ -58,10 +58,12 @@ package final class DiskThread<Request: Sendable, Outcome: Sendable> {
 
     package func submit(_ request: Request) {
         counts.outstanding += 1
-        shared.lock.withLock {
+        let isFirst = shared.lock.withLock {
             shared.queue.append(request)
-            if shared.queue.count == 1 { shared.lock.signal() }
+            return shared.queue.count == 1
         }
+        // Not under the lock: the thread would wake, find it taken, and sleep again.
+        if isFirst { shared.lock.signal() }
     }
 
     /// Performs what was submitted, reports no more, and ends. Blocks.

@@ -102,18 +102,21 @@ package struct File: ~Copyable {
         return (done, 0)
     }
 
-    /// Writes `byteCount` zeros from the start: blocks that exist make later syncs cheaper.
+    /// Makes the file `byteCount` zeros long, and writes them: blocks that exist make later syncs cheaper.
     package func fillWithZeros(_ byteCount: Int) throws(SystemError) {
+        try truncate(byteCount)
         let zeros = [UInt8](repeating: 0, count: min(byteCount, 128 << 10))
+        var appender = DirectAppender()
         var offset = 0
         while offset < byteCount {
             let count = min(zeros.count, byteCount - offset)
-            try write(zeros.span.extracting(0..<count), at: offset)
+            try appender.write(zeros.span.extracting(0..<count), at: offset, to: self)
             // Little by little, so that other files' syncs don't wait for all of it.
             writeOut(offset..<offset + count)
             offset += count
             if offset % (4 << 20) == 0 { try syncData() }
         }
+        appender.finish(self)
     }
 
     /// Waits until a range has been written to disk. It makes nothing durable, and does nothing on a file system that doesn't

@@ -2,12 +2,15 @@ import CLibuv
 
 /// Messages from any thread to one loop, received in the order in which each thread posted them.
 ///
-/// Sendable: `queue` and `isOpen` are only touched under the lock; `signal` is only used under it while
-/// `isOpen`, so never after libuv has closed its handle.
+/// Sendable: `queue` and `isOpen` are only touched under `lock`. `signal` is only used under `signalLock` while
+/// `maySignal`, so never after libuv has closed its handle.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     private let lock = Lock()
     private var queue: [Message] = []
     private var isOpen = true
+    /// Not ``lock``: the loop would wake, find that taken, and sleep again.
+    private let signalLock = Lock()
+    private var maySignal = true
     private let signal: LoopSignal
 
     /// On the loop's thread. `receive` is called there with all messages since the last call.
@@ -21,12 +24,12 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     /// From any thread. False when the loop has closed the mailbox: the message is gone then.
     @discardableResult
     package func post(_ message: Message) -> Bool {
-        lock.withLock {
-            guard isOpen else { return false }
-            queue.append(message)
-            if queue.count == 1 { signal.send() }
-            return true
+        let count = lock.withLock {
+            if isOpen { queue.append(message) }
+            return queue.count
         }
+        if count == 1 { signalLock.withLock { if maySignal { signal.send() } } }
+        return count > 0
     }
 
     /// On the loop's thread.
@@ -37,6 +40,7 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
             isOpen = false
             queue = []
         }
+        signalLock.withLock { maySignal = false }
     }
 
     private func take() -> [Message] {

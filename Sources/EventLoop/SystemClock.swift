@@ -6,9 +6,11 @@ package import Primitives
 package enum SystemClock {
     package static func now() -> Moment {
         Moment(
-            boot: Instant(nanoseconds: nanoseconds(CLOCK_BOOTTIME)),
-            wallNanoseconds: Int64(nanoseconds(CLOCK_REALTIME)))
+            boot: sinceBoot(), wallNanoseconds: Int64(nanoseconds(CLOCK_REALTIME)))
     }
+
+    /// The same with one reading, where the wall clock isn't needed.
+    package static func sinceBoot() -> Instant { Instant(nanoseconds: nanoseconds(CLOCK_BOOTTIME)) }
 
     /// A clock that measures short times.
     package static func monotonicNanoseconds() -> UInt64 { nanoseconds(CLOCK_MONOTONIC) }

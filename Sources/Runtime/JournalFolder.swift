@@ -14,10 +14,12 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
     private static let writebackByteCount = 1 << 20
 
     private final class OpenSegment {
-        var number: UInt64
+        let number: UInt64
         let file: File
         /// What was written since the system was last asked to begin writing to disk.
         var unwritten = 0..<0
+        /// Of a segment that this process has begun, while each write is synced.
+        var appender: DirectAppender?
 
         init(number: UInt64, path: String) throws(SystemError) {
             self.number = number
@@ -37,6 +39,8 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
     private var open: [OpenSegment] = []
     /// The segment that is being made, or was last.
     private var maker: SegmentMaker?
+    /// The first segment that this process has made or recycled. In older ones, what lies behind a write may be evidence.
+    private var firstOwnNumber = UInt64.max
     private var segmentMade: @Sendable (DiskOutcome) -> Void = { _ in }
 
     package init(
@@ -183,19 +187,27 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
     /// Puts the bytes of a write into its file, where they don't count before ``execute(_:)``.
     private func write(_ request: DiskRequest) throws(SystemError) {
         guard case .write(let number, let offset, let bytes, _) = request else { return }
-        try segment(number).file.write(bytes, at: offset)
+        let segment = try segment(number)
+        if offset == 0, zeros == .written, number >= firstOwnNumber {
+            segment.appender = DirectAppender()
+        }
+        if try segment.appender?.write(bytes.span, at: offset, to: segment.file) == nil {
+            try segment.file.write(bytes, at: offset)
+        }
     }
 
     /// Each request gets its file descriptors before it changes anything that can't be changed twice.
     private func execute(_ request: DiskRequest) throws(SystemError) {
         switch request {
         case .createSegment(let number, let byteCount):
+            firstOwnNumber = min(firstOwnNumber, number)
             maker = try SegmentMaker(
                 number: number, byteCount: byteCount, zeros: zeros, path: path
             ) { self.made($0) }
         case .recycleSegment(let old, let new):
             try FileSystem.renameDurably(path(of: .segment(old)), to: path(of: .segment(new)))
-            for segment in open where segment.number == old { segment.number = new }
+            firstOwnNumber = min(firstOwnNumber, new)
+            open.removeAll { $0.number == old }
         case .write(let number, let offset, let bytes, let sync):
             let segment = try segment(number)
             if sync {

@@ -35,6 +35,19 @@ import Testing
         #expect(try FileSystem.names(in: temporary.path).count == 1)
     }
 
+    @Test("a write to a segment of an earlier process leaves what is behind it") func evidence()
+        throws
+    {
+        let temporary = try TemporaryFolder()
+        try File(temporary.path + "/" + JournalFile.segment(1).name, O_RDWR | O_CREAT)
+            .write([UInt8](repeating: 7, count: 8192), at: 0)
+        let folder = JournalFolder(path: temporary.path)
+        #expect(folder.perform(.createSegment(2, byteCount: 8192)) == .done)
+        folder.finish()
+        #expect(folder.perform(.write(segment: 1, offset: 0, bytes: [1], sync: true)) == .done)
+        #expect(try folder.read(.segment(1))[..<3] == [1, 7, 7])
+    }
+
     @Test(
         "a new segment has all its blocks and reads as zeros",
         arguments: [SegmentZeros.written, .setAside])

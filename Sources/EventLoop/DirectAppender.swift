@@ -1,0 +1,93 @@
+import CLibuv
+import Glibc
+
+/// Writes a file from its start on, past the page cache (`O_DIRECT`): for what is synced at once, and not read again soon
+/// (docs/decisions/0057).
+///
+/// It writes whole blocks: the last one again with each append, and zeros behind what it was given. So nothing may be
+/// needed of what the file had there.
+///
+/// Safe because it alone has the buffer, and copies no more into it than there is room for.
+@safe package struct DirectAppender: ~Copyable {
+    private static let blockByteCount = 4096
+    /// The most that one call of the system gets.
+    private static let chunkByteCount = 1 << 20
+
+    private let buffer = UnsafeMutableRawBufferPointer.allocate(
+        byteCount: chunkByteCount, alignment: blockByteCount)
+    /// Where the next append goes; `nil` when the file's flag is off.
+    private var end: Int?
+    /// What the file has of the block in which ``end`` lies.
+    private var lastBlock: [UInt8] = []
+    /// Where the file's last whole block ends: it must not grow.
+    private var limit = 0
+
+    package init() {}
+
+    deinit { unsafe buffer.deallocate() }
+
+    /// Writes `bytes` at `offset`, or fails; then it can be tried again. They go through the page cache unless they are the
+    /// file's first, or follow the last ones that went past it; and where the file system can do no other.
+    package mutating func write(_ bytes: Span<UInt8>, at offset: Int, to file: borrowing File)
+        throws(SystemError)
+    {
+        if offset == 0, martlet_set_direct(file.descriptor, 1) == 0 {
+            (end, lastBlock) = (0, [])
+            limit = try file.byteCount() / Self.blockByteCount * Self.blockByteCount
+        }
+        if end == offset, offset + bytes.count <= limit, try append(bytes, at: offset, to: file) {
+            return
+        }
+        finish(file)
+        try file.write(bytes, at: offset)
+    }
+
+    /// Has the file use the page cache again.
+    package mutating func finish(_ file: borrowing File) {
+        if end.take() != nil { _ = martlet_set_direct(file.descriptor, 0) }
+    }
+
+    /// - Returns: `false` when the file system wants other blocks than these.
+    private mutating func append(_ bytes: Span<UInt8>, at offset: Int, to file: borrowing File)
+        throws(SystemError) -> Bool
+    {
+        let start = offset - lastBlock.count
+        unsafe buffer.copyBytes(from: lastBlock)
+        var (written, filled) = (0, lastBlock.count)
+        var rest = bytes
+        while true {
+            let part = rest.extracting(first: Self.chunkByteCount - filled)
+            unsafe part.withUnsafeBytes {
+                unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[filled...]).copyMemory(
+                    from: $0)
+            }
+            filled += part.count
+            rest = rest.extracting(droppingFirst: part.count)
+            guard try writeBlocks(filled, at: start + written, to: file) else { return false }
+            if rest.isEmpty { break }
+            (written, filled) = (written + filled, 0)
+        }
+        lastBlock.removeAll(keepingCapacity: true)
+        unsafe lastBlock.append(contentsOf: buffer[filled - filled % Self.blockByteCount..<filled])
+        end = offset + bytes.count
+        return true
+    }
+
+    /// Writes the blocks in which the first `byteCount` bytes of the buffer lie.
+    private func writeBlocks(_ byteCount: Int, at offset: Int, to file: borrowing File)
+        throws(SystemError) -> Bool
+    {
+        let whole =
+            (byteCount + Self.blockByteCount - 1) / Self.blockByteCount * Self.blockByteCount
+        unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[byteCount..<whole])
+            .initializeMemory(as: UInt8.self, repeating: 0)
+        let descriptor = file.descriptor
+        let count = uninterrupted {
+            unsafe pwrite(descriptor, buffer.baseAddress, whole, off_t(offset))
+        }
+        guard count >= 0 || errno == EINVAL else {
+            throw .last("write \(file.path) at \(offset)")
+        }
+        return count == whole
+    }
+}
