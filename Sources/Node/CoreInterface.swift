@@ -53,6 +53,8 @@ package struct PeerFrame: Equatable, Sendable {
 package enum ListenerKind: UInt8, Sendable {
     case cluster = 1
     case plain = 2
+    /// The cluster listener of one loop, which clients take for a node that leads only its shards (docs/decisions/0058).
+    case loop = 3
 }
 
 /// A client's connection, as a loop core names it. Never reused while the process lives.
@@ -188,6 +190,8 @@ package enum CoreMessage: Sendable {
     case leaderHints([LeaderHint])
     /// All nodes of the directory that don't answer, whenever that changes.
     case absentNodes([NodeID])
+    /// The ports that a node's loops have for clients, whenever that changes; empty: none.
+    case loopPorts([UInt16], of: NodeID)
     /// The cluster's identity, once it is known.
     case cluster(ClusterID)
     /// Whether clients may be served; until it is told, they may.

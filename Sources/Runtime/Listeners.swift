@@ -7,18 +7,21 @@ final class Listeners {
     let bound: BoundAddresses
     private let all: [TCPListener]
     let packets: UDPSocket
+    /// What clients are told of the loops' ports; empty where they have none.
+    let advertisedLoopPorts: [UInt16]
 
-    /// Connections are handed to `accept`, and packets to `receive`. `fail` is called when nothing can be
+    /// Connections are handed to `accept`, with the number of the loop whose port they came by, and packets to `receive`. `fail` is called when nothing can be
     /// accepted for the moment.
     init(
-        loop: Loop, configuration: NodeConfiguration, fail: @escaping (SystemError) -> Void,
-        accept: @escaping (consuming AcceptedSocket, ListenerKind?) -> Void,
+        loop: Loop, configuration: NodeConfiguration, loopCount: Int,
+        fail: @escaping (SystemError) -> Void,
+        accept: @escaping (consuming AcceptedSocket, ListenerKind?, _ loop: Int?) -> Void,
         receive: @escaping (Span<UInt8>, SocketAddress) -> Void
     ) throws(StartError) {
         // Each new one may close the oldest that has not proven the secret. A few at a time give nodes time to do so.
         let peer = try Self.open(
             "peer", configuration.peerListen, on: loop, acceptCount: 4, fail
-        ) { accept($0, nil) }
+        ) { accept($0, nil, nil) }
         // TCP and UDP of the peer listener have the same port.
         let peerAddress = peer.boundAddress ?? configuration.peerListen
         packets = try Self.refusing("peer (UDP)", peerAddress) { () throws(SystemError) in
@@ -28,16 +31,40 @@ final class Listeners {
             return try UDPSocket(loop: loop, address: address, onReceive: receive)
         }
         let cluster = try Self.open("cluster", configuration.clusterListen, on: loop, fail) {
-            accept($0, .cluster)
+            accept($0, .cluster, nil)
         }
         var plain: TCPListener?
         if let address = configuration.plainListen {
-            plain = try Self.open("plain", address, on: loop, fail) { accept($0, .plain) }
+            plain = try Self.open("plain", address, on: loop, fail) { accept($0, .plain, nil) }
         }
-        all = [peer, cluster] + (plain.map { [$0] } ?? [])
+        var all = [peer, cluster] + (plain.map { [$0] } ?? [])
+        let clusterAddress = cluster.boundAddress ?? configuration.clusterListen
+        let (step, told) = (
+            loopCount > 1 ? configuration.loopPortStep : 0, configuration.advertised.cluster.port
+        )
+        advertisedLoopPorts = try Self.loopPorts(
+            behind: told == 0 ? clusterAddress.port : told, step, count: loopCount)
+        for (number, port) in try Self.loopPorts(
+            behind: clusterAddress.port, step, count: loopCount
+        ).enumerated() {
+            let address = Address(host: configuration.clusterListen.host, port: port)
+            all.append(
+                try Self.open("loop (listen.loop-step)", address, on: loop, fail) {
+                    accept($0, .loop, number)
+                })
+        }
+        self.all = all
         bound = BoundAddresses(
-            peer: peerAddress, cluster: cluster.boundAddress ?? configuration.clusterListen,
-            plain: plain?.boundAddress)
+            peer: peerAddress, cluster: clusterAddress, plain: plain?.boundAddress)
+    }
+
+    private static func loopPorts(behind port: UInt16, _ step: Int, count: Int) throws(StartError)
+        -> [UInt16]
+    {
+        guard step > 0 else { return [] }
+        let last = Int(port) + count * step
+        guard last <= UInt16.max else { throw .noSuchPort(last) }
+        return (1...count).map { port + UInt16($0 * step) }
     }
 
     /// Accepts no more; what is connected stays.

@@ -232,8 +232,8 @@ final class LoopShell {
     }
 
     /// Handles a socket of one of the listeners, on loop 0. It is refused if there are too many of its
-    /// kind. Otherwise the loops get them in turn.
-    func accepted(_ socket: consuming AcceptedSocket, _ kind: ListenerKind?) {
+    /// kind. Otherwise the loops get them in turn, unless it came by the port of one.
+    func accepted(_ socket: consuming AcceptedSocket, _ kind: ListenerKind?, for loop: Int?) {
         guard !isStopping, disconnectingSince == nil else { return }
         let mail: ShellMail
         if let kind {
@@ -249,8 +249,8 @@ final class LoopShell {
             }
             mail = .peer(descriptor: socket.release(), context.unprovenLinks.take())
         }
-        let target = nextLoop
-        nextLoop = (nextLoop + 1) % context.loopCount
+        let target = loop ?? nextLoop
+        if loop == nil { nextLoop = (nextLoop + 1) % context.loopCount }
         if target == index { received([mail]) } else { mailboxes[target].post(mail) }
     }
 

@@ -76,9 +76,9 @@ struct LoopThread: Sendable {
         var nodeID = nodeID
         if index == 0 {
             let opened = try Listeners(
-                loop: loop, configuration: context.configuration,
+                loop: loop, configuration: context.configuration, loopCount: context.loopCount,
                 fail: { shellReference.shell?.acceptFailed($0) },
-                accept: { shellReference.shell?.accepted($0, $1) },
+                accept: { shellReference.shell?.accepted($0, $1, for: $2) },
                 receive: { shellReference.shell?.home?.received(packet: $0, from: $1) })
             let core = try makeHome(opened, now: now)
             nodeID = core.nodeID
@@ -123,6 +123,7 @@ struct LoopThread: Sendable {
         settings.growth = configuration.growth
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
+        settings.loopPorts = listeners.advertisedLoopPorts
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,

@@ -45,6 +45,10 @@ package final class NodeRuntime: Sendable {
                 "the data folder has \(folder.journalCount) journals, so there are as many loops; "
                     + "loops = \(configuration.loopCount) counts for new folders only")
         }
+        if folder.journalCount == 1, configuration.loopPortStep > 0 {
+            configuration.log(
+                .warning, "listen.loop-step does nothing, since this node has one loop")
+        }
         var configuration = configuration
         limitMemory(&configuration, loopCount: folder.journalCount)
         let secrets = configuration.credentials.secrets

@@ -11,6 +11,8 @@ package enum StartError: Error, Equatable, Sendable {
     case portTaken(listener: String, Address)
     /// A listener can't be opened for another reason.
     case listenerRefused(listener: String, Address, SystemError)
+    /// The port of a loop would have this number, which is too high.
+    case noSuchPort(Int)
     /// A later version of Martlet has written the folder.
     case newerFormat(path: String, String)
     /// What the folder holds can't be trusted.
@@ -43,6 +45,8 @@ extension StartError: CustomStringConvertible {
             "the \(listener) listener can't use \(address): another process listens there"
         case .listenerRefused(let listener, let address, let error):
             "the \(listener) listener can't use \(address): \(error.reason)"
+        case .noSuchPort(let port):
+            "a loop would have port \(port), and the highest is 65535: make listen.loop-step smaller"
         case .newerFormat(let path, let text):
             "the data folder \(path) was written by a newer version of Martlet: \(text)"
         case .corrupt(let path, let text):

@@ -70,12 +70,40 @@ extension NodeSettings {
                     "another port than listen.\(other.name)'s")
             }
         }
+        checkLoopPorts(
+            beside: listeners.map { ($0.name, $0.listen) }
+                + (metricsListen.map { [("metrics", $0)] } ?? []), refuse)
         for (name, address) in [("cluster", clusterListen), ("plain", plainListen)] {
             guard let address, HostKind(address.host) != .loopback, password == nil, !isInsecure
             else { continue }
             refuse(
                 "listen.\(name)", "", "\(address), not on loopback, without a password",
                 "security.password, a loopback address, or --insecure to insist")
+        }
+    }
+
+    private func checkLoopPorts(
+        beside listeners: [(name: String, address: Address)], _ refuse: Refusal
+    ) {
+        guard loopPortStep > 0, loopCount > 1 else { return }
+        let (listened, told) = (Int(clusterListen.port), Int(clusterAdvertise?.port ?? 0))
+        let last = max(listened, told) + loopCount * loopPortStep
+        guard last <= UInt16.max else {
+            return refuse(
+                "listen.loop-step", "", "\(loopPortStep), which gives a loop port \(last)",
+                "ports up to 65535, counted from that of \(told > listened ? "advertise" : "listen").cluster"
+            )
+        }
+        for port in stride(
+            from: listened + loopPortStep, through: listened + loopCount * loopPortStep,
+            by: loopPortStep)
+        {
+            let address = Address(host: clusterListen.host, port: UInt16(port))
+            for other in listeners where collide(address, other.address) {
+                refuse(
+                    "listen.loop-step", "", "\(loopPortStep), which gives a loop port \(port)",
+                    "another port than listen.\(other.name)'s")
+            }
         }
     }
 

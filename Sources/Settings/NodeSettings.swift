@@ -24,6 +24,8 @@ package struct NodeSettings: Equatable, Sendable {
     package var stopName = "restart"
 
     package var clusterListen = Address(host: "127.0.0.1", port: 7000)
+    /// 0: the loops have no ports of their own.
+    package var loopPortStep = 0
     package var plainListen: Address? = Address(host: "127.0.0.1", port: 6379)
     package var peerListen = Address(host: "127.0.0.1", port: 17000)
     package var adminListen = Address(host: "127.0.0.1", port: 7080)

@@ -61,7 +61,8 @@ extension Setting {
         Setting(
             "node.loops", .integer(\.loopCount, 1...64),
             """
-            Number of worker threads. It can't be changed once the data folder exists.
+            Number of worker threads; several need listen.loop-step to be faster than one. It can't be changed once the \
+            data folder exists.
             """),
         Setting(
             "node.zone",
@@ -89,6 +90,13 @@ extension Setting {
             "listen.cluster", .listener(\.clusterListen),
             """
             Clients that speak Redis Cluster's protocol. A non-loopback address needs security.password.
+            """),
+        Setting(
+            "listen.loop-step", .integer(\.loopPortStep, 0...10_000),
+            """
+            Gives each of several loops a cluster port of its own, so that no request is passed from thread to thread: \
+            with 100 and port 7000 they have 7100, 7200 and so on. Clients find them by themselves. 0: none. It can be \
+            changed at any start.
             """),
         Setting(
             "listen.plain", .optionalListener(\.plainListen),

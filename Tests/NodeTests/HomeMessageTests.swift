@@ -34,6 +34,7 @@ import Topology
 
     private static let messages: [(HomeMessage, String)] = [
         (.gossip([1, 2]), "010102"),
+        (.loopPorts([1, 258]), "110201000201"),
         (
             .register(NodeID(5), addresses),
             "02050000000000000001000000610100010000006202000100000063030001000000640400"

@@ -360,7 +360,8 @@ final class HomeWorld {
         case .dropReplica(_, let replica): machines[index].dropped.append(replica)
         case .directory, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
             .continueInBackground,
-            .relayed, .changeDirectory, .usersAreCurrent, .formerPeers, .formerDirectory,
+            .relayed, .loopPorts, .changeDirectory, .usersAreCurrent, .formerPeers,
+            .formerDirectory,
             .contradiction, .condition,
             .activity,
             .goOn:

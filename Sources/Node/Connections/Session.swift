@@ -64,6 +64,8 @@ struct Session: ~Copyable, Sendable {
     let usesForwarding: Bool
     /// Whether it is a client of this loop.
     let hasSocket: Bool
+    /// Whether it has come by its loop's own port: what concerns all keys or subscribers of a node then concerns the loop's.
+    let seesOneLoop: Bool
     /// Raised each time the session's index is given to another connection.
     var generation: UInt32
     /// Redis's client id: increasing, unique in this process.
@@ -149,6 +151,7 @@ struct Session: ~Copyable, Sendable {
             subrequests = Subrequests()
         }
         hasSocket = if case .client = origin { true } else { false }
+        seesOneLoop = if case .client(.loop, _) = origin { true } else { false }
         database = .sharded
         self.generation = generation
         self.clientID = clientID

@@ -52,13 +52,14 @@ struct Gathers: Sendable {
     ///
     /// - Returns: The query's number.
     mutating func begin(
-        _ query: NodeQuery, for ticket: ReplyTicket, using services: inout LoopServices
+        _ query: NodeQuery, for ticket: ReplyTicket, asksOthers: Bool = true,
+        using services: inout LoopServices
     ) -> UInt64 {
         lastNumber += 1
         gathers[lastNumber] = Gather(
             query: query, requester: .client(ticket),
-            outstandingCount: services.settings.loopCount)
-        services.outbox.postToOtherLoops(.query(lastNumber, query))
+            outstandingCount: asksOthers ? services.settings.loopCount : 1)
+        if asksOthers { services.outbox.postToOtherLoops(.query(lastNumber, query)) }
         return lastNumber
     }
 

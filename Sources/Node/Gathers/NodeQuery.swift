@@ -39,6 +39,14 @@ package enum NodeQuery: Sendable {
     case redirect(TrackingOptions)
     /// Show all requests to a loop, which has a monitor.
     case monitor(loop: Int)
+
+    /// Whether clients of a cluster ask each primary, and take the answers for parts of a whole.
+    var isOfEachPrimary: Bool {
+        switch self {
+        case .keyCount, .flush, .census: true
+        default: false
+        }
+    }
 }
 
 /// One loop's answer to a query, or that of several loops together.

@@ -94,6 +94,7 @@ extension HomeCore {
             send(.removed, to: link.node, into: &effects)
         }
         sendDirectoryReplicas(into: &effects)
+        renewLoopPorts(now: now, into: &effects)
         let reports = ledReports
         guard !reports.isEmpty else { return }
         for link in links { send(.reports(reports), to: link.node, into: &effects) }

@@ -77,6 +77,8 @@ package struct HomeCore: ~Copyable {
     let startedAt: Instant
     /// Those of which the loops were told that they don't answer.
     var absentNodes: [NodeID] = []
+    /// What other nodes have told of the ports of their loops, and when.
+    var loopPorts = SortedMap<NodeID, (ports: [UInt16], at: Instant)>()
     var nextReportAt: Instant
     var nextRegistrationAt: Instant
     var drain: Drain?
@@ -176,6 +178,9 @@ package struct HomeCore: ~Copyable {
 
     package mutating func start(now: Moment, into effects: inout [HomeEffect]) {
         var steps: [FoundingEffect] = []
+        if !settings.loopPorts.isEmpty {
+            post(toEachLoop: .loopPorts(settings.loopPorts, of: nodeID), into: &effects)
+        }
         founding.start(process: process, now: now.boot, into: &steps)
         carryOut(steps, now: now, into: &effects)
         updateLinks(into: &effects)
@@ -289,6 +294,7 @@ package struct HomeCore: ~Copyable {
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
             memories[node] = memory.map { (use: $0, at: now.boot) }
         case .activity(let activity): note(activity, of: node, now: now.boot)
+        case .loopPorts(let ports): learn(loopPorts: ports, of: node, now: now.boot, into: &effects)
         case .hasChange(let mark):
             spreadMarks[node] = mark
             continueParameterChanges(now: now.boot, into: &effects)
@@ -356,7 +362,7 @@ package struct HomeCore: ~Copyable {
         case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory,
             .changeDirectoryMembers,
             .transferLeadership, .goOn,
-            .leaderHints, .absentNodes, .cluster, .standing, .continueApplying,
+            .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
             .continueInBackground, .relayed,
             .parametersChanged, .parametersRefused, .usersAreCurrent:
             preconditionFailure("a loop posted \(message) to the home")
@@ -370,6 +376,9 @@ package struct HomeCore: ~Copyable {
     ) {
         peerLevels[node] = applyLevel
         isLetIn = true
+        // It may have started again, with other settings.
+        learn(loopPorts: [], of: node, now: now.boot, into: &effects)
+        tellLoopPorts(to: node, into: &effects)
         let reports = ledReports
         if !reports.isEmpty { send(.reports(reports), to: node, into: &effects) }
         if node == directoryLeader { registerSelf(now: now.boot, into: &effects) }

@@ -36,6 +36,8 @@ package enum HomeMessage: Equatable, Sendable {
     case logEnds([LogEnd])
     /// The sender goes by the receiver's changes of users up to this one. From ``ApplyLevel/users`` on.
     case hasChange(ParameterChangeMark)
+    /// Where clients reach each of the sender's loops. Only a hint: earlier releases can do without it.
+    case loopPorts([UInt16])
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -55,6 +57,7 @@ package enum HomeMessage: Equatable, Sendable {
         case goOn = 14
         case logEnds = 15
         case hasChange = 16
+        case loopPorts = 17
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -134,6 +137,9 @@ package enum HomeMessage: Equatable, Sendable {
         case .hasChange(let mark):
             bytes.append(Kind.hasChange.rawValue)
             mark.encode(into: &bytes)
+        case .loopPorts(let ports):
+            bytes += [Kind.loopPorts.rawValue, UInt8(ports.count)]
+            for port in ports { bytes.append(littleEndian: port) }
         }
         return bytes
     }
@@ -205,6 +211,12 @@ package enum HomeMessage: Equatable, Sendable {
             }
             self = .condition(delays, isSlow: isSlow, memory: memory)
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
+        case .loopPorts:
+            var ports: [UInt16] = []
+            for _ in 0..<(try reader.read(UInt8.self, "loops")) {
+                ports.append(try reader.read(UInt16.self, "port of a loop"))
+            }
+            self = .loopPorts(ports)
         case .activity: self = .activity(try NodeActivity(reading: &reader))
         case .goOn:
             var lost: [NodeID] = []

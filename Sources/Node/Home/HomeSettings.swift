@@ -24,6 +24,8 @@ package struct HomeSettings: Sendable {
     package var plainDatabaseZero = DatabaseID.whole(0)
     /// How many loops this node has.
     package var loopCount = 1
+    /// Where clients reach each of them; empty where they have no ports of their own.
+    package var loopPorts: [UInt16] = []
     package var gossip = GossipSettings()
     package var labels = NodeLabels()
     package var growth = GrowthSettings()

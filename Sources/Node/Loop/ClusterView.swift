@@ -20,6 +20,8 @@ struct ClusterView: Sendable {
     var standing = Standing.serves
     /// Those that don't answer.
     var absentNodes: [NodeID] = []
+    /// Of the nodes whose loops are known to have ports of their own.
+    var loopPorts = SortedMap<NodeID, [UInt16]>()
     /// What database 0 of standalone clients is: by the settings until the directory says it.
     private(set) var plainDatabaseZero: DatabaseID
 
@@ -100,10 +102,43 @@ struct ClusterView: Sendable {
 
     /// The error that sends a client to a node.
     func movedError(_ slot: SlotID, to node: NodeID) -> String? {
-        directory.nodes[node].map { "MOVED \(slot) \($0.cluster.host):\($0.cluster.port)" }
+        primary(of: directory.shard(of: slot) ?? .directory, on: node).map {
+            "MOVED \(slot) \($0.address.host):\($0.address.port)"
+        }
+    }
+
+    /// What clients of the cluster listener take a node for: itself, or each of its loops.
+    func primaries(on node: NodeID) -> [Primary] {
+        guard let record = directory.nodes[node] else { return [] }
+        guard let ports = loopPorts[node] else {
+            return [Primary(id: node, address: record.cluster, node: record)]
+        }
+        return ports.enumerated().map { loop, port in
+            Primary(
+                id: Primary.id(ofLoop: loop, of: node),
+                address: Address(host: record.cluster.host, port: port),
+                node: record)
+        }
+    }
+
+    /// Which of them has a group.
+    func primary(of group: GroupID, on node: NodeID) -> Primary? {
+        let all = primaries(on: node)
+        return all.isEmpty ? nil : all[group.loop(of: all.count)]
     }
 
     func isReplicatedHere(_ group: GroupID) -> Bool {
         directory.shards[group]?.replica(on: nodeID) != nil
+    }
+}
+
+/// What clients of the cluster listener take for a master of Redis Cluster: a node, or a loop with a port of its own.
+struct Primary {
+    let id: NodeID
+    let address: Address
+    let node: NodeRecord
+
+    static func id(ofLoop loop: Int, of node: NodeID) -> NodeID {
+        NodeID(SplitMix64.mix(node.rawValue &+ UInt64(loop)))
     }
 }

@@ -190,6 +190,8 @@ extension LoopCore {
                 }
             }
         case .absentNodes(let nodes): services.cluster.absentNodes = nodes
+        case .loopPorts(let ports, let node):
+            services.cluster.loopPorts[node] = ports.isEmpty ? nil : ports
         case .cluster(let id): services.cluster.learn(id)
         case .standing(let standing): services.cluster.standing = standing
         case .directory(let state): follow(state, now: now)

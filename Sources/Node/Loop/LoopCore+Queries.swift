@@ -9,12 +9,14 @@ extension LoopCore {
 
     /// Asks all loops of the node on behalf of a client. The query follows what the connection asked for before, and
     /// what the connection asks for next follows it.
+    @inline(never)
     mutating func run(_ query: NodeQuery, for index: SessionIndex, now: Moment) -> Disposition {
         guard services.connections[index].hasNoPendingReplies else {
             return .wait(.replies)
         }
         let ticket = services.connections.reserveReply(for: Requester(index))
-        let number = gathers.begin(query, for: ticket, using: &services)
+        let asksOthers = !(query.isOfEachPrimary && services.connections[index].seesOneLoop)
+        let number = gathers.begin(query, for: ticket, asksOthers: asksOthers, using: &services)
         if case .replicas = query { services.connections[index].waitNumber = number }
         answerPart(of: number, query, now: now)
         return dispositionOfQuery(of: index)

@@ -138,8 +138,10 @@ extension Subscribers {
                 offset = deliver(record, in: bytes, kind, event: nil, using: &services)
             case .event:
                 let database = DatabaseID(rawValue: record.detail) ?? .sharded
+                let isOfLoop = services.cluster.loop(of: group) == services.settings.loopIndex
                 offset = deliver(
-                    record, in: bytes, .channel, event: (database, isOwn), using: &services)
+                    record, in: bytes, .channel, event: (database, isOwn, isOfLoop),
+                    using: &services)
             default:
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
@@ -195,8 +197,8 @@ extension Subscribers {
 
     // MARK: Hot path
 
-    /// The database of an event's key, and whether this node leads its shard.
-    private typealias EventOrigin = (database: DatabaseID, isOwn: Bool)
+    /// The database of an event's key, whether this node leads its shard, and whether this loop would host it.
+    private typealias EventOrigin = (database: DatabaseID, isOwn: Bool, isOfLoop: Bool)
 
     /// Delivers the message `first` of `records`, and perhaps some behind it.
     ///
@@ -258,6 +260,7 @@ extension Subscribers {
             if let event {
                 // Clients of a cluster subscribe on each node.
                 guard event.isOwn || services.connections[index].isStandaloneClient,
+                    event.isOfLoop || !services.connections[index].seesOneLoop,
                     Self.reaches(index, event.database, services)
                 else { continue }
             }

@@ -425,7 +425,13 @@ extension LoopCore {
         guard let node = services.cluster.directory.nodes[services.settings.nodeID],
             case .client(let listener, _) = services.connections[index].origin
         else { return "?:0" }
-        return (listener == .plain ? node.addresses.plain : node.addresses.cluster).description
+        let own = services.cluster.primaries(on: node.id).dropFirst(services.settings.loopIndex)
+            .first
+        return switch listener {
+        case .plain: node.addresses.plain.description
+        case .cluster: node.addresses.cluster.description
+        case .loop: own?.address.description ?? "?:0"
+        }
     }
 
     private func flags(of index: SessionIndex) -> String {

@@ -9,15 +9,18 @@ extension LoopCore {
     ///
     /// Topology replies cover every slot and name each range's leader, or the last one while there is
     /// none. Followers are not listed: one process leads some shards and follows others.
-    mutating func cluster(_ request: borrowing Request, now: Moment) throws(CommandError) {
+    mutating func cluster(_ request: borrowing Request, for index: SessionIndex, now: Moment)
+        throws(CommandError)
+    {
+        let own = ownID(for: index)
         switch (text(request[1]).uppercased(), request.count) {
         case ("SLOTS", 2): writeSlots()
         case ("SHARDS", 2): writeShards()
-        case ("NODES", 2): services.connections.writer.verbatim(nodeLines(now: now))
+        case ("NODES", 2): services.connections.writer.verbatim(nodeLines(as: own, now: now))
         case ("INFO", 2): services.connections.writer.verbatim(clusterInfo())
-        case ("MYID", 2): services.connections.writer.bulk(services.settings.nodeID.clusterName)
+        case ("MYID", 2): services.connections.writer.bulk(own.clusterName)
         case ("MYSHARDID", 2):
-            services.connections.writer.bulk(services.settings.nodeID.clusterName)
+            services.connections.writer.bulk(own.clusterName)
         case ("LINKS", 2): writeLinks()
         case ("REPLICAS", 3), ("SLAVES", 3): try writeReplicas(text(request[2]))
         case ("HELP", 2):
@@ -85,20 +88,31 @@ extension LoopCore {
 
     // MARK: Topology
 
+    /// What a client takes the other end of its connection for: this node, or this loop.
+    func ownID(for index: SessionIndex) -> NodeID {
+        let node = services.settings.nodeID
+        guard services.connections[index].seesOneLoop else { return node }
+        return Primary.id(ofLoop: services.settings.loopIndex, of: node)
+    }
+
+    private var primaries: [Primary] {
+        services.cluster.directory.nodes.keys.flatMap { services.cluster.primaries(on: $0) }
+    }
+
     /// Every node shows as a master, as it leads some shards, and followers are not listed.
     private mutating func writeReplicas(_ name: String) throws(CommandError) {
-        guard services.cluster.directory.nodes.keys.contains(where: { $0.clusterName == name })
+        guard primaries.contains(where: { $0.id.clusterName == name })
         else {
             throw CommandError("ERR Unknown node \(name)")
         }
         services.connections.writer.array(0)
     }
 
-    /// A range of slots and the node that clients are sent to for it.
+    /// A range of slots, and where clients are sent for it.
     private struct ServedRange {
         var slots: ClosedRange<UInt16>
         var group: GroupID
-        var node: NodeRecord
+        var primary: Primary
     }
 
     private var servedRanges: [ServedRange] {
@@ -107,10 +121,12 @@ extension LoopCore {
             let leader =
                 services.cluster.leaders[group]?.leader
                 ?? services.cluster.leaders[group]?.lastLeader
-            guard let node = services.cluster.directory.nodes[leader ?? record.preferredLeader]
+            guard
+                let primary = services.cluster.primary(
+                    of: group, on: leader ?? record.preferredLeader)
             else { continue }
             for slots in services.cluster.directory.slots(of: group) {
-                ranges.append(ServedRange(slots: slots, group: group, node: node))
+                ranges.append(ServedRange(slots: slots, group: group, primary: primary))
             }
         }
         return ranges.sorted { $0.slots.lowerBound < $1.slots.lowerBound }
@@ -124,9 +140,9 @@ extension LoopCore {
             services.connections.writer.integer(Int(range.slots.lowerBound))
             services.connections.writer.integer(Int(range.slots.upperBound))
             services.connections.writer.array(4)
-            services.connections.writer.bulk(range.node.cluster.host)
-            services.connections.writer.integer(Int(range.node.cluster.port))
-            services.connections.writer.bulk(range.node.id.clusterName)
+            services.connections.writer.bulk(range.primary.address.host)
+            services.connections.writer.integer(Int(range.primary.address.port))
+            services.connections.writer.bulk(range.primary.id.clusterName)
             services.connections.writer.map(0)
         }
     }
@@ -146,48 +162,55 @@ extension LoopCore {
             }
             services.connections.writer.bulk("nodes")
             services.connections.writer.array(own.isEmpty ? 0 : 1)
-            if let node = own.first?.node { writeShardNode(node) }
+            if let primary = own.first?.primary { writeShardNode(primary) }
         }
     }
 
-    private mutating func writeShardNode(_ node: NodeRecord) {
+    private mutating func writeShardNode(_ primary: Primary) {
         services.connections.writer.map(7)
         services.connections.writer.bulk("id")
-        services.connections.writer.bulk(node.id.clusterName)
+        services.connections.writer.bulk(primary.id.clusterName)
         services.connections.writer.bulk("port")
-        services.connections.writer.integer(Int(node.cluster.port))
+        services.connections.writer.integer(Int(primary.address.port))
         services.connections.writer.bulk("ip")
-        services.connections.writer.bulk(node.cluster.host)
+        services.connections.writer.bulk(primary.address.host)
         services.connections.writer.bulk("endpoint")
-        services.connections.writer.bulk(node.cluster.host)
+        services.connections.writer.bulk(primary.address.host)
         services.connections.writer.bulk("role")
         services.connections.writer.bulk("master")
         services.connections.writer.bulk("replication-offset")
         services.connections.writer.integer(0)
         services.connections.writer.bulk("health")
-        services.connections.writer.bulk(isAbsent(node.id) ? "fail" : "online")
+        services.connections.writer.bulk(isAbsent(primary.node.id) ? "fail" : "online")
     }
 
     private func isAbsent(_ node: NodeID) -> Bool { services.cluster.absentNodes.contains(node) }
 
-    private func nodeLines(now: Moment) -> String {
+    private func nodeLines(as own: NodeID, now: Moment) -> String {
         let ranges = servedRanges
         var lines = ""
-        for (id, node) in services.cluster.directory.nodes {
-            let isSelf = id == services.settings.nodeID
-            let flags = isSelf ? "myself,master" : isAbsent(id) ? "master,fail" : "master"
-            let heardAt = isSelf || isAbsent(id) ? 0 : now.wallMilliseconds
+        for primary in primaries {
+            let (id, isSelf) = (primary.id, primary.id == own)
+            let isAbsent = isAbsent(primary.node.id)
+            let flags = isSelf ? "myself,master" : isAbsent ? "master,fail" : "master"
+            let heardAt = isSelf || isAbsent ? 0 : now.wallMilliseconds
             var line =
-                "\(id.clusterName) \(node.cluster.host):\(node.cluster.port)@\(node.peer.port) \(flags) - 0 "
+                "\(id.clusterName) \(primary.address.host):\(primary.address.port)@\(primary.node.peer.port) \(flags) - 0 "
                 + "\(heardAt) \(services.cluster.directory.epoch) "
-                + (isAbsent(id) ? "disconnected" : "connected")
-            for range in ranges where range.node.id == id {
+                + (isAbsent ? "disconnected" : "connected")
+            for range in ranges where range.primary.id == id {
                 let slots = range.slots
                 line +=
                     slots.count == 1
                     ? " \(slots.lowerBound)" : " \(slots.lowerBound)-\(slots.upperBound)"
             }
             lines += line + "\n"
+        }
+        // The cluster port has the keys of all loops. As a replica, tools don't count them twice.
+        if let first = services.cluster.primaries(on: own).first, first.id != own {
+            lines +=
+                "\(own.clusterName) \(first.node.cluster.host):\(first.node.cluster.port)@\(first.node.peer.port) "
+                + "myself,slave \(first.id.clusterName) 0 0 \(services.cluster.directory.epoch) connected\n"
         }
         return lines
     }
@@ -204,14 +227,14 @@ extension LoopCore {
             $0 + (services.cluster.leaders[$1.group]?.leader == nil ? 0 : $1.slots.count)
         }
         var leading: [NodeID] = []
-        for range in servedRanges where !leading.contains(range.node.id) {
-            leading.append(range.node.id)
+        for range in servedRanges where !leading.contains(range.primary.id) {
+            leading.append(range.primary.id)
         }
         let lines = [
             "cluster_state:\(hasAllLeaders ? "ok" : "fail")", "cluster_slots_assigned:\(served)",
             "cluster_slots_ok:\(okay)", "cluster_slots_pfail:0",
             "cluster_slots_fail:\(served - okay)",
-            "cluster_known_nodes:\(services.cluster.directory.nodes.count)",
+            "cluster_known_nodes:\(primaries.count)",
             "cluster_size:\(leading.count)",
             "cluster_current_epoch:\(services.cluster.directory.epoch)",
             "cluster_my_epoch:\(services.cluster.directory.epoch)",

@@ -209,7 +209,7 @@ extension LoopCore {
         case .readonly: setReadOnly(true, index)
         case .readwrite: setReadOnly(false, index)
         case .asking: services.connections.writer.ok()
-        default: try cluster(request, now: now)
+        default: try cluster(request, for: index, now: now)
         }
     }
 

@@ -103,7 +103,8 @@ extension LoopCore {
         let ticket = services.connections.reserveReply(for: Requester(index))
         let walk = ScanWalk(
             connection: key(of: index), sequence: ticket.sequence, version: ticket.version,
-            filter: filter, purpose: purpose, budget: ScanBudget(keyCount: keyCount),
+            filter: filter, purpose: purpose, staysOnLoop: services.connections[index].seesOneLoop,
+            budget: ScanBudget(keyCount: keyCount),
             cursor: cursor)
         `continue`(.scan(walk), now: now)
         return dispositionOfQuery(of: index)
@@ -336,8 +337,7 @@ extension LoopCore {
             let slots = shardLocations.map(\.slot)
             guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
             let own = services.connections[index].database.slot
-            let asked =
-                services.connections[index].isStandaloneClient ? nil : services.settings.nodeID
+            let asked = services.connections[index].isStandaloneClient ? nil : ownID(for: index)
             switch try StorePlan(request, command, slots: slots, own: own, asked: asked) {
             case .one(let part):
                 return split([Subrequest(part)], .same, row: row, for: index, now: now)

@@ -12,6 +12,8 @@ package struct ScanWalk: Sendable {
     let version: RESPVersion
     let filter: ScanFilter
     var purpose = Purpose.scan
+    /// See ``Session/seesOneLoop``.
+    var staysOnLoop = false
     /// What is left of the page.
     var budget: ScanBudget
     /// Where to go on; `nil` at the end.
@@ -93,7 +95,9 @@ extension Replicas {
                 break
             }
             let loop = services.cluster.loop(of: group)
-            guard loop == services.settings.loopIndex else { return .elsewhere(loop) }
+            guard loop == services.settings.loopIndex || walk.staysOnLoop else {
+                return .elsewhere(loop)
+            }
             let shard = shardIndexes[group]
             let readability = shard.map {
                 self.readability(of: $0, since: arrival, now: now, using: &services)

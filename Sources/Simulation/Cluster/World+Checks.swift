@@ -207,7 +207,7 @@ extension World {
         case .replicaDropped(let group, let replica): checkDrop(of: replica, group, on: life.node)
         case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory, .goOn, .raftDatagram,
             .changeDirectoryMembers, .transferLeadership,
-            .leaderHints, .absentNodes, .cluster, .standing, .continueApplying,
+            .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
             .continueInBackground, .relayed,
             .changeDirectory, .usersAreCurrent, .parametersChanged, .parametersRefused,
             .formerPeers,

@@ -16,6 +16,7 @@ extension NodeConfiguration {
                 name: settings.nodeName),
             clusterName: settings.clusterName, log: log)
         plainListen = settings.plainListen
+        loopPortStep = settings.loopPortStep
         if settings.isPlainDatabaseZeroSharded { plainDatabaseZero = .sharded }
         seeds = settings.seeds
         shardCount = settings.shardCount

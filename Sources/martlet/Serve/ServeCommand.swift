@@ -242,7 +242,7 @@ extension ProcessStatus {
         self =
             switch error {
             case .folderInUse, .folderUnusable: .folder
-            case .portTaken, .listenerRefused: .unavailable
+            case .portTaken, .listenerRefused, .noSuchPort: .unavailable
             case .newerFormat, .corrupt, .identity: .badData
             case .tooFewDescriptors, .system: .internalError
             }
