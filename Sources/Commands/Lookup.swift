@@ -5,8 +5,17 @@ extension ExecutionContext {
     // MARK: Hot path
 
     /// Looks `key` up in order to use it.
+    @inline(never)
     mutating func locate(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
-        let place = inspect(key, in: keyspace)
+        locateInPlace(key, in: keyspace)
+    }
+
+    @inline(__always)
+    private mutating func locateInPlace(_ key: Span<UInt8>, in keyspace: borrowing Keyspace)
+        -> Place
+    {
+        let place = keyspace.locateInPlace(key, slot: slot, now: judgedTime)
+        note(place)
         // An expired key's entry is about to become a new key, which must not have the old one's uses.
         if touchesKeys || !place.isPresent {
             keyspace.noteUse(at: place, time: present, seed: seed)
@@ -23,13 +32,18 @@ extension ExecutionContext {
     }
 
     /// Looks `key` up, judging its end by ``now``, and notes an end that is not certain. That is no use of it.
-    @inline(__always)
     mutating func inspect(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
-        let judged = fault == .expiryByPresentClock ? present : now
-        let place = keyspace.locate(key, slot: slot, now: judged)
-        if place.end > judged, place.end <= present { report.sawUncertainDeadline = true }
-        if place.isPresent { report.hits += 1 } else { report.misses += 1 }
+        let place = keyspace.locate(key, slot: slot, now: judgedTime)
+        note(place)
         return place
+    }
+
+    private var judgedTime: Int64 { fault == .expiryByPresentClock ? present : now }
+
+    @inline(__always)
+    private mutating func note(_ place: borrowing Place) {
+        if place.end > place.now, place.end <= present { report.sawUncertainDeadline = true }
+        if place.isPresent { report.hits &+= 1 } else { report.misses &+= 1 }
     }
 
     /// For a walk through all keys: notes if one of them may have expired, which isn't certain yet.
@@ -39,10 +53,11 @@ extension ExecutionContext {
     }
 
     /// Looks `key` up, which must be of `type` or absent.
+    @inline(never)
     mutating func locate(
         _ key: Span<UInt8>, of type: ValueType, in keyspace: borrowing Keyspace
     ) throws(CommandError) -> Place {
-        let place = locate(key, in: keyspace)
+        let place = locateInPlace(key, in: keyspace)
         if let found = place.type {
             if found != type { throw found == .sharding ? foundShardedStream(key) : .wrongType }
         } else if PartitionKey.isOne(key) {

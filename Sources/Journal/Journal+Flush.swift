@@ -36,12 +36,14 @@ extension Journal {
             mustSync = true
             isBeginning = true
         }
-        let records = takeOpenRecords()
+        var records = takeOpenRecords()
         mustSyncOpenBatch = false
         let start = segment.tail - bytes.count
         append(
             front, records, recordByteCount: recordByteCount, to: &segment, now: now,
             bytes: &bytes, mustSync: &mustSync)
+        while records.popLast() != nil {}
+        swap(&records, &openRecords)
 
         lastFlush += 1
         isWriting = true
@@ -94,7 +96,7 @@ extension Journal {
         precondition(
             (0..<8).contains(padding),
             "a batch of \(header.batchByteCount) bytes came out as \(bytes.count - start)")
-        bytes.append(contentsOf: repeatElement(0, count: padding))
+        bytes.append(addingCapacity: padding) { $0.append(repeating: 0, count: padding) }
         segment.tail = header.end
     }
 
@@ -139,7 +141,9 @@ extension Journal {
             preconditionFailure("group \(group) is not here: \(record)")
         }
         let lastIndex = groups[valueAt: place].state.lastIndex
-        let keptSnapshotIndex = groups[valueAt: place].state.keptSnapshotIndex
+        // An entry never changes it, and to ask for it copies the state.
+        let keptSnapshotIndex: LogIndex? =
+            if case .entry = record { nil } else { groups[valueAt: place].state.keptSnapshotIndex }
         var keepsLog = false
         if case .snapshot(_, let metadata) = record {
             keepsLog = groups[valueAt: place].log.term(at: metadata.index) == metadata.term

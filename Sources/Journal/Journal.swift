@@ -260,8 +260,8 @@ package struct Journal: Sendable {
 
     /// Hands out the open batch's records and begins an empty one.
     mutating func takeOpenRecords() -> [JournalRecord] {
-        let records = openRecords
-        openRecords.removeAll(keepingCapacity: true)
+        var records: [JournalRecord] = []
+        swap(&records, &openRecords)
         openRecordByteCount = 0
         return records
     }

@@ -7,6 +7,7 @@ import Primitives
 /// waits for their keys can overlap. Loading changes nothing, so a key may change or go in between.
 extension Keyspace {
     /// First step: loads the address of the key's table.
+    @inline(__always)
     package func prefetchTable(of key: Span<UInt8>, slot: SlotID) -> KeyAhead {
         let index = table(of: slot)
         tables.prefetch(index)
@@ -44,13 +45,22 @@ extension Keyspace {
     }
 
     /// Second step: loads the key's bucket in the table.
-    package func prefetchBucket() {
-        if let table = unsafe table { unsafe table.pointee.prefetchBucket(hash) }
+    package func prefetchBucket() -> BucketAhead {
+        guard let table = unsafe table, let block = unsafe table.pointee.block else {
+            return BucketAhead()
+        }
+        let home = block.home(hash)
+        unsafe martlet_prefetch(block.address(ofBucket: home))
+        return BucketAhead(block: block, home: home)
     }
 
     /// Third step: loads the entry that the bucket points at, if there is one.
-    package func prefetchEntry() {
-        if let table = unsafe table { unsafe table.pointee.prefetchEntry(hash) }
+    package func prefetchEntry(in bucket: BucketAhead) -> EntryAhead {
+        guard let entry = bucket.block?.firstEntry(hash, from: bucket.home) else {
+            return EntryAhead()
+        }
+        entry.prefetchBeginning()
+        return EntryAhead(entry: entry)
     }
 
     /// Later steps, from 0 on: load more and more of a stream, which lies in many places.
@@ -64,8 +74,39 @@ extension Keyspace {
     }
 }
 
+/// A bucket that is being loaded; as safe as its ``KeyAhead``.
+package struct BucketAhead {
+    fileprivate var block: TableBlock?
+    fileprivate var home = 0
+
+    /// No bucket.
+    package init() {}
+
+    fileprivate init(block: TableBlock, home: Int) { (self.block, self.home) = (block, home) }
+}
+
+/// An entry that is being loaded; as safe as its ``KeyAhead``.
+package struct EntryAhead {
+    fileprivate var entry: Entry?
+
+    /// No entry.
+    package init() {}
+
+    fileprivate init(entry: Entry) { self.entry = entry }
+
+    /// Fourth step: loads the end of a longer one, where its use is noted and the elements of a collection are counted.
+    package func prefetchEnd() { entry?.prefetchEnd() }
+}
+
 extension Entry {
     func prefetch() { unsafe martlet_prefetch_two(base) }
+
+    /// All of a usual one: what a look-up reads last of it, its use, is at its end.
+    fileprivate func prefetchBeginning() { unsafe martlet_prefetch_128(base) }
+
+    fileprivate func prefetchEnd() {
+        if blockByteCount > 128 { unsafe martlet_prefetch_two(base + (blockByteCount &- 65)) }
+    }
 }
 
 extension SlotTables {
@@ -82,33 +123,27 @@ extension TableBlock {
         unsafe martlet_prefetch(address(ofBucket: home(hash)))
     }
 
-    func prefetchEntry(_ hash: UInt64) {
-        if let index = firstBucket(hash) { prefetchEntry(ofBucket: index) }
-    }
+    func prefetchEntry(_ hash: UInt64) { firstEntry(hash)?.prefetchBeginning() }
 
     /// The entry that ``prefetchEntry(_:)`` loads.
-    func firstEntry(_ hash: UInt64) -> Entry? {
-        guard let index = firstBucket(hash), self[index] != Self.tombstone else { return nil }
-        return Entry(word: self[index])
-    }
+    func firstEntry(_ hash: UInt64) -> Entry? { firstEntry(hash, from: home(hash)) }
 
     /// The first one with the hash's low bits, as ``find(_:hash:)`` looks for it: in a small table half
     /// of the keys are not in their home buckets.
-    private func firstBucket(_ hash: UInt64) -> Int? {
-        let mask = capacity &- 1
-        var index = home(hash)
-        while self[index] != 0 {
-            if self[index] >> 48 == hash & 0xFFFF { return index }
-            index = (index &+ 1) & mask
+    @inline(__always)
+    fileprivate func firstEntry(_ hash: UInt64, from home: Int) -> Entry? {
+        var index = home
+        while case let word = self[index], word != 0 {
+            if word >> 48 == hash & 0xFFFF {
+                return word == Self.tombstone ? nil : Entry(word: word)
+            }
+            index = (index &+ 1) & (capacity &- 1)
         }
         return nil
     }
 
     func prefetchEntry(ofBucket index: Int) {
         let word = self[index]
-        guard word != 0, word != Self.tombstone else { return }
-        // What a look-up reads last of an entry, its use, is at its end.
-        unsafe martlet_prefetch_128(
-            UnsafeRawPointer(bitPattern: UInt(truncatingIfNeeded: word & 0xFFFF_FFFF_FFFF)))
+        if word != Self.tombstone { Entry(word: word)?.prefetchBeginning() }
     }
 }

@@ -55,6 +55,7 @@ extension Keyspace {
     // MARK: Hot path
 
     /// Called before the entry, its value or deadline changes or goes.
+    @inline(__always)
     mutating func willChange(_ entry: Entry, _ kind: KeyChanges.Kind = .value) {
         if entry.era != era { preserve(entry) }
         var kind = kind

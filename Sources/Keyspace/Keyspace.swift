@@ -129,7 +129,14 @@ package struct Keyspace: ~Copyable {
     ///   - slot: The key's slot, if it is known already.
     ///   - now: A key or field whose deadline is not later counts as absent.
     /// - Returns: What was found; good until the next change.
+    @inline(never)
     package func locate(_ key: Span<UInt8>, slot: SlotID? = nil, now: Int64) -> Place {
+        locateInPlace(key, slot: slot, now: now)
+    }
+
+    /// The same without a call, for the one look-up that nearly all commands make.
+    @inline(__always)
+    package func locateInPlace(_ key: Span<UInt8>, slot: SlotID?, now: Int64) -> Place {
         let hash = Entry.hash(of: key, secret: hashSecret)
         let table = isWhole ? 0 : Int((slot ?? SlotID(key: key)).rawValue)
         let entry = tables[table].find(key, hash: hash)
@@ -239,6 +246,7 @@ package struct Keyspace: ~Copyable {
         return entry
     }
 
+    @inline(__always)
     mutating func refresh(_ place: inout Place, entry: Entry?) {
         generation += 1
         place.generation = generation

@@ -11,14 +11,33 @@ package struct ScriptID: Comparable, Sendable {
     /// `nil` unless these are 40 hexadecimal digits, of either case.
     package init?(digits: Span<UInt8>) {
         guard digits.count == Self.digitCount else { return nil }
-        var words = InlineArray<3, UInt64>(repeating: 0)
-        for index in 0..<Self.digitCount {
-            let (decimal, letter) = (digits[index] &- 0x30, (digits[index] | 0x20) &- 0x61)
-            guard decimal < 10 || letter < 6 else { return nil }
-            words[index / 16] =
-                words[index / 16] << 4 | UInt64(decimal < 10 ? decimal : letter + 10)
+        var parts = InlineArray<5, UInt64>(repeating: 0)
+        for index in 0..<5 {
+            guard
+                let part = Self.value(
+                    ofDigits: digits.littleEndian(UInt64.self, at: 8 * index).byteSwapped)
+            else { return nil }
+            parts[index] = part
         }
-        self.words = (words[0], words[1], words[2])
+        words = (parts[0] << 32 | parts[1], parts[2] << 32 | parts[3], parts[4])
+    }
+
+    /// Of eight digits at once, the first in the highest place.
+    @inline(__always)
+    private static func value(ofDigits word: UInt64) -> UInt64? {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        // Sets the high bit of each byte below 128 that is at least `least`.
+        func isAtLeast(_ least: UInt64, _ word: UInt64) -> UInt64 {
+            word &+ ones &* (0x80 &- least)
+        }
+        let lowered = word | ones &* 0x20
+        let decimals = isAtLeast(0x30, word) & ~isAtLeast(0x3A, word)
+        let letters = isAtLeast(0x61, lowered) & ~isAtLeast(0x67, lowered)
+        guard (decimals | letters) & ~word & (ones &* 0x80) == ones &* 0x80 else { return nil }
+        var value = (word & (ones &* 0x0F)) &+ (letters >> 7 & ones) &* 9
+        value = (value | value >> 4) & 0x00FF_00FF_00FF_00FF
+        value = (value | value >> 8) & 0x0000_FFFF_0000_FFFF
+        return (value | value >> 16) & 0xFFFF_FFFF
     }
 
     package init(of text: Span<UInt8>) {

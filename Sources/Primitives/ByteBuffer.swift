@@ -9,6 +9,8 @@
     private var storage: [UInt8] = []
     private var room = unsafe UnsafeMutableBufferPointer<UInt8>(start: nil, count: 0)
     package private(set) var count = 0
+    /// How much it had when it gave its memory back: it will probably need as much again.
+    private var formerCount = 0
 
     package init() {}
 
@@ -89,10 +91,17 @@
         count = byteCount
     }
 
-    /// Removes all bytes. The memory is kept unless it was needed for more than 64 KiB.
+    /// Removes all bytes. The memory is kept unless it was needed for more than 64 KiB, or is twice as much.
     @inline(__always)
     package mutating func removeAll() {
-        if count > 1 << 16 { self = ByteBuffer() } else { count = 0 }
+        if count > 1 << 16 || capacity > 1 << 17 { giveBackMemory() } else { count = 0 }
+    }
+
+    @inline(never)
+    private mutating func giveBackMemory() {
+        let former = min(count, 1 << 20)
+        self = ByteBuffer()
+        formerCount = former
     }
 
     /// Makes room for so many more bytes.
@@ -103,7 +112,7 @@
 
     @inline(never)
     private mutating func grow(by byteCount: Int) {
-        reserveCapacity(max(count + byteCount, 2 * capacity))
+        reserveCapacity(max(count + byteCount, 2 * capacity, formerCount))
     }
 
     /// Appends up to eight bytes of a word, the lowest first.
@@ -128,6 +137,31 @@
         count &+= bytes.count
     }
 
+    /// Appends bytes between two words, with one look at the room.
+    @inline(__always)
+    package mutating func append(
+        _ head: ShortBytes, _ bytes: Span<UInt8>, _ tail: ShortBytes = .none
+    ) {
+        makeRoom(for: bytes.count &+ 16)
+        let start = unsafe end
+        unsafe start.storeBytes(of: head.word.littleEndian, as: UInt64.self)
+        let middle = unsafe start + head.count
+        unsafe bytes.withUnsafeBytes {
+            guard let first = $0.baseAddress else { return }
+            unsafe middle.copyMemory(from: first, byteCount: $0.count)
+        }
+        unsafe (middle + bytes.count).storeBytes(of: tail.word.littleEndian, as: UInt64.self)
+        count &+= head.count &+ bytes.count &+ tail.count
+    }
+
+    /// Overwrites the bytes at `offset` with `value`, the lowest byte first.
+    @inlinable
+    package mutating func store(littleEndian value: some FixedWidthInteger, at offset: Int) {
+        for place in 0..<value.bitWidth / 8 {
+            self[offset + place] = UInt8(truncatingIfNeeded: value >> (8 * place))
+        }
+    }
+
     package mutating func append(contentsOf other: borrowing ByteBuffer) {
         append(copying: other.span)
     }
@@ -137,5 +171,19 @@
         @inline(__always) get {
             unsafe UnsafeMutableRawPointer(room.baseAddress.unsafelyUnwrapped + count)
         }
+    }
+}
+
+/// Up to eight bytes in a word, the first in the lowest place.
+package struct ShortBytes: Sendable {
+    package let word: UInt64
+    package let count: Int
+
+    package static var none: ShortBytes { ShortBytes(0, count: 0) }
+
+    @inline(__always)
+    package init(_ word: UInt64, count: Int = 8) {
+        precondition(count >= 0 && count <= 8, "more bytes than a word has")
+        (self.word, self.count) = (word, count)
     }
 }

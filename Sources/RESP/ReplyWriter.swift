@@ -120,14 +120,12 @@ package struct ReplyWriter: ~Copyable, Sendable {
             return
         }
         if value.count >= largeByteCount { makeRoom(for: value.count) }
-        buffer.makeRoom(for: value.count &+ 32)
-        buffer.append(header: "$", Int64(value.count))
-        buffer.append(copying: value)
-        endLine()
+        buffer.append(bulk: value)
     }
 
     /// Has a reply of several large values copied less often than an array that doubles its size: all of it would be moved
     /// in one turn. Memory that isn't written to costs nothing.
+    @inline(never)
     private mutating func makeRoom(for byteCount: Int) {
         let needed = buffer.count + byteCount + 64
         guard buffer.count >= largeByteCount, needed > buffer.capacity else { return }

@@ -127,8 +127,36 @@ package struct RequestParser: Sendable {
             let count = Self.shortLength(in: bytes, at: &offset, sign: UInt8(ascii: "*")),
             count > 0, count <= argumentLimit, first >= 0, count <= room &- first
         else { return nil }
-        var index = first
-        repeat {
+        return Self.parse(first..<first &+ count, of: bytes, from: offset, into: &arguments).map {
+            (count, $0)
+        }
+    }
+
+    /// The same for a request that begins like a usual one before it, up to the end of its first argument, `name`.
+    ///
+    /// - Returns: The request's byte count.
+    @inlinable @inline(__always)
+    package func parse<let room: Int>(
+        usual bytes: Span<UInt8>, count: Int, name: Argument,
+        into arguments: inout InlineArray<room, Argument>,
+        from first: Int
+    ) -> Int? {
+        guard count > 0, first >= 0, count <= room &- first else { return nil }
+        unsafe arguments[unchecked: first] = name
+        let offset = Int(name.offset) &+ Int(name.byteCount) &+ 2
+        return Self.parse(first &+ 1..<first &+ count, of: bytes, from: offset, into: &arguments)
+    }
+
+    /// Parses usual arguments into `places`, which must be among those of `arguments`.
+    ///
+    /// - Returns: Where they end.
+    @inlinable @inline(__always)
+    static func parse<let room: Int>(
+        _ places: Range<Int>, of bytes: Span<UInt8>, from offset: Int,
+        into arguments: inout InlineArray<room, Argument>
+    ) -> Int? {
+        var (offset, index) = (offset, places.lowerBound)
+        while index < places.upperBound {
             guard let byteCount = Self.shortLength(in: bytes, at: &offset, sign: UInt8(ascii: "$"))
             else { return nil }
             unsafe arguments[unchecked: index] = Argument(
@@ -136,8 +164,8 @@ package struct RequestParser: Sendable {
                 byteCount: UInt32(truncatingIfNeeded: byteCount))
             offset &+= byteCount &+ 2
             index &+= 1
-        } while index < first &+ count
-        return offset <= bytes.count ? (count, offset) : nil
+        }
+        return offset <= bytes.count ? offset : nil
     }
 
     @usableFromInline var takesUsual: Bool { limits.bulkByteCount >= 999 }

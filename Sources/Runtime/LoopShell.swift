@@ -293,14 +293,15 @@ final class LoopShell {
             swap(&effects, &spareEffects)
             core.takeEffects(into: &effects)
             let isQuiet = effects.isEmpty
-            for effect in effects { carryOut(effect, now: now) }
-            effects.removeAll(keepingCapacity: true)
+            // Taken out one by one, they are not copied.
+            effects.reverse()
+            while let effect = effects.popLast() { carryOut(effect, now: now) }
             swap(&effects, &spareEffects)
             let isHomeQuiet = home?.carryOutEffects(now: now) ?? true
             if isQuiet, isHomeQuiet, !needsEndOfTurn { break }
         }
         if round == Self.roundLimit { mailboxes[index].post(.wake) }
-        for link in links { link.flush() }
+        for position in links.indices where links[position].hasWork { links[position].flush() }
         if let took = meter.turnEnded() {
             core.noteTurn(nanoseconds: took.time, processorNanoseconds: took.processor)
         }
@@ -507,6 +508,6 @@ struct TurnMeter {
         start = nil
         processor = SystemClock.threadNanoseconds()
         guard last.processor > 0, let start = last.start else { return nil }
-        return (SystemClock.now().boot.nanoseconds(since: start), processor - last.processor)
+        return (SystemClock.sinceBoot().nanoseconds(since: start), processor - last.processor)
     }
 }

@@ -68,6 +68,9 @@ final class OutgoingLink {
         shell.linkIsFree(self)
     }
 
+    /// Whether ``flush()`` may have something to do.
+    var hasWork: Bool { queue.byteCount > 0 || mustTellWhenSent }
+
     func tick(now: Instant) {
         switch state {
         case .idle(let retryAt):

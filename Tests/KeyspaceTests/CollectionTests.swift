@@ -143,6 +143,53 @@ private struct Pair: ~Copyable {
     }
 
     @Test(
+        "a list that changes at its ends only does what an array does",
+        arguments: [20, 110, 900, 3000],
+        [0...3, 1...1, 64...64, 0...150])
+    func ends(size: Int, lengths: ClosedRange<Int>) throws {
+        var pair = Pair(.list, size: size)
+        var before: [Element]?
+        for round in 0..<60 {
+            // A queue in either direction, or a stack at either end.
+            let (addsInFront, takesInFront) = (
+                pair.random.chance(percent: 65), pair.random.chance(percent: 50)
+            )
+            for step in 0..<size / 2 {
+                if pair.random.chance(percent: pair.model.count < size ? 70 : 40) {
+                    let length = lengths.lowerBound + pair.random.below(lengths.count)
+                    let bytes = (0..<length).map { UInt8(truncatingIfNeeded: round + step + $0) }
+                    let position = addsInFront ? 0 : pair.model.count
+                    var place = pair.keyspace.locate(key.span, now: 0)
+                    pair.keyspace.insert(bytes.span, at: position, ofList: key.span, at: &place)
+                    pair.model.insert(Element(order: 0, bytes: bytes), at: position)
+                } else {
+                    pair.remove(
+                        takesInFront ? pair.model.indices.prefix(1) : pair.model.indices.suffix(1))
+                }
+            }
+            let isRight = contents(pair.keyspace) == pair.model
+            try #require(isRight)
+            // By its position, which the nodes of a tree must know.
+            if let last = pair.model.indices.dropFirst(pair.random.below(size)).first {
+                var found: [UInt8] = []
+                pair.keyspace.elements(at: pair.keyspace.locate(key.span, now: 0))
+                    .forEachOrdered(at: last..<last + 1) { found = [UInt8](copying: $1) }
+                let expected = pair.model[last].bytes
+                try #require(found == expected)
+            }
+            guard let former = before.take() else {
+                before = pair.model
+                pair.keyspace.beginSnapshot()
+                continue
+            }
+            while !pair.keyspace.continueSnapshot(byteBudget: 1 << 16) {}
+            let isKept =
+                contents(try restored(pair.keyspace.takeSnapshotOutput(), hashSecret: 1)) == former
+            try #require(isKept)
+        }
+    }
+
+    @Test(
         "a cut within a later one, both during a snapshot, is freed afterwards", arguments: types)
     func cuts(type: ValueType) throws {
         var pair = Pair(type, size: 40_000)

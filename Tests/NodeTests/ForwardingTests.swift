@@ -146,9 +146,12 @@ import Testing
         for number in numbers {
             let request = ForwardedRequest(
                 number: number, target: location, version: .two, occasion: .first, bytes: bytes)
-            session = incoming.receive(
-                request, of: key, attempt: attempt, from: origin, now: ComponentRig.now,
-                using: &services)
+            let own = incoming.session(
+                key, attempt: attempt, of: origin, now: ComponentRig.now, using: &services)
+            session =
+                incoming.receive(
+                    request, attempt: attempt, in: own, now: ComponentRig.now, using: &services)
+                ? own : nil
         }
         return session
     }

@@ -187,9 +187,10 @@ import Topology
     }
 
     private func part(_ range: Range<Int>, of request: [UInt8]) -> [UInt8] {
-        var payload: [UInt8] = []
-        EntryPayload.begin(in: &payload, level: ApplyLevel.first, seed: 1)
-        EntryPayload.append(part: range, of: request.span, to: &payload)
+        var bytes = ByteBuffer()
+        EntryPayload.begin(in: &bytes, level: ApplyLevel.first, seed: 1)
+        EntryPayload.append(part: range, of: request.span, to: &bytes)
+        let payload = EntryPayload.end(&bytes, commandCount: 1)
         var offset = EntryPayload.headerByteCount
         let command = try? EntryPayload.command(of: payload.span, at: &offset)
         return command.map { Array(payload[$0.request]) } ?? []

@@ -46,6 +46,42 @@ import Testing
         }
     }
 
+    @Test(
+        "with runs of equal writes are answered and counted as their requests are one by one",
+        arguments: 1...10 as ClosedRange<UInt64>, [ListenerKind.plain, .cluster])
+    func runs(seed: UInt64, listener: ListenerKind) throws {
+        var generator = SeededGenerator(seed: seed)
+        let (rig, other) = (try ClusterRig(), try ClusterRig())
+        rig.link()
+        other.link()
+        let (piped, single) = (rig.connect(0, listener), other.connect(0, listener))
+        // Names that begin alike or are long, wrong counts, and types that don't fit.
+        let forms = [
+            ["SET", "1"], ["set", "text"], ["SETNX", "2"], ["SET"], ["INCR"], ["INCR", "1"],
+            ["INCRBY", "2"],
+            ["INCRBYFLOAT", "1.5"], ["LPUSH", "e"], ["LPUSHX", "e"], ["RPOP"], ["GET"], ["DEL"],
+        ]
+        for _ in 0..<10 {
+            var requests: [[String]] = []
+            for _ in 0..<1 + generator.below(6) {
+                let form = forms[generator.below(forms.count)]
+                for _ in 0..<1 + generator.below(40) {
+                    requests.append(
+                        [form[0], "{tag\(generator.below(2))}\(generator.below(4))"]
+                            + form.dropFirst())
+                }
+            }
+            let one = requests.map { other.run([$0], on: single) }.joined()
+            #expect(rig.run(requests, on: piped) == one)
+        }
+        func counts(_ reply: String) -> [Substring] {
+            reply.split { $0 == "," || $0 == "\r\n" }.filter { $0.contains("calls=") }
+        }
+        let found = counts(rig.run([["INFO", "commandstats"]], on: piped))
+        #expect(found == counts(other.run([["INFO", "commandstats"]], on: single)))
+        #expect(!found.isEmpty)
+    }
+
     @Test("are held to what their connection may send, before and after it authenticates")
     func limits() throws {
         let rig = try LoopRig { $0.password = [UInt8]("secret".utf8) }

@@ -15,7 +15,18 @@ import Testing
                 let (word, count) = (generator.next(), generator.below(9))
                 buffer.append(count, of: word)
                 expected += (0..<count).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) }
-            case 3..<6:
+            case 3:
+                let (word, count, bytes) = (
+                    generator.next(), generator.below(9),
+                    [UInt8](1...UInt8(1 + generator.below(50)))
+                )
+                buffer.append(
+                    ShortBytes(word, count: count), bytes.span, ShortBytes(0x0A0D, count: 2))
+                expected +=
+                    (0..<count).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } + bytes + [
+                        0x0D, 0x0A,
+                    ]
+            case 4..<6:
                 let count = generator.below(40) == 0 ? 70_000 : generator.below(50)
                 let bytes = [UInt8](repeating: UInt8(generator.below(256)), count: count)
                 buffer.append(copying: bytes.span)
@@ -57,5 +68,12 @@ import Testing
         buffer.removeAll()
         let left = buffer.capacity
         #expect(kept >= 1000 && left == 0)
+        // It takes as much again at once, and doesn't keep that for little.
+        buffer.append(1)
+        let again = buffer.capacity
+        buffer.removeAll()
+        buffer.append(1)
+        let last = buffer.capacity
+        #expect(again >= 70_000 && last <= 1 << 17)
     }
 }

@@ -63,6 +63,15 @@ import Testing
         let found = (UInt64(1)...12).first { seed in !Simulation.run(seed: seed, bug: bug).isGood }
         #expect(found != nil)
     }
+
+    @Test("a bug of the short way makes another history than a run without that way")
+    func shortWay() {
+        let found = (UInt64(1)...12).first { seed in
+            Simulation.run(seed: seed, bug: .runWakesNobody).digest
+                != Simulation.run(seed: seed, bug: .runWakesNobody, isJudged: false).digest
+        }
+        #expect(found != nil)
+    }
 }
 
 @Suite struct SimulationBatchTests {

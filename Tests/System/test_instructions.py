@@ -21,13 +21,13 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 4000,
-    "GET": 2405,
-    "INCR": 4200,
-    "HSET": 4590,
-    "XADD": 7430,
-    "MULTI": 4820,
-    "forwarded SET": 5185,
+    "SET": 3100,
+    "GET": 2150,
+    "INCR": 3320,
+    "HSET": 3650,
+    "XADD": 6770,
+    "MULTI": 4750,
+    "forwarded SET": 5020,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02

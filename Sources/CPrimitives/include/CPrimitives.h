@@ -10,6 +10,19 @@ uint32_t martlet_crc32c(uint32_t crc, const void *bytes, size_t byteCount);
 /// The table version, so that a test can compare the two.
 uint32_t martlet_crc32c_portable(uint32_t crc, const void *bytes, size_t byteCount);
 
+/// CRC-16/XMODEM, polynomial 0x1021 (Redis Cluster specification, appendix A).
+uint16_t martlet_crc16(const void *bytes, size_t byteCount);
+
+typedef struct {
+  size_t start, end;
+} martlet_range;
+
+/// The part of a key that decides its slot (Redis Cluster specification, "Hash tags").
+martlet_range martlet_hash_tag(const void *key, size_t byteCount);
+
+/// The slot of a key: 14 bits of that part's CRC-16.
+uint16_t martlet_slot(const void *key, size_t byteCount);
+
 /// Where `wanted` first occurs in `bytes`, counted from their start; -1 when it doesn't. Takes time linear in both.
 ptrdiff_t martlet_find(const void *wanted, size_t wantedByteCount, const void *bytes, size_t byteCount);
 

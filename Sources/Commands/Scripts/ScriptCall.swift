@@ -12,9 +12,11 @@ package struct ScriptCall {
     /// The script, if the store keeps it only while it is used.
     package let evaluated: Script?
 
+    /// `store` is only read; borrowed from a class, it would be copied.
+    ///
     /// - Throws: The error to answer.
     package init(
-        _ form: ScriptCommand.Form, _ request: borrowing Request, in store: borrowing ScriptStore
+        _ form: ScriptCommand.Form, _ request: borrowing Request, in store: inout ScriptStore
     ) throws(CommandError) {
         if form == .function {
             guard let found = store.libraries.function(named: request[1]) else {

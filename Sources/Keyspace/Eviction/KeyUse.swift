@@ -60,15 +60,19 @@ package struct KeyUse: Equatable, Sendable {
 
     /// The logarithm of the uses, as they count in the second of `time`.
     private func uses(inSecondOf time: Int64, _ halfLife: HalfLife) -> Int {
-        (Int(word & 0xFF) &- Self.heatOfOne) << Self.stepShift
-            &- halfLife.fall(inMilliseconds: Int(idleSeconds(at: time)) &* 1000)
+        heldUses &- halfLife.fall(inMilliseconds: Int(idleSeconds(at: time)) &* 1000)
     }
+
+    /// The same in the second of the last use.
+    private var heldUses: Int { (Int(word & 0xFF) &- Self.heatOfOne) << Self.stepShift }
 
     /// With one more use. A step of heat is coarse, so `seed` decides how the sum is rounded.
     @inline(__always)
     func used(at time: Int64, seed: UInt64, _ halfLife: HalfLife) -> KeyUse {
         let one = Int(Float(1).bitPattern)
-        let former = max(uses(inSecondOf: time, halfLife), -(64 << 23))
+        // Within a second nothing is forgotten.
+        let isSameSecond = UInt32(truncatingIfNeeded: time / 1000) << 8 == word & ~0xFF
+        let former = isSameSecond ? heldUses : max(uses(inSecondOf: time, halfLife), -(64 << 23))
         let sum = Float(bitPattern: UInt32(truncatingIfNeeded: one &+ former)) + 1
         let luck = Int((~seed &* 0x9E37_79B9_7F4A_7C15) >> UInt64(64 - Self.stepShift))
         return KeyUse(
@@ -92,6 +96,7 @@ package struct KeyUse: Equatable, Sendable {
 
 extension Keyspace {
     /// Counts a use of the key at `place`, if there is one. A read may do that.
+    @inline(__always)
     package func noteUse(at place: borrowing Place, time: Int64, seed: UInt64) {
         guard let entry = place.entry else { return }
         // What has expired is about to become a new key.
@@ -105,6 +110,7 @@ extension Keyspace {
 
     package func setUse(_ use: KeyUse, at place: borrowing Place) { presentEntry(place).use = use }
 
+    @inline(__always)
     func use(of entry: Entry) -> KeyUse {
         entry.use == .unknown ? KeyUse(at: snapshotTime) : entry.use
     }

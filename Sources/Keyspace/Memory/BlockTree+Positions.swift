@@ -75,11 +75,34 @@ extension BlockTree {
         precondition(position >= 0 && position <= count, "insertion at \(position) of \(count)")
         let key = BlockTreeKey(order, 0)
         guard first != nil else { return _ = set(key, to: payload) }
-        while true {
-            let (path, index) = path(to: position, for: key)
-            if insert(key, payload, at: index, path) { break }
+        if position > 0 || !prepend(key, payload) {
+            while true {
+                let (path, index) = path(to: position, for: key)
+                if insert(key, payload, at: index, path) { break }
+            }
         }
         totals += BlockTreeTotals(count: 1, payloadByteCount: payload.count)
+    }
+
+    /// Adds the first element of a list in the room of removed ones, so that no other is moved and no node changes. A block
+    /// with much free room gets such room first.
+    ///
+    /// - Returns: Whether it did.
+    private mutating func prepend(_ key: BlockTreeKey, _ payload: Span<UInt8>) -> Bool {
+        guard key.high == 0, let first, !first.isLarge, payload.count <= largestSharedByteCount,
+            first.packing.canStore(key)
+        else { return false }
+        willChange(first)
+        if !first.mayPrepend(payload.count) {
+            // Before the block counts other elements than the nodes do.
+            let path = path(to: 0).path
+            guard let room = first.makeRoomInFront(forElementsOf: payload.count) else {
+                return false
+            }
+            path.add(room)
+        }
+        first.prepend(payload)
+        return true
     }
 
     /// The way to a position. Between two leaves it leads to the one that takes `key`.

@@ -314,6 +314,42 @@ import Glibc
         set(rest | word, at: slot + 2)
     }
 
+    // MARK: In front
+
+    /// Whether ``prepend(_:)`` can be done: keys take no room, and the removed elements have enough.
+    func mayPrepend(_ byteCount: Int) -> Bool {
+        guard width == 0, removedCount > 0 else { return false }
+        return removedCount > 1 ? start(removedCount) >= byteCount : start(1) == byteCount
+    }
+
+    /// Gives the place of the last removed element to a new one. The block's ``totals`` stay the same.
+    func prepend(_ payload: Span<UInt8>) {
+        let start = start(removedCount) - payload.count
+        write(payload, at: start)
+        removedCount -= 1
+        var index = removedCount
+        repeat {
+            set(UInt16(start), at: slot(index))
+            index -= 1
+        } while index >= 0 && self.start(index) > start
+    }
+
+    /// Turns the free room into removed elements of a size, if keys take no room and that is worth moving all others.
+    ///
+    /// - Returns: What is added to ``totals``.
+    func makeRoomInFront(forElementsOf size: Int) -> BlockTreeTotals? {
+        let added = (capacity - byteCount) / (size + 2)
+        guard width == 0, removedCount == 0, added >= 4 else { return nil }
+        let (count, end) = (count, payloadByteCount)
+        let (payloads, lowest) = unsafe (base + Self.headerByteCount, base + slot(count - 1))
+        unsafe memmove(payloads + added * size, payloads, end)
+        unsafe memmove(lowest - 2 * added, lowest, 2 * count)
+        shiftStarts(of: added..<count + added, by: added * size)
+        for index in 0..<added { set(UInt16(index * size), at: slot(index)) }
+        (self.count, removedCount, payloadByteCount) = (count + added, added, end + added * size)
+        return BlockTreeTotals(count: added, payloadByteCount: added * size)
+    }
+
     // MARK: Changes
 
     /// Adds an element; there must be room for it, and its key must be one that can be stored.

@@ -184,7 +184,9 @@ import Glibc
     }
     /// How many bytes a key's value may have without another block.
     var valueCapacity: Int { fieldCapacity - Self.footerByteCount }
-    /// The same for the value of a field.
+    /// Whether a value of so many bytes would be better off in a smaller block.
+    func hasMuchSpareRoom(beside byteCount: Int) -> Bool { byteCount &* 2 &+ 64 < valueCapacity }
+    /// How many bytes the value of a field may have without another block.
     var fieldCapacity: Int { blockByteCount - Self.headerByteCount - keyByteCount }
     /// Of a key's entry: which entry of the log has changed the key last, see ``Keyspace/version``.
     var version: UInt32 {
@@ -236,6 +238,7 @@ import Glibc
     }
 
     /// Writes `bytes` at `offset` of the value, which must have room for them.
+    @inline(__always)
     func write(_ bytes: Span<UInt8>, at offset: Int) {
         precondition(
             offset + bytes.count <= fieldCapacity,
@@ -258,12 +261,26 @@ import Glibc
 
     // MARK: Hot path
 
+    @inline(__always)
     func hasKey(_ other: Span<UInt8>) -> Bool {
         guard other.count == keyByteCount else { return false }
         return unsafe other.withUnsafeBytes { bytes in
             guard let start = bytes.baseAddress else { return true }
+            if 8...16 ~= bytes.count { return unsafe hasEnds(of: bytes, UInt64.self) }
+            if 4..<8 ~= bytes.count { return unsafe hasEnds(of: bytes, UInt32.self) }
             return unsafe memcmp(keyStart, start, bytes.count) == 0
         }
+    }
+
+    /// Whether the key, which is as long as `other` and no shorter than a `Word`, has the same first and last one.
+    @inline(__always)
+    private func hasEnds<Word: FixedWidthInteger & BitwiseCopyable>(
+        of other: UnsafeRawBufferPointer, _: Word.Type
+    ) -> Bool {
+        let last = other.count &- MemoryLayout<Word>.size
+        return unsafe keyStart.loadUnaligned(as: Word.self) == other.loadUnaligned(as: Word.self)
+            && keyStart.loadUnaligned(fromByteOffset: last, as: Word.self)
+                == other.loadUnaligned(fromByteOffset: last, as: Word.self)
     }
 
     func hash(secret: UInt64) -> UInt64 {

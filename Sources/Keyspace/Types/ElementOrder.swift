@@ -39,9 +39,11 @@ struct ShortOrder {
     private var storage = InlineArray<9, UInt8>(repeating: 0)
 
     init(_ order: UInt64) {
-        storage[0] = UInt8(8 - order.trailingZeroBitCount / 8)
+        storage[0] = UInt8(Self.byteCount(of: order) - 1)
         for index in 1...8 { storage[index] = UInt8(truncatingIfNeeded: order >> (64 - 8 * index)) }
     }
+
+    static func byteCount(of order: UInt64) -> Int { 9 - order.trailingZeroBitCount / 8 }
 
     var bytes: Span<UInt8> {
         @_lifetime(borrow self)

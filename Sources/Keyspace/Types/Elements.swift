@@ -85,13 +85,44 @@ package struct Elements: ~Escapable {
         guard let entry else { return (0, false) }
         guard entry.isCompact else { return entry.collection.elements.search(order, member) }
         let (block, isSet) = (ElementBlock(entry), type == .set)
-        block.prefetch()
+        var positions = positions
+        if isSet, order >= ElementOrder.firstHashed {
+            if let found = Self.narrow(&positions, of: block, to: order, member) {
+                return (found, true)
+            }
+        } else {
+            block.prefetch()
+        }
         return positions.search { position in
             let bytes = block[position]
             let other = isSet ? ElementOrder.of(member: bytes) : ShortOrder.read(bytes)
             guard other == order else { return other < order ? -1 : 1 }
             return isSet ? bytes.order(to: member) : ShortOrder.skip(bytes).order(to: member)
         }
+    }
+
+    /// Hashes are spread evenly, so a member's tells about where it is. That needs half as many looks as a search by halves, which
+    /// gets what is left after a few.
+    ///
+    /// - Returns: The member's position, if a look has met it.
+    private static func narrow(
+        _ positions: inout Range<Int>, of block: ElementBlock, to order: UInt64,
+        _ member: Span<UInt8>
+    ) -> Int? {
+        var (least, most) = (ElementOrder.firstHashed, ElementOrder.firstHashed + 1 << 32)
+        for _ in 0..<5 where !positions.isEmpty && order < most {
+            let position =
+                positions.lowerBound
+                + Int((order - least) * UInt64(positions.count) / (most - least))
+            let other = ElementOrder.of(member: block[position])
+            if other == order { return block[position].isSame(as: member) ? position : nil }
+            if other < order {
+                (positions, least) = (position + 1..<positions.upperBound, max(least, other))
+            } else {
+                (positions, most) = (positions.lowerBound..<position, other)
+            }
+        }
+        return nil
     }
 
     /// The score of a member; `nil` when there is no such member.

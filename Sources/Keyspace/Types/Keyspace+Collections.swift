@@ -70,7 +70,12 @@ extension Keyspace {
         guard positions.count < elements(at: place).count else { return _ = remove(&place) }
         let entry = presentEntry(place)
         cut(positions, from: entry)
-        refresh(&place, entry: entry.isCompact ? withoutMuchSpareRoom(entry, at: place) : entry)
+        guard entry.isCompact, entry.hasMuchSpareRoom(beside: ElementBlock(entry).usedByteCount)
+        else {
+            return refresh(&place, entry: entry)
+        }
+        ElementBlock(entry).closeGap()
+        refresh(&place, entry: withoutMuchSpareRoom(entry, at: place))
     }
 
     private mutating func cut(_ positions: Range<Int>, from entry: Entry) {
@@ -94,9 +99,8 @@ extension Keyspace {
         _ order: UInt64, _ element: Span<UInt8>, at position: Int, _ type: ValueType,
         of key: Span<UInt8>, at place: inout Place
     ) {
-        let short = ShortOrder(order)
-        let head = short.bytes.extracting(first: type == .sortedSet ? .max : 0)
-        let added = head.count + element.count + ElementBlock.numberByteCount
+        let head = type == .sortedSet ? ShortOrder.byteCount(of: order) : 0
+        let added = head + element.count + ElementBlock.numberByteCount
         if !place.isPresent {
             remove(&place)
             let room = min(added, CompactLimits.largestItemByteCount)
@@ -105,7 +109,7 @@ extension Keyspace {
         var entry = presentEntry(place)
         precondition(entry.type == type, "a \(entry.type) taken for a \(type)")
         willChange(entry)
-        let needed = entry.valueByteCount + added
+        let needed = entry.isCompact ? ElementBlock(entry).usedByteCount + added : 0
         if entry.isCompact, !compactLimits.admit(order, element, to: entry, byteCount: needed) {
             let spread = CollectionValue.spreadCopy(
                 of: entry, named: entry.key, secret: hashSecret, era: era)
@@ -114,10 +118,14 @@ extension Keyspace {
             entry = spread
         }
         if entry.isCompact {
-            if needed > entry.valueCapacity {
+            // A long list is often a queue, whose elements are moved whenever its spare room is used up.
+            let leastSpare = type == .list && needed > 2048 ? needed / 16 : 0
+            if needed + leastSpare > entry.valueCapacity {
+                ElementBlock(entry).closeGap()
                 entry = move(entry, intoRoomFor: needed + needed / 8, at: place)
             }
-            ElementBlock(entry).insert(head, element, at: position)
+            ElementBlock(entry).insert(
+                element, order: type == .sortedSet ? order : nil, at: position)
         } else {
             change(entry) { $0.insert(order, element, at: position) }
         }

@@ -50,7 +50,7 @@ extension Keyspace {
     mutating func withoutMuchSpareRoom(
         _ entry: Entry, at place: borrowing Place
     ) -> Entry {
-        guard entry.valueByteCount * 2 + 64 < entry.valueCapacity else { return entry }
+        guard entry.hasMuchSpareRoom(beside: entry.valueByteCount) else { return entry }
         return move(entry, intoRoomFor: entry.valueByteCount, at: place)
     }
 

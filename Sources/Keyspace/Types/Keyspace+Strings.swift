@@ -67,7 +67,7 @@ extension Keyspace {
         var current = entry
         // A block that is much too large for the new value is given back.
         if entry.type == type, !entry.isHeld, value.count <= entry.valueCapacity,
-            value.count * 2 + 64 >= entry.valueCapacity
+            !entry.hasMuchSpareRoom(beside: value.count)
         {
             entry.valueByteCount = value.count
             entry.write(value, at: 0)

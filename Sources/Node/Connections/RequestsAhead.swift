@@ -35,11 +35,31 @@ struct RequestsAhead<Note>: ~Copyable {
         guard let found = parser.parse(usual: bytes, into: &arguments, from: first) else {
             return ParsedRequest()
         }
-        argumentCount &+= found.argumentCount
+        return keep(found.argumentCount, byteCount: found.byteCount)
+    }
+
+    /// The same for one that is known to have `count` arguments, and where the first is.
+    @inline(__always)
+    mutating func parse(_ bytes: Span<UInt8>, count: Int, name: Argument, by parser: RequestParser)
+        -> ParsedRequest
+    {
+        let first = argumentCount
+        guard
+            let byteCount = parser.parse(
+                usual: bytes, count: count, name: name, into: &arguments, from: first)
+        else {
+            return ParsedRequest()
+        }
+        return keep(count, byteCount: byteCount)
+    }
+
+    @inline(__always)
+    private mutating func keep(_ count: Int, byteCount: Int) -> ParsedRequest {
+        defer { argumentCount &+= count }
         return ParsedRequest(
-            argumentCount: UInt16(truncatingIfNeeded: found.argumentCount),
-            firstArgument: UInt16(truncatingIfNeeded: first),
-            byteCount: UInt32(truncatingIfNeeded: found.byteCount))
+            argumentCount: UInt16(truncatingIfNeeded: count),
+            firstArgument: UInt16(truncatingIfNeeded: argumentCount),
+            byteCount: UInt32(truncatingIfNeeded: byteCount))
     }
 
     /// The request at the start of `bytes`, which was kept.
@@ -56,6 +76,15 @@ struct RequestsAhead<Note>: ~Copyable {
         items[count] = (parsed, note)
         count &+= 1
     }
+
+    /// What ``next()`` will tell of after so many others.
+    @inline(__always)
+    func peek(after others: Int = 0) -> (parsed: ParsedRequest, note: Note)? {
+        used &+ others < count ? items[used &+ others] : nil
+    }
+
+    @inline(__always)
+    mutating func skip(_ number: Int) { used &+= number }
 
     @inline(__always)
     mutating func next() -> (parsed: ParsedRequest, note: Note)? {
@@ -83,4 +112,6 @@ struct RequestHints: Sendable {
     var row: Int16 = -1
     /// Of its first argument.
     var slot: SlotID?
+    /// Whether it is a simple write, with the right count of arguments, of which nothing can be said before it is applied.
+    var isOnlyLogged = false
 }

@@ -38,7 +38,7 @@ extension CommandExecutor {
         case .functions:
             try StoreRequests.functions(request, &machine.scripts, lua, now: context.now, &reply)
         case .run(let form):
-            let call = try ScriptCall(form, request, in: machine.scripts)
+            let call = try ScriptCall(form, request, in: &machine.scripts)
             let program = try lua.compile(call.source)
             if !isRead, let script = call.evaluated {
                 machine.scripts.noteUse(of: script, at: context.index)
@@ -55,7 +55,7 @@ extension CommandExecutor {
         guard case .run(let form) = command, ScriptCall.mayOnlyRead(form, request) else {
             return false
         }
-        guard let call = try? ScriptCall(form, request, in: machine.scripts) else { return true }
+        guard let call = try? ScriptCall(form, request, in: &machine.scripts) else { return true }
         return call.flags.contains(.noWrites) && (form != .text || call.evaluated == nil)
     }
 

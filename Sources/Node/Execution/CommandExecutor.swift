@@ -71,6 +71,7 @@ struct CommandExecutor: ~Copyable {
 
     /// The context of a read of applied state, which all entries up to `index` have made. It decides by two times:
     /// the stamp of the last applied entry, and the leader's clock.
+    @inline(__always)
     mutating func readContext(
         at location: KeyLocation, index: LogIndex, appliedStamp: Int64, present: Int64
     ) -> ExecutionContext {
@@ -152,6 +153,23 @@ struct CommandExecutor: ~Copyable {
             reply.replace(by: error)
         }
         if table.rows[row].coordinates { machine.lastToken = context.shard.lastToken }
+    }
+
+    /// The same for a ``DispatchTable/Row/isPlainWrite`` that nobody hears of, in a shard without sharded streams.
+    @inline(__always)
+    func write(
+        plain body: WriteBody, handsOut: Bool, _ request: borrowing Request,
+        on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) {
+        let byteLimit = reply.byteLimit
+        if handsOut { reply.byteLimit = reply.buffer.count + handedOutByteLimit }
+        do throws(CommandError) {
+            try machine.write(body, request, isHeard: false, &context, &reply)
+        } catch {
+            reply.replace(by: error)
+        }
+        reply.byteLimit = byteLimit
     }
 
     /// The longest reply of a command that hands out what it takes away. No such reply is longer, unless the request

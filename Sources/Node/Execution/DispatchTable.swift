@@ -74,6 +74,9 @@ struct DispatchTable: Sendable {
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         var onlyLoggedCount: Int16 = 0
 
+        /// Whether it is a brief write that needs nothing of its shard but the keyspace.
+        var isPlainWrite: Bool { isSimple && kind.isWrite && isBrief && !coordinates }
+
         func acceptsCount(_ count: Int) -> Bool {
             arity >= 0 ? count == Int(arity) : count >= -Int(arity)
         }

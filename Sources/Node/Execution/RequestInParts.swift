@@ -16,9 +16,13 @@ struct RequestInParts: Sendable {
 
     /// Appends a part of a request as ``take(_:)`` wants it.
     static func append(_ part: Range<Int>, of request: Span<UInt8>, to bytes: inout [UInt8]) {
-        bytes.append(littleEndian: UInt32(request.count))
-        bytes.append(littleEndian: UInt32(part.lowerBound))
+        bytes.append(littleEndian: header(of: part, in: request))
         bytes.append(copying: request.extracting(part))
+    }
+
+    /// What comes before the bytes of a part.
+    static func header(of part: Range<Int>, in request: Span<UInt8>) -> UInt64 {
+        UInt64(UInt32(request.count)) | UInt64(UInt32(part.lowerBound)) << 32
     }
 
     /// Takes the next part. The first part of another request replaces what is here, and one of no request removes it.

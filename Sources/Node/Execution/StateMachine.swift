@@ -285,6 +285,7 @@ final class StateMachine {
 
     // The steps in which ``Replicas`` prefetches a key; see `Keyspace+Prefetch`.
 
+    @inline(__always)
     func prefetchTable(of key: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
         guard let number = location.database.number else {
             return keyspace.prefetchTable(of: key, slot: location.slot)

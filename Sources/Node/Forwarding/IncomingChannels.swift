@@ -24,7 +24,8 @@ struct ForwardedRequest: Sendable {
     var occasion: ForwardOccasion
     /// See ``Session/touchesKeys``.
     var touchesKeys = true
-    var bytes: [UInt8]
+    /// Only while it is kept.
+    var bytes: [UInt8] = []
 }
 
 /// What standalone clients of other loops and nodes ask of the shards that this loop leads.
@@ -48,6 +49,21 @@ struct IncomingChannels: ~Copyable {
         var isAbandoned = false
         /// The parts of the next one that have come, if it is long.
         var nextParts = RequestInParts()
+
+        mutating func takeAtOnce(_ number: ForwardNumber, now: Instant) -> Bool {
+            guard number.attempt == address.attempt, number.number == next, refusedFrom == nil,
+                requests.isEmpty, !isAbandoned
+            else { return false }
+            (next, lastUsedAt) = (next + 1, now)
+            return true
+        }
+
+        /// See ``IncomingChannels/mayDo(_:in:term:)``.
+        mutating func mayDo(in group: GroupID, term present: Term) -> Bool {
+            guard address.key.group == group else { return false }
+            term = term ?? present
+            return term == present
+        }
 
         mutating func takeRequests() -> [ForwardedRequest] {
             var taken: [ForwardedRequest] = []
@@ -86,18 +102,24 @@ struct IncomingChannels: ~Copyable {
         channels[session]?.nextParts.take(part)
     }
 
+    /// Takes note of a request that needn't be kept, since it is the next one of a channel that has nothing else to do.
+    ///
+    /// - Returns: `false`, and nothing is noted, for any other.
+    mutating func takeAtOnce(_ number: ForwardNumber, in session: SessionIndex, now: Moment) -> Bool
+    {
+        channels[session]?.takeAtOnce(number, now: now.boot) ?? false
+    }
+
     /// Takes a request into its channel's queue, or refuses it. One without bytes has come in parts.
     ///
-    /// - Returns: The channel's session.
+    /// - Returns: `false` for one of an attempt that is over.
     mutating func receive(
-        _ request: ForwardedRequest, of key: ChannelKey, attempt: UInt32,
-        from origin: ForwardOrigin.Key, now: Moment, using services: inout LoopServices
-    ) -> SessionIndex? {
-        let session = session(key, attempt: attempt, of: origin, now: now, using: &services)
-        services.connections[session].carry(subrequests: request.occasion == .subrequest)
-        guard var channel = channels[session], attempt >= channel.address.attempt else {
-            return nil
-        }
+        _ request: ForwardedRequest, attempt: UInt32, in session: SessionIndex, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        guard let present = channels[session]?.address.attempt, attempt >= present,
+            var channel = channels[session].take()
+        else { return false }
         channel.lastUsedAt = now.boot
         if attempt > channel.address.attempt {
             // Requests of the attempt before that were not begun are dropped, and one that waits to be served: they
@@ -126,11 +148,11 @@ struct IncomingChannels: ~Copyable {
                     using: &services)
             }
         }
-        return session
+        return true
     }
 
     /// The session of a channel, made when it has none.
-    private mutating func session(
+    mutating func session(
         _ key: ChannelKey, attempt: UInt32, of origin: ForwardOrigin.Key, now: Moment,
         using services: inout LoopServices
     ) -> SessionIndex {
@@ -166,20 +188,15 @@ struct IncomingChannels: ~Copyable {
 
     /// The number of a request that is to be done now; `nil` when it has been refused meanwhile.
     func number(of request: ForwardedRequest, _ session: SessionIndex) -> ForwardNumber? {
-        guard let channel = channels[session], request.number < channel.refusedFrom ?? .max else {
-            return nil
-        }
-        return ForwardNumber(attempt: channel.address.attempt, number: request.number)
+        guard let attempt = channels[session]?.address.attempt,
+            request.number < channels[session]?.refusedFrom ?? .max
+        else { return nil }
+        return ForwardNumber(attempt: attempt, number: request.number)
     }
 
     /// Whether a request of the channel may be done by the leader of `group` in `term`.
     mutating func mayDo(_ session: SessionIndex, in group: GroupID, term: Term) -> Bool {
-        guard let channel = channels[session], channel.address.key.group == group else {
-            return false
-        }
-        if let known = channel.term { return known == term }
-        channels[session]?.term = term
-        return true
+        channels[session]?.mayDo(in: group, term: term) ?? false
     }
 
     /// Refuses all of the channel's present attempt from `number` on.

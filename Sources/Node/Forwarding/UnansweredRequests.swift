@@ -154,7 +154,12 @@ struct UnansweredRequests: Sendable {
     }
 
     /// Forgets the requests before the reply `head`.
+    @inline(__always)
     mutating func forget(before head: UInt64) {
+        if first < all.count, all[first].sequence < head { forgetAnswered(before: head) }
+    }
+
+    private mutating func forgetAnswered(before head: UInt64) {
         while first < all.count, all[first].sequence < head { first += 1 }
         if !long.isEmpty { long.removeAll { sequence, _ in sequence < head } }
         if first == all.count {

@@ -1,5 +1,6 @@
 package import Primitives
 import Consensus
+import RESP
 import Topology
 
 /// What comes from other nodes, and from the other cores of this node.
@@ -42,7 +43,9 @@ extension LoopCore {
         _ frame: PeerFrame, from node: NodeID, isRelayed: Bool, now: Moment
     ) throws(DecodingFailure) {
         var elsewhere = SortedMap<Int, [UInt8]>()
+        services.executor.calls.pause()
         defer {
+            services.executor.calls.pause()
             for (loop, body) in elsewhere {
                 services.outbox.post(
                     .frame(from: node, PeerFrame(type: .forward, body: body)), to: loop)
@@ -67,13 +70,10 @@ extension LoopCore {
                 }
                 let request = ForwardedRequest(
                     number: number.number, target: target, version: version,
-                    occasion: occasion, touchesKeys: touchesKeys, bytes: [UInt8](copying: bytes))
-                let session = incoming.receive(
-                    request, of: key, attempt: number.attempt, from: origin, now: now,
-                    using: &services)
-                if let session, services.connections[session].waitReason == nil {
-                    useForwarded(of: session, now: now)
-                }
+                    occasion: occasion, touchesKeys: touchesKeys)
+                let session = incoming.session(
+                    key, attempt: number.attempt, of: origin, now: now, using: &services)
+                receive(request, bytes, attempt: number.attempt, in: session, now: now)
             case .part(let key, let range):
                 let part = frame.body.span.extracting(range)
                 let loop = services.cluster.loop(of: key.group)
@@ -115,6 +115,99 @@ extension LoopCore {
             case .reply, .refusal, .waits, .sharded, .news: services.statistics.badFrames += 1
             }
         }
+    }
+
+    /// Executes a request that has come over a channel, or keeps it behind those that wait.
+    private mutating func receive(
+        _ request: ForwardedRequest, _ bytes: Span<UInt8>, attempt: UInt32,
+        in session: SessionIndex, now: Moment
+    ) {
+        services.connections[session].carry(subrequests: request.occasion == .subrequest)
+        var request = request
+        if !bytes.isEmpty, bytes.count <= services.settings.partByteCount,
+            services.connections[session].waitReason == nil,
+            incoming.takeAtOnce(
+                ForwardNumber(attempt: attempt, number: request.number), in: session, now: now)
+        {
+            guard case .waits = use(request, bytes, of: session, now: now) else { return }
+            request.bytes = [UInt8](copying: bytes)
+            return incoming.putBack([request], to: session, using: &services)
+        }
+        request.bytes = [UInt8](copying: bytes)
+        if incoming.receive(request, attempt: attempt, in: session, now: now, using: &services),
+            services.connections[session].waitReason == nil
+        {
+            useForwarded(of: session, now: now)
+        }
+    }
+
+    /// Executes what a channel has asked for, up to a request that has to wait or is refused.
+    mutating func useForwarded(of index: SessionIndex, now: Moment) {
+        let requests = incoming.takeRequests(of: index)
+        guard !requests.isEmpty else { return }
+        services.executor.calls.pause()
+        for (position, request) in requests.enumerated() {
+            if request.bytes.count > services.settings.partByteCount {
+                services.longInput = request.bytes
+            }
+            let outcome = use(request, request.bytes.span, of: index, now: now)
+            services.longInput = []
+            switch outcome {
+            case .used: continue
+            case .refused: return
+            case .waits:
+                return incoming.putBack(Array(requests[position...]), to: index, using: &services)
+            }
+        }
+        incoming.putBack([], to: index, using: &services)
+    }
+
+    private enum ForwardOutcome {
+        case used
+        /// With all that follow it.
+        case refused
+        /// Its session is suspended.
+        case waits
+    }
+
+    private mutating func use(
+        _ request: ForwardedRequest, _ bytes: Span<UInt8>, of index: SessionIndex, now: Moment
+    ) -> ForwardOutcome {
+        if services.isTurnSpent || isSendingReply(to: index) {
+            services.connections.suspend(
+                index, until: services.isTurnSpent ? .turn : .longReply, now: now)
+            return .waits
+        }
+        guard let number = incoming.number(of: request, index) else { return .refused }
+        guard let shard = replicas.shard(of: request.target.slot),
+            case let view = replicas.view(of: shard, now: now),
+            request.occasion == .replica
+                || view.isLeader
+                    && incoming.mayDo(index, in: replicas.shards[shard].group, term: view.term)
+        else {
+            incoming.refuse(index, from: number, using: &services)
+            return .refused
+        }
+        services.connections[index].version = request.version
+        services.connections[index].touchesKeys = request.touchesKeys
+        services.connections[index].database = request.target.database
+        services.connections[index].shardSlot = request.target.slot
+        var frame = RequestFrame()
+        guard let row = services.executor.parseKept(bytes, into: &frame),
+            services.executor.table.rows[row].isDoneByShard
+        else {
+            services.statistics.badFrames += 1
+            incoming.refuse(index, from: number, using: &services)
+            return .refused
+        }
+        var requester = Requester(index, sequence: number.sequence)
+        if case .again(let wait) = request.occasion { requester.formerWait = wait }
+        guard
+            case .wait(let reason) = execute(
+                Request(bytes: bytes, frame: frame), for: requester, now: now)
+        else { return .used }
+        services.connections.suspend(index, until: reason, now: now)
+        return .waits
     }
 
     /// A leader has answered requests of a loop's standalone clients.

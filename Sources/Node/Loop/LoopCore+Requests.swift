@@ -160,7 +160,7 @@ extension LoopCore {
         services.connections.areKeysPrefetched = arrival != nil
         var used = 0
         var parser = services.connections.parser(for: index)
-        var mayHaveKeys = true
+        var (mayHaveKeys, mayHaveRun) = (true, false)
         defer {
             services.connections.areKeysPrefetched = false
             services.executor.calls.pause()
@@ -181,16 +181,21 @@ extension LoopCore {
             if ahead.isUsedUp, mayHaveKeys, rest.count > 128,
                 services.connections[index].partial.isEmpty
             {
-                replicas.prefetchKeys(
+                mayHaveRun = replicas.prefetchKeys(
                     of: rest, by: parser, database: services.connections[index].database,
                     into: &ahead, using: services)
                 mayHaveKeys = ahead.isFull
                 services.connections.areKeysPrefetched = !ahead.isUsedUp
             }
-            let (parsed, hints) = ahead.next() ?? (.none, RequestHints())
             let disposition: Disposition
             let usedByteCount: Int
-            if parsed.isKept {
+            let runByteCount =
+                mayHaveRun
+                ? takeRun(&ahead, in: rest, of: index, mayHaveRun: &mayHaveRun, now: now) : 0
+            let (parsed, hints) = (runByteCount > 0 ? nil : ahead.next()) ?? (.none, RequestHints())
+            if runByteCount > 0 {
+                (disposition, usedByteCount) = (.accepted, runByteCount)
+            } else if parsed.isKept {
                 usedByteCount = Int(parsed.byteCount)
                 services.connections[index].goToSubrequest()
                 disposition = executeInPlace(
@@ -292,7 +297,7 @@ extension LoopCore {
     ///   - now: The time.
     /// - Returns: Whether the request is used up.
     @inline(never)
-    private mutating func execute(
+    mutating func execute(
         _ request: borrowing Request, for requester: Requester, slot hint: SlotID? = nil,
         isFollowed: Bool = false, now: Moment
     ) -> Disposition {
@@ -340,8 +345,10 @@ extension LoopCore {
         return disposition
     }
 
-    /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a simple command of a client to which nothing
-    /// special applies, on a shard that this loop leads. No flag says so that might be out of date.
+    // MARK: The short way
+
+    /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a simple command to which nothing special
+    /// applies, on a shard that this loop leads. No flag says so that might be out of date.
     ///
     /// - Returns: `nil`, and nothing is done, for any other request.
     @inline(__always)
@@ -350,32 +357,25 @@ extension LoopCore {
         now: Moment
     ) -> Disposition? {
         let index = requester.session
-        guard requester.sequence == nil, services.connections[index].isOrdinary,
-            !services.connections.needsScreening, services.cluster.standing == .serves,
-            services.settings.takesShortWay,
-            row >= 0,
-            services.executor.table.rows[row].isSimple,
+        guard
+            requester.sequence == nil
+                ? services.connections[index].isOrdinary
+                : services.connections[index].isRemote && requester.formerWait == nil,
+            isShortWayOpen, row >= 0, services.executor.table.rows[row].isSimple,
             services.executor.table.rows[row].acceptsCount(request.count),
-            services.executor.table.rows[row].level <= services.cluster.directory.level,
-            !PartitionKey.isOne(request[1])
+            services.executor.table.rows[row].level <= services.cluster.directory.level
         else { return nil }
         let database = services.connections[index].database
         let slot = if let slot = database.slot ?? hint { slot } else { SlotID(key: request[1]) }
-        guard let shard = replicas.shard(of: slot) else { return nil }
-        let isStandalone = services.connections[index].isStandaloneClient
-        guard !isStandalone || isForwardedAsItIs(request.bytes.count, in: database),
-            replicas.servesAnyKey(shard, now: now)
-        else { return nil }
-        let group = replicas.shards[shard].group
-        guard
-            !isStandalone
-                || forwarding.beginRequest(
-                    of: requester, to: group, at: .here(replicas.shards[shard].view.term),
-                    using: services)
-        else { return nil }
-        services.statistics.commands += 1
-        services.connections[index].noteCommand(row)
         let location = KeyLocation(slot: slot, database: database)
+        let isStandalone = services.connections[index].isStandaloneClient
+        guard
+            let shard = shardOfShortWay(
+                request, at: location, isStandalone: isStandalone, now: now),
+            !isStandalone || beginRequestHere(of: index, on: shard)
+        else { return nil }
+        if requester.sequence == nil { services.statistics.commands += 1 }
+        services.connections[index].noteCommand(row)
         let isWrite = services.executor.table.rows[row].kind.isWrite
         let sequence = services.connections[index].replies.next
         let done: Disposition? =
@@ -392,77 +392,117 @@ extension LoopCore {
                     request, row, at: location, on: shard, for: requester, now: now,
                     using: &services)
             }
-        guard let done else { return waitForLeader(group, for: requester, now: now) }
+        guard let done else {
+            return waitForLeader(replicas.shards[shard].group, for: requester, now: now)
+        }
         if isStandalone, case .accepted = done {
             let ticket = ReplyTicket(
                 session: services.connections.reference(to: index), sequence: sequence,
                 version: services.connections[index].version)
             forwarding.noteRequestHere(
-                request, ticket, isWrite: isWrite, at: location, of: group, using: services)
+                request, ticket, isWrite: isWrite, at: location, of: replicas.shards[shard].group,
+                using: services)
         }
         return done
     }
 
-    /// Whether a standalone client's request is certainly neither too long nor for a sharded stream.
+    /// Takes a run of writes, if one comes next. After one that can't be taken, `mayHaveRun` is false.
+    ///
+    /// - Returns: How many of `bytes` it has used.
     @inline(__always)
-    private func isForwardedAsItIs(_ byteCount: Int, in database: DatabaseID) -> Bool {
-        byteCount <= services.settings.limits.writeByteCount
-            && byteCount < replicas.memory.obtainable
-            && (!database.isSharded || services.cluster.shardedStreams.isEmpty)
+    private mutating func takeRun(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
+        mayHaveRun: inout Bool, now: Moment
+    ) -> Int {
+        guard ahead.peek()?.note.isOnlyLogged == true, services.connections[index].isOrdinary else {
+            return 0
+        }
+        let used = takeWrites(&ahead, in: bytes, of: index, now: now)
+        mayHaveRun = used > 0
+        return used
     }
 
-    // MARK: Other loops and nodes
-
-    /// Executes what a channel has asked for, up to a request that has to wait or is refused.
-    mutating func useForwarded(of index: SessionIndex, now: Moment) {
-        var requests = incoming.takeRequests(of: index)
-        guard !requests.isEmpty else { return }
-        services.executor.calls.pause()
-        var frame = RequestFrame()
-        for position in requests.indices {
-            let request = requests[position]
-            if services.isTurnSpent {
-                services.connections.suspend(index, until: .turn, now: now)
-                return incoming.putBack(Array(requests[position...]), to: index, using: &services)
+    /// The short way for a run of an ordinary client's writes that only the log can answer: what concerns the client is asked once.
+    ///
+    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
+    @inline(never)
+    private mutating func takeWrites(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
+        now: Moment
+    ) -> Int {
+        guard isShortWayOpen, services.cluster.directory.level >= ApplyLevel.newest,
+            services.connections[index].muting.isIdle,
+            services.connections[index].roundReadCount == 0,
+            services.connections[index].forwardedByteCount <= services.settings.forwardedByteCount
+        else { return 0 }
+        let database = services.connections[index].database
+        let isStandalone = services.connections[index].isStandaloneClient
+        let limit =
+            services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+        var ticket = ReplyTicket(
+            session: services.connections.reference(to: index), sequence: 0,
+            version: services.connections[index].version)
+        var (count, used, row): (Int, Int, Int16) = (0, 0, -1)
+        while count < limit, let (parsed, hints) = ahead.peek(after: count), hints.isOnlyLogged,
+            let slot = database.slot ?? hints.slot
+        {
+            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
+            let location = KeyLocation(slot: slot, database: database)
+            guard
+                let shard = shardOfShortWay(
+                    request, at: location, isStandalone: isStandalone, now: now),
+                replicas.hasCertainRoom(shard, for: request.bytes.count, services),
+                !isStandalone || beginRequestHere(of: index, on: shard)
+            else { break }
+            ticket.sequence = services.connections[index].replies.append()
+            replicas.take(
+                request.bytes,
+                as: PendingOperation(ticket: ticket, location: location, row: hints.row), on: shard,
+                using: &services)
+            if isStandalone {
+                forwarding.noteRequestHere(
+                    request, ticket, isWrite: true, at: location, of: replicas.shards[shard].group,
+                    using: services)
             }
-            if isSendingReply(to: index) {
-                services.connections.suspend(index, until: .longReply, now: now)
-                return incoming.putBack(Array(requests[position...]), to: index, using: &services)
-            }
-            guard let number = incoming.number(of: request, index) else { return }
-            guard let shard = replicas.shard(of: request.target.slot),
-                case let view = replicas.view(of: shard, now: now),
-                request.occasion == .replica
-                    || view.isLeader
-                        && incoming.mayDo(index, in: replicas.shards[shard].group, term: view.term)
-            else { return incoming.refuse(index, from: number, using: &services) }
-            services.connections[index].version = request.version
-            services.connections[index].touchesKeys = request.touchesKeys
-            services.connections[index].database = request.target.database
-            services.connections[index].shardSlot = request.target.slot
-            let bytes = request.bytes.span
-            if bytes.count > services.settings.partByteCount {
-                services.longInput = request.bytes
-            }
-            defer { services.longInput = [] }
-            guard let row = services.executor.parseKept(bytes, into: &frame),
-                services.executor.table.rows[row].isDoneByShard
-            else {
-                services.statistics.badFrames += 1
-                return incoming.refuse(index, from: number, using: &services)
-            }
-            var requester = Requester(index, sequence: number.sequence)
-            if case .again(let wait) = request.occasion { requester.formerWait = wait }
-            let disposition = execute(
-                Request(bytes: bytes, frame: frame), for: requester, now: now)
-            if case .wait(let reason) = disposition {
-                services.connections.suspend(index, until: reason, now: now)
-                return incoming.putBack(Array(requests[position...]), to: index, using: &services)
-            }
+            (count, used, row) = (count &+ 1, used &+ request.bytes.count, hints.row)
         }
-        // The array's memory is used for the next requests.
-        requests.removeAll(keepingCapacity: true)
-        incoming.putBack(requests, to: index, using: &services)
+        ahead.skip(count)
+        services.statistics.commands += count
+        if count > 0 { services.connections[index].noteCommand(Int(row)) }
+        return used
+    }
+
+    /// Whether nothing concerns the requests of all clients.
+    private var isShortWayOpen: Bool {
+        @inline(__always) get {
+            !services.connections.needsScreening && services.cluster.standing == .serves
+                && services.settings.takesShortWay
+        }
+    }
+
+    /// The shard of a simple request, if this loop leads it, and the request is certainly not for a sharded stream nor too long to
+    /// be forwarded.
+    @inline(__always)
+    private mutating func shardOfShortWay(
+        _ request: borrowing Request, at location: KeyLocation, isStandalone: Bool, now: Moment
+    ) -> ShardIndex? {
+        guard !PartitionKey.isOne(request[1]), let shard = replicas.shard(of: location.slot) else {
+            return nil
+        }
+        if isStandalone {
+            guard request.bytes.count <= services.settings.limits.writeByteCount,
+                request.bytes.count < replicas.memory.obtainable,
+                !location.database.isSharded || services.cluster.shardedStreams.isEmpty
+            else { return nil }
+        }
+        return replicas.servesAnyKey(shard, now: now) ? shard : nil
+    }
+
+    /// Whether a standalone client's next request to a shard of this loop can't overtake one that went elsewhere.
+    private mutating func beginRequestHere(of index: SessionIndex, on shard: ShardIndex) -> Bool {
+        forwarding.beginRequest(
+            of: Requester(index), to: replicas.shards[shard].group,
+            at: .here(replicas.shards[shard].view.term), using: services)
     }
 
     // MARK: Requests that had to wait
@@ -493,7 +533,7 @@ extension LoopCore {
     }
 
     /// Whether a long reply to a channel is still on its way: more of them would fill the memory.
-    private func isSendingReply(to index: SessionIndex) -> Bool {
+    func isSendingReply(to index: SessionIndex) -> Bool {
         guard case .channel(let address) = services.connections[index].origin else { return false }
         return services.outbox.isSendingReply(to: address)
     }

@@ -122,22 +122,19 @@ extension LoopCore {
     private mutating func routeOther(
         _ request: borrowing Request, for requester: Requester, row: inout Int, now: Moment
     ) -> Disposition {
-        if !services.connections[requester.session].hasSocket,
-            let found = services.executor.table.transactionRow(request[0])
-        {
+        let isOfNode = !services.connections[requester.session].hasSocket
+        let shardSlot = services.connections[requester.session].shardSlot
+        if isOfNode, let found = services.executor.table.transactionRow(request[0]) {
             return routeTransaction(request, found, for: requester, now: now)
         }
-        if !services.connections[requester.session].hasSocket,
-            let found = services.executor.table.scriptRow(request[0])
-        {
+        if isOfNode, let found = services.executor.table.scriptRow(request[0]) {
             row = found
             let kind = services.executor.table.rows[found].kind
             return dispatch(request, kind, for: requester, slot: nil, row: &row, now: now)
         }
-        if !services.connections[requester.session].hasSocket,
-            let found = services.executor.table.partitionRow(request[0]),
+        if isOfNode, let found = services.executor.table.partitionRow(request[0]),
             case .one(let slot) = services.executor.table.rows[found].slot(
-                of: request, in: .sharded, else: services.connections[requester.session].shardSlot,
+                of: request, in: .sharded, else: shardSlot,
                 hint: nil)
         {
             row = found

@@ -40,7 +40,7 @@ struct LoopServices: ~Copyable {
 
     /// How much work this turn has done, in bytes: those of replies, and what commands count themselves
     /// (``CommandReport/work``).
-    var workInTurn: Int { executor.workInTurn + connections.replyByteCountInTurn }
+    var workInTurn: Int { executor.workInTurn &+ connections.replyByteCountInTurn }
 
     /// Whether this turn has done as much work as it may. Further requests wait for the next one, so that a
     /// client that asks for much doesn't delay all others.
@@ -68,6 +68,7 @@ struct LoopServices: ~Copyable {
     }
 
     /// Answers a request with an error, without executing it.
+    @inline(never)
     mutating func refuse(_ requester: Requester, _ error: CommandError) -> Disposition {
         let reply = connections.beginReply(to: requester)
         connections.writer.error(error.text)
@@ -77,6 +78,7 @@ struct LoopServices: ~Copyable {
     }
 
     /// Answers a reserved reply with an error.
+    @inline(never)
     mutating func fail(_ ticket: ReplyTicket, _ text: String) {
         var ticket = ticket
         ticket.version = .two
@@ -102,6 +104,13 @@ struct LoopServices: ~Copyable {
         if connections.writer.isTooLong { connections.replaceTooLongReply() }
     }
 
+    /// Says that a write was done all the same, if its reply has become too long.
+    @inline(__always)
+    mutating func replaceTooLongReplyOfWrite() {
+        guard connections.writer.isTooLong else { return }
+        connections.replaceTooLongReply(by: .replyTooLongOfWrite(connections.writer.byteLimit))
+    }
+
     // MARK: Counting and timing calls
 
     /// Counts a command that was just executed for a client. Of a transaction each command is counted, and not the
@@ -121,6 +130,15 @@ struct LoopServices: ~Copyable {
         let sharesReading =
             isFollowed && !executor.calls.timesEach && executor.table.rows[row].isBrief
             && request.count <= briefByteCount
+        countCall(row, request, of: session, hasFailed: hasFailed, sharesReading: sharesReading)
+    }
+
+    /// The same for one that is no transaction; `sharesReading` says whether it is timed together with the next one.
+    @inline(__always)
+    mutating func countCall(
+        _ row: Int, _ request: Span<UInt8>, of session: SessionIndex?, hasFailed: Bool,
+        sharesReading: Bool
+    ) {
         let duration: UInt64
         if let session, connections[session].carriesSubrequests {
             // A subrequest only adds its time to that of the client's command.
@@ -166,4 +184,4 @@ enum Disposition {
 }
 
 /// A larger request is timed on its own.
-private let briefByteCount = 1024
+var briefByteCount: Int { 1024 }

@@ -84,6 +84,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case notDoneForCommitted
     /// A read is served at once though its connection's own write is not applied yet.
     case readBeforeOwnWrite
+    /// Equal writes are run as one though others wait for their keys.
+    case runWakesNobody
     /// Expiry is judged by the leader's present clock.
     case expiryByPresentClock
     /// A snapshot leaves out the shard clock.

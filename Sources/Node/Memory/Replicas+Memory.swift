@@ -95,7 +95,7 @@ extension Replicas {
         let garbage = machine.garbageByteCount
         // On its way to become data.
         let coming =
-            shards[index].proposedByteCount + shards[index].open.byteCount
+            shards[index].proposedByteCount + shards[index].openByteCount
             + machine.requestInParts.byteCount
         memory.own.used += machine.memoryByteCount + garbage + coming
         memory.own.garbage += garbage

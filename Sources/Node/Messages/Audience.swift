@@ -74,11 +74,15 @@ struct Audience {
     /// Whether ``takeNews()`` may have something.
     var isThere: Bool { !listeners.isEmpty || !lastWords.isEmpty }
 
+    // Both are asked after each message: a call would copy the audience (docs/decisions/0016).
+
     var wantsEvents: Bool {
-        (backlog != nil || listeners.contains { $0.mayWantEvents }) && eventClasses.areOn
+        @inline(__always) get {
+            eventClasses.areOn && (backlog != nil || listeners.contains { $0.mayWantEvents })
+        }
     }
 
-    var wantsKeys: Bool { listeners.contains { $0.wantsKeys } }
+    var wantsKeys: Bool { @inline(__always) get { listeners.contains { $0.wantsKeys } } }
 
     // MARK: Terms
 

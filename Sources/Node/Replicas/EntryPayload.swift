@@ -41,51 +41,50 @@ enum EntryPayload {
     static let commandHeaderByteCount = 8
 
     /// Begins a payload in `bytes`, which are empty.
-    static func begin(in bytes: inout [UInt8], level: UInt16, seed: UInt64) {
-        bytes.append(addingCapacity: headerByteCount) {
-            $0.append(format)
-            $0.append(littleEndian: level)
-            $0.append(littleEndian: seed)
-            $0.append(littleEndian: UInt32(0))
-        }
+    static func begin(in bytes: inout ByteBuffer, level: UInt16, seed: UInt64) {
+        bytes.append(3, of: UInt64(format) | UInt64(level) << 8)
+        bytes.append(8, of: seed)
+        bytes.append(4, of: 0)
     }
 
     /// Ends a payload of so many commands.
     ///
-    /// - Returns: The payload. It stays in memory for a while, so it has no spare capacity; `bytes` are empty
-    ///   then, and their memory can be used again.
-    static func end(_ bytes: inout [UInt8], commandCount: Int) -> [UInt8] {
+    /// - Returns: A copy without spare capacity, since it stays in memory for a while.
+    static func end(_ bytes: inout ByteBuffer, commandCount: Int) -> [UInt8] {
         bytes.store(littleEndian: UInt32(commandCount), at: 11)
-        let payload = [UInt8](copying: bytes.span)
-        bytes.removeAll(keepingCapacity: bytes.capacity <= keptCapacity)
-        return payload
+        return [UInt8](copying: bytes.span)
     }
 
-    /// Room that is kept for the next payload.
-    private static let keptCapacity = 1 << 16
-
+    @inline(__always)
     static func append(
         _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind = .request,
-        to bytes: inout [UInt8]
+        to bytes: inout ByteBuffer
     ) {
-        let header =
-            UInt64(UInt32(request.count)) | UInt64(location.slot.rawValue) << 32
-            | UInt64(kind.rawValue) << 48 | UInt64(location.database.rawValue) << 56
-        bytes.append(littleEndian: header, then: request)
+        bytes.append(header(byteCount: request.count, at: location, kind), request)
+    }
+
+    @inline(__always)
+    private static func header(byteCount: Int, at location: KeyLocation, _ kind: EntryCommandKind)
+        -> ShortBytes
+    {
+        ShortBytes(
+            UInt64(UInt32(byteCount)) | UInt64(location.slot.rawValue) << 32
+                | UInt64(kind.rawValue) << 48 | UInt64(location.database.rawValue) << 56)
     }
 
     /// Appends a part of a long request, as a command of its own.
-    static func append(part: Range<Int>, of request: Span<UInt8>, to bytes: inout [UInt8]) {
-        append(Span<UInt8>(), at: .none, kind: .part, to: &bytes)
-        bytes.store(
-            littleEndian: UInt32(RequestInParts.partHeaderByteCount + part.count),
-            at: bytes.count - commandHeaderByteCount)
-        RequestInParts.append(part, of: request, to: &bytes)
+    static func append(part: Range<Int>, of request: Span<UInt8>, to bytes: inout ByteBuffer) {
+        bytes.append(
+            header(byteCount: RequestInParts.partHeaderByteCount + part.count, at: .none, .part),
+            Span())
+        bytes.append(
+            ShortBytes(RequestInParts.header(of: part, in: request)), request.extracting(part))
     }
 
     /// A whole payload that splits its shard.
     static func of(_ split: ShardSplit, level: UInt16) -> [UInt8] {
-        var (plan, bytes): ([UInt8], [UInt8]) = ([], [])
+        var plan: [UInt8] = []
+        var bytes = ByteBuffer()
         split.encode(into: &plan)
         begin(in: &bytes, level: level, seed: 0)
         append(plan.span, at: .none, kind: .split, to: &bytes)
@@ -113,7 +112,7 @@ enum EntryPayload {
     }
 
     /// Raises the level of the shard with the payload.
-    static func raise(to level: UInt16, _ bytes: inout [UInt8]) {
+    static func raise(to level: UInt16, _ bytes: inout ByteBuffer) {
         bytes.store(littleEndian: level, at: 1)
     }
 
@@ -162,7 +161,8 @@ enum EntryPayload {
         guard let database = DatabaseID(rawValue: UInt8(header >> 56)) else {
             throw DecodingFailure(what: "database of a command", offset: offset)
         }
-        guard let kind = EntryCommandKind(rawValue: UInt8(header >> 48 & 0xFF)) else {
+        let number = UInt8(header >> 48 & 0xFF)
+        guard let kind = number == 0 ? .request : EntryCommandKind(rawValue: number) else {
             throw DecodingFailure(what: "kind of a command", offset: offset)
         }
         let command = Command(

@@ -90,8 +90,8 @@ extension Replicas {
         _ part: Range<Int>, of request: Span<UInt8>, to shard: ShardIndex,
         using services: inout LoopServices
     ) {
-        if shards[shard].open.payload.isEmpty { beginPayload(of: shard, using: &services) }
-        EntryPayload.append(part: part, of: request, to: &shards[shard].open.payload)
+        if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+        EntryPayload.append(part: part, of: request, to: &shards[shard].payload)
         shards[shard].open.commandCount += 1
         shards[shard].open.hasPart = true
         shards[shard].open.lastOperation = shards[shard].lastOperation

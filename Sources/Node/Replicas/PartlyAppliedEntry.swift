@@ -40,6 +40,16 @@ struct PartlyAppliedEntry: Sendable {
         number == commandCount && operation == batch?.operations.count ?? 0 && unknown == nil
     }
 
+    /// Goes on to the next command.
+    @inline(__always)
+    mutating func begin(_ command: EntryPayload.Command) {
+        offset = command.request.upperBound
+        context.begin(
+            in: command.location.database, slot: command.location.slot,
+            seed: seed &+ UInt64(truncatingIfNeeded: number))
+        number &+= 1
+    }
+
     /// The operation of the present write, if the batch is this replica's; `operations` are the batch's.
     @inline(__always)
     mutating func takeOperation(of operations: Span<PendingOperation>) -> PendingOperation? {

@@ -12,9 +12,15 @@ extension Replicas {
         serveUnservedReads(now: now, using: &services)
         var budget = services.settings.applyBatchCommandCount
         var (waitingCount, hasRoundReads) = (backlog.isEmpty ? 0 : 1, false)
-        for index in shards.indices {
-            if mayApply(index), !shards[index].isInBacklog { waitingCount &+= 1 }
-            if !shards[index].roundReads.isEmpty { hasRoundReads = true }
+        if mayHaveToApply {
+            var isBehind = false
+            for index in shards.indices {
+                if !shards[index].roundReads.isEmpty { hasRoundReads = true }
+                guard shards[index].appliedIndex < shards[index].raft.commitIndex else { continue }
+                isBehind = true
+                if mayApplyNext(of: index), !shards[index].isInBacklog { waitingCount &+= 1 }
+            }
+            mayHaveToApply = isBehind || hasRoundReads
         }
         let first = firstToApply < shards.endIndex ? firstToApply.rawValue : 0
         firstToApply = ShardIndex(0)
@@ -41,9 +47,14 @@ extension Replicas {
         }
         applyBacklog(budget: budget, now: now, using: &services)
         hasApplyBacklog = unservedReads.contains { $0.pausedUntil == 0 }
+        mayHaveToApply = false
         for index in shards.indices where !shards[index].isRetired {
-            if mayApply(index) { hasApplyBacklog = true }
+            if shards[index].appliedIndex < shards[index].raft.commitIndex {
+                mayHaveToApply = true
+                if mayApplyNext(of: index) { hasApplyBacklog = true }
+            }
             if !shards[index].roundReads.isEmpty {
+                mayHaveToApply = true
                 serveConfirmedReads(of: index, now: now, using: &services)
             }
         }

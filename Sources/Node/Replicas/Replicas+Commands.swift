@@ -22,14 +22,14 @@ extension Replicas {
         let machine = shards[applying.shard].machine
         let operations = applying.batch?.operations ?? []
         let reads = applying.batch?.readBytes ?? []
-        let (firstOffset, workBefore) = (applying.offset, services.workInTurn)
-        var (doneCount, writeCount, cost) = (0, 0, 0)
-        var ahead = RequestsAhead(
-            blank: EntryPayload.Command(location: .none, kind: .request, request: 0..<0))
+        let firstOffset = applying.offset
+        var meter = ApplyMeter(budget: budget, byteCount: firstOffset + services.workInTurn)
+        var writeCount = 0
+        var ahead = RequestsAhead(blank: CommandAhead())
         services.executor.calls.pause()
         // The entry may have waited long for its commit: what a read tells of remaining time counts from now.
         let present = operations.isEmpty ? 0 : shards[applying.shard].stamp(now: now)
-        while cost < budget {
+        while !meter.isSpent {
             let isFollowed =
                 applying.number &+ 1 < applying.commandCount
                 || applying.operation &+ 1 < operations.count
@@ -45,17 +45,21 @@ extension Replicas {
                     prefetchCommands(
                         of: bytes, from: applying.offset,
                         count: applying.commandCount - applying.number,
-                        on: machine, into: &ahead)
+                        on: machine, into: &ahead, by: services.executor.table)
                 }
-                guard let (parsed, command) = ahead.next() else {
+                if let row = ahead.peek()?.note.plainRow, row >= 0 {
+                    let count = runEqualWrites(
+                        Int(row), &ahead, of: &applying, bytes, operations, on: machine, &meter,
+                        using: &services)
+                    writeCount &+= count
+                    if count > 0 { continue }
+                }
+                guard let (parsed, next) = ahead.next() else {
                     applying.unknown = "its command \(applying.number) is of an unknown kind"
                     break
                 }
-                applying.offset = command.request.upperBound
-                applying.context.begin(
-                    in: command.location.database, slot: command.location.slot,
-                    seed: applying.seed &+ UInt64(truncatingIfNeeded: applying.number))
-                applying.number &+= 1
+                let command = next.command
+                applying.begin(command)
                 let request = bytes.extracting(command.request)
                 let isKnown: Bool
                 if parsed.isKept {
@@ -81,9 +85,7 @@ extension Replicas {
                 )
                 break
             }
-            doneCount &+= 1
-            let byteCount = applying.offset &- firstOffset &+ services.workInTurn &- workBefore
-            cost = doneCount &+ byteCount >> 8
+            meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
         }
         services.executor.calls.pause()
         machine.changeCount += writeCount
@@ -91,7 +93,57 @@ extension Replicas {
         if writeCount > 0 { machine.lastSlot = applying.context.slot }
         machine.writtenByteCount += applying.offset - firstOffset
         machine.lookForGarbage()
-        return cost
+        return meter.cost
+    }
+
+    /// Runs the writes that come next as one, for as long as they have the same ``CommandAhead/plainRow`` and nobody has to hear of
+    /// them. It does what ``execute(_:at:on:_:context:for:isFollowed:now:using:)`` would.
+    ///
+    /// - Returns: How many it has run.
+    @inline(never)
+    private func runEqualWrites(
+        _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
+        of applying: inout PartlyAppliedEntry,
+        _ payload: Span<UInt8>, _ operations: [PendingOperation], on machine: StateMachine,
+        _ meter: inout ApplyMeter, using services: inout LoopServices
+    ) -> Int {
+        guard services.settings.takesShortWay, !services.executor.calls.timesEach,
+            let body = services.executor.table.bodies[row].write
+        else { return 0 }
+        let (firstNumber, hasClients) = (applying.number, applying.batch != nil)
+        let handsOut = services.executor.table.rows[row].handsOut
+        if hasClients { services.executor.calls.begin() }
+        applying.context.mayWait = true
+        while !meter.isSpent, let (parsed, next) = ahead.peek(), next.plainRow == row,
+            parsed.byteCount <= briefByteCount,
+            !hasClients || operations[applying.operation].isWrite,
+            !machine.isHeard || services.settings.fault == .runWakesNobody,
+            machine.keyspace.shardedStreamCount == 0,
+            machine.slots.serves(next.command.location.slot)
+        {
+            ahead.skip(1)
+            applying.begin(next.command)
+            let request = ahead.request(parsed, in: payload.extracting(next.command.request))
+            let reply = services.connections.beginReplyInPlace(
+                hasClients ? operations[applying.operation].ticket : nil)
+            let (session, errorCount) = (reply.recipient, services.connections.writer.errorCount)
+            applying.context.touchesKeys = services.touchesKeys(session)
+            services.executor.write(
+                plain: body, handsOut: handsOut, request, on: machine, &applying.context,
+                into: &services.connections.writer)
+            services.replaceTooLongReplyOfWrite()
+            if hasClients {
+                applying.operation &+= 1
+                services.countCall(
+                    row, request.bytes, of: session,
+                    hasFailed: services.connections.writer.errorCount != errorCount,
+                    sharesReading: applying.number < applying.commandCount)
+            }
+            services.connections.endReplyInPlace(reply, into: &services.outbox)
+            services.executor.workInTurn += applying.context.report.work
+            meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
+        }
+        return applying.number &- firstNumber
     }
 
     /// Runs a command that isn't a usual request.
@@ -283,11 +335,27 @@ extension Replicas {
         }
         if !services.executor.table.rows[found].isBrief { services.executor.calls.endRunBefore() }
         services.write(found, request, on: machine, &context, for: session)
-        if services.connections.writer.isTooLong {
-            services.connections.replaceTooLongReply(
-                by: .replyTooLongOfWrite(services.connections.writer.byteLimit))
-        }
+        services.replaceTooLongReplyOfWrite()
         return found
+    }
+}
+
+/// What the commands of an entry have cost in one turn: 1 for each, and 1 for each 256 bytes.
+private struct ApplyMeter {
+    private let budget: Int
+    private let firstByteCount: Int
+    private var commandCount = 0
+    private(set) var cost = 0
+
+    /// `byteCount`, here and with each command, is what has been worked on so far.
+    init(budget: Int, byteCount: Int) { (self.budget, firstByteCount) = (budget, byteCount) }
+
+    var isSpent: Bool { cost >= budget }
+
+    @inline(__always)
+    mutating func noteCommand(byteCount: Int) {
+        commandCount &+= 1
+        cost = commandCount &+ (byteCount &- firstByteCount) >> 8
     }
 }
 

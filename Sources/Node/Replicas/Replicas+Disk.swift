@@ -16,10 +16,9 @@ extension Replicas {
         guard journal.hasOpenRecords, let batch = journal.flush(now: now, into: &diskRequests)
         else { return }
         noteRoomLeft(now: now, using: &services)
-        for index in shards.indices where shards[index].snapshotState == .recorded {
-            shards[index].snapshotState = .none
-        }
-        for index in shards.indices where shards[index].hasRecordsToFlush {
+        for index in shards.indices {
+            if shards[index].snapshotState == .recorded { shards[index].snapshotState = .none }
+            guard shards[index].hasRecordsToFlush else { continue }
             shards[index].hasRecordsToFlush = false
             unsettled.append(
                 UnsettledPersistence(
@@ -29,12 +28,12 @@ extension Replicas {
 
     mutating func emitDiskRequests(using services: inout LoopServices) {
         guard !diskRequests.isEmpty else { return }
-        for request in diskRequests {
+        diskRequests.reverse()
+        while let request = diskRequests.popLast() {
             requestsUnderWay.append(request)
             diskRequestsBegan.append(services.executor.present.boot)
             services.outbox.add(.disk(request))
         }
-        diskRequests.removeAll(keepingCapacity: true)
     }
 
     /// The oldest open disk request is complete.

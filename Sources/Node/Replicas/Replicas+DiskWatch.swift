@@ -179,8 +179,7 @@ extension Replicas {
         where !shards[index].open.isEmpty && shards[index].oldestProposed == nil
             && !shards[index].raft.isTransferring
         {
-            var batch = Batch()
-            swap(&batch, &shards[index].open)
+            let batch = shards[index].takeOpen()
             for operation in batch.operations {
                 if operation.gather != 0 {
                     add(.shardFailed(gather: operation.gather, noRoomError, mayBeDone: false))

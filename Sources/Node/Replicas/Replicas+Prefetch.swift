@@ -11,29 +11,28 @@ extension Replicas {
     ///
     /// The key of a write that only the log can answer is prefetched when that is applied: else it would be out of the
     /// processor's reach again by then.
+    ///
+    /// - Returns: Whether there is such a write.
     func prefetchKeys(
         of bytes: Span<UInt8>, by parser: RequestParser, database: DatabaseID,
         into ahead: inout RequestsAhead<RequestHints>, using services: borrowing LoopServices
-    ) {
+    ) -> Bool {
         var keys = KeysAhead()
         var used = 0
-        var isQueued = false
-        var last = LastCommand()
+        var (isQueued, hasOnlyLogged) = (false, false)
+        var recent = RecentCommands()
         ahead.removeAll()
         while !ahead.isFull, used < bytes.count {
             let rest = bytes.extracting(droppingFirst: used)
-            let parsed = ahead.parse(rest, by: parser)
+            let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
             var hints = RequestHints()
-            var isOnlyLogged = false
             let outline: Outline
             if parsed.isKept {
                 let request = ahead.request(parsed, in: rest)
-                outline = Outline(request, findsStream: false)
-                if !last.isOf(request) {
-                    last = LastCommand(of: request, in: services.executor.table)
-                }
-                hints.row = last.row
-                isOnlyLogged = request.count < last.onlyLoggedCount
+                outline = Outline(request)
+                let facts = recent.facts
+                (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
+                if facts.isOnlyLogged { hasOnlyLogged = true }
             } else {
                 outline = Outline(of: rest, by: parser)
                 if outline.byteCount == 0 { break }
@@ -44,7 +43,7 @@ extension Replicas {
                 let slot = database.slot ?? SlotID(key: name)
                 // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
                 if database.isSharded { hints.slot = slot }
-                if !isQueued, !isOnlyLogged {
+                if !isQueued, !hints.isOnlyLogged {
                     keys.append(
                         prefetchTable(of: name, at: KeyLocation(slot: slot, database: database)))
                 }
@@ -55,6 +54,7 @@ extension Replicas {
             ahead.append(parsed, hints)
         }
         keys.prefetch()
+        return hasOnlyLogged
     }
 
     /// Prefetches the key of a write that came outside a pipeline, long before it is applied.
@@ -93,12 +93,14 @@ extension Replicas {
     ///   - count: How many there are.
     ///   - machine: The state that they are for.
     ///   - ahead: Gets them.
+    ///   - table: The loop's.
     @inline(never)
     func prefetchCommands(
         of payload: Span<UInt8>, from offset: Int, count: Int, on machine: StateMachine,
-        into ahead: inout RequestsAhead<EntryPayload.Command>
+        into ahead: inout RequestsAhead<CommandAhead>, by table: borrowing DispatchTable
     ) {
         var keys = KeysAhead()
+        var recent = RecentCommands()
         var (offset, left, hasStreams) = (offset, count, false)
         let parser = RequestParser(limits: .unlimited)
         ahead.removeAll()
@@ -107,19 +109,61 @@ extension Replicas {
         {
             left &-= 1
             let bytes = payload.extracting(command.request)
-            let parsed = command.kind == .request ? ahead.parse(bytes, by: parser) : .none
-            ahead.append(parsed, command)
-            guard count > 1, command.kind == .request else { continue }
-            let outline =
-                parsed.isKept
-                ? Outline(ahead.request(parsed, in: bytes)) : Outline(of: bytes, by: parser)
-            guard let key = outline.stream ?? outline.key else { continue }
-            if outline.stream != nil { hasStreams = true }
-            let name = bytes.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
-            keys.append(machine.prefetchTable(of: name, at: command.location))
+            var (parsed, next) = (ParsedRequest.none, CommandAhead(command: command))
+            if command.kind == .request, count == 1 {
+                parsed = ahead.parse(bytes, by: parser)
+            } else if command.kind == .request {
+                parsed = recent.parse(bytes, into: &ahead, by: parser, table)
+                let key: Argument?
+                if parsed.isKept {
+                    let request = ahead.request(parsed, in: bytes)
+                    let facts = recent.facts
+                    if facts.isPlainWrite { next.plainRow = facts.row }
+                    key =
+                        facts.hasPlainKey
+                        ? request.arguments[1]
+                        : Self.keyToPrefetch(of: request, hasStreams: &hasStreams)
+                } else {
+                    key = Self.keyToPrefetch(of: bytes, by: parser, hasStreams: &hasStreams)
+                }
+                if let key {
+                    let name = bytes.extracting(
+                        Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+                    keys.append(machine.prefetchTable(of: name, at: command.location))
+                }
+            }
+            ahead.append(parsed, next)
         }
         keys.prefetch()
         if hasStreams { keys.prefetchStreams() }
+    }
+
+    /// The first argument, but for `XREADGROUP GROUP group consumer … STREAMS key id` and for `EVALSHA script 1 key`.
+    @inline(__always)
+    private static func keyToPrefetch(of request: borrowing Request, hasStreams: inout Bool)
+        -> Argument?
+    {
+        guard request.count > 1, request[0].count > 1 else { return nil }
+        switch request[0][0] | 0x20 {
+        case UInt8(ascii: "x"):
+            hasStreams = true
+            let isReader =
+                request.count > 6 && request[1].count == 5
+                && request[1].equalsIgnoringCase(text: "group")
+            return request.arguments[isReader ? request.count - 2 : 1]
+        case UInt8(ascii: "e") where request[0][1] | 0x20 == UInt8(ascii: "v"):
+            return request.count > 3 ? request.arguments[3] : nil
+        default: return request.arguments[1]
+        }
+    }
+
+    @inline(never)
+    private static func keyToPrefetch(
+        of bytes: Span<UInt8>, by parser: RequestParser, hasStreams: inout Bool
+    ) -> Argument? {
+        var frame = RequestFrame()
+        guard case .complete? = try? parser.parse(bytes, into: &frame) else { return nil }
+        return keyToPrefetch(of: Request(bytes: bytes, frame: frame), hasStreams: &hasStreams)
     }
 
     @inline(__always)
@@ -141,40 +185,11 @@ struct KeyHint: Sendable {
     var hash: UInt64
 }
 
-/// The command of the request before, which the next one of a pipeline mostly has too.
-private struct LastCommand {
-    /// The first 16 bytes of a request: its count of arguments, and a name of up to 8 letters.
-    private var beginning: (UInt64, UInt64) = (0, 0)
-    private var mask: UInt64 = 0
-    /// See ``RequestHints/row``.
-    private(set) var row: Int16 = -1
-    private(set) var onlyLoggedCount: Int16 = 0
-
-    init() {}
-
-    @inline(never)
-    init(of request: borrowing Request, in table: borrowing DispatchTable) {
-        guard let found = table.names.find(request[0]) else { return }
-        (row, onlyLoggedCount) = (Int16(found), table.rows[found].onlyLoggedCount)
-        let name = request.arguments[0]
-        guard name.offset == 8, name.byteCount <= 8, request.bytes.count >= 16 else { return }
-        mask = .max >> (64 - 8 * UInt64(name.byteCount))
-        beginning = Self.beginning(of: request, mask)
-    }
-
-    @inline(__always)
-    func isOf(_ request: borrowing Request) -> Bool {
-        request.bytes.count >= 16 && Self.beginning(of: request, mask) == beginning
-    }
-
-    @inline(__always)
-    private static func beginning(of request: borrowing Request, _ mask: UInt64) -> (UInt64, UInt64)
-    {
-        (
-            request.bytes.littleEndian(UInt64.self, at: 0),
-            request.bytes.littleEndian(UInt64.self, at: 8) & mask
-        )
-    }
+/// A command of an entry that is about to be run.
+struct CommandAhead {
+    var command = EntryPayload.Command(location: .none, kind: .request, request: 0..<0)
+    /// Its row, if it is known to be a ``DispatchTable/Row/isPlainWrite``; else -1.
+    var plainRow: Int16 = -1
 }
 
 /// How long a request is, and where its first argument.
@@ -182,21 +197,11 @@ private struct Outline {
     /// 0 when the bytes are no whole request.
     var byteCount = 0
     var key: Argument?
-    /// Of a command of streams, the key: that of `XREADGROUP GROUP group consumer … STREAMS key id` isn't first.
-    var stream: Argument?
 
     @inline(__always)
-    init(_ request: borrowing Request, findsStream: Bool = true) {
+    init(_ request: borrowing Request) {
         byteCount = request.bytes.count
-        guard request.count > 1 else { return }
-        key = request.arguments[1]
-        guard findsStream, !request[0].isEmpty, request[0][0] | 0x20 == UInt8(ascii: "x") else {
-            return
-        }
-        let isReader = request.count > 6 && request[1].count == 5
-        stream =
-            request.arguments[
-                isReader && request[1].equalsIgnoringCase(text: "group") ? request.count - 2 : 1]
+        if request.count > 1 { key = request.arguments[1] }
     }
 
     @inline(never)
@@ -221,10 +226,14 @@ private struct KeysAhead: ~Copyable {
         count &+= 1
     }
 
-    /// Takes the second and the third step.
+    /// Takes the steps behind the first.
     func prefetch() {
-        for index in 0..<count { keys[index].prefetchBucket() }
-        for index in 0..<count { keys[index].prefetchEntry() }
+        guard count > 0 else { return }
+        var entries = InlineArray<16, EntryAhead>(repeating: EntryAhead())
+        var buckets = InlineArray<16, BucketAhead>(repeating: BucketAhead())
+        for index in 0..<count { buckets[index] = keys[index].prefetchBucket() }
+        for index in 0..<count { entries[index] = keys[index].prefetchEntry(in: buckets[index]) }
+        for index in 0..<count { entries[index].prefetchEnd() }
     }
 
     /// Takes the steps that streams need besides.

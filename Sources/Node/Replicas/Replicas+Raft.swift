@@ -294,31 +294,22 @@ extension Replicas {
         guard shards[index].open.commandCount > 0 || !shards[index].open.operations.isEmpty,
             !shards[index].raft.isTransferring
         else { return }
-        if shards[index].open.payload.isEmpty { beginPayload(of: index, using: &services) }
-        var batch = Batch()
-        if let spare = spareOperations.popLast() { batch.operations = spare }
-        swap(&batch, &shards[index].open)
-        var spare: [UInt8] = []
-        swap(&spare, &batch.payload)
-        batch.payload = EntryPayload.end(&spare, commandCount: batch.commandCount)
-        if sparePayloads.count < shards.count { sparePayloads.append(spare) }
-        guard
-            let entryIndex = shards[index].raft.propose(batch.payload, now: now, into: &raftEffects)
-        else {
-            if shards[index].isLeader {
-                swap(&shards[index].open, &batch)
-                keepForReuse(&batch.operations)
-            } else {
-                failProposal(batch, of: index, now: now, using: &services)
-            }
-            return
+        if shards[index].payload.isEmpty { beginPayload(of: index, using: &services) }
+        let payload = EntryPayload.end(
+            &shards[index].payload, commandCount: shards[index].open.commandCount)
+        let entryIndex = shards[index].raft.propose(payload, now: now, into: &raftEffects)
+        if entryIndex == nil, shards[index].isLeader { return }
+        let batch = shards[index].takeOpen()
+        if let spare = spareOperations.popLast() { shards[index].open.operations = spare }
+        guard let entryIndex else {
+            return failProposal(batch, of: index, now: now, using: &services)
         }
         shards[index].proposedByteCount += batch.byteCount
         shards[index].proposed.append(
             ProposedBatch(
                 proposal: Proposal(
                     index: entryIndex, term: shards[index].raft.term, proposedAt: now.boot),
-                batch: batch))
+                batch: consume batch))
         handleRaftEffects(of: index, now: now, using: &services)
     }
 
@@ -361,7 +352,7 @@ extension Replicas {
             else { continue }
             // What the entry does besides is right at any time.
             appendCommand(Span<UInt8>(), at: .none, kind: .expire, to: index, using: &services)
-            EntryPayload.raise(to: level, &shards[index].open.payload)
+            EntryPayload.raise(to: level, &shards[index].payload)
             shards[index].open.isExpiring = true
             shards[index].open.lastOperation = shards[index].lastOperation
         }
@@ -373,16 +364,18 @@ extension Replicas {
     mutating func handleRaftEffects(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
+        mayHaveToApply = true
         guard !raftEffects.isEmpty else { return }
         shards[index].viewTurn = 0
         var batch: [RaftEffect] = []
         swap(&batch, &raftEffects)
-        for effect in batch { handle(effect, of: index, now: now, using: &services) }
+        // Taken out one by one, they are not copied.
+        batch.reverse()
+        while let effect = batch.popLast() { handle(effect, of: index, now: now, using: &services) }
         if shards[index].mustCountHeldBytes {
             shards[index].mustCountHeldBytes = false
             shards[index].countHeldBytes()
         }
-        batch.removeAll(keepingCapacity: true)
         if raftEffects.isEmpty { swap(&batch, &raftEffects) }
     }
 
@@ -467,8 +460,7 @@ extension Replicas {
         guard !shards[index].isLeader else { return }
         if !shards[index].open.isEmpty {
             services.statistics.leadershipsLost += 1
-            var batch = Batch()
-            swap(&batch, &shards[index].open)
+            let batch = shards[index].takeOpen()
             failProposal(batch, of: index, now: now, using: &services)
         }
         failLongRequest(of: index, now: now, using: &services)

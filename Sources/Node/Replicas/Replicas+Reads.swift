@@ -186,7 +186,7 @@ extension Replicas {
                 hasFailed: services.connections.writer.errorCount != errorCount,
                 isFollowed: isFollowed)
         }
-        services.endReply(reply)
+        services.connections.endReplyInPlace(reply, into: &services.outbox)
         return true
     }
 

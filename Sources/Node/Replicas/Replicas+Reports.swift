@@ -109,7 +109,7 @@ extension Replicas {
             if !shards[shard].machine.isReady { report.isLoading = true }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
             report.queues.proposalByteCount +=
-                shards[shard].proposedByteCount + shards[shard].open.byteCount
+                shards[shard].proposedByteCount + shards[shard].openByteCount
             if shards[shard].isLeader { addLed(shard, to: &report) }
         }
         for shard in shards.indices {

@@ -62,23 +62,39 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, using services: inout LoopServices
     ) -> Bool {
-        let byteCount = request.bytes.count
         guard request.count < services.executor.table.rows[row].onlyLoggedCount,
-            shards[shard].view.takesWrites,
-            byteCount
-                <= min(services.settings.limits.writeByteCount, services.settings.partByteCount),
-            byteCount < shards[shard].view.certainRoom &- memory.awaitedGrowth,
-            hasRoom(shard, for: byteCount, limit: services.settings.proposalByteCount),
-            fitsIntoBatch(shard, byteCount),
+            hasCertainRoom(shard, for: request.bytes.count, services),
             services.connections[requester.session].roundReadCount == 0
         else { return false }
         prefetchKey(of: request, at: location, services)
         let operation = PendingOperation(
             ticket: services.connections.reserveReply(for: requester), location: location,
             row: Int16(truncatingIfNeeded: row))
-        append(request.bytes, at: location, to: shard, operation, using: &services)
-        memory.awaitedGrowth += byteCount
+        take(request.bytes, as: operation, on: shard, using: &services)
         return true
+    }
+
+    /// Whether nothing delays a write of so many bytes that makes no more than it brings.
+    @inline(__always)
+    func hasCertainRoom(_ shard: ShardIndex, for byteCount: Int, _ services: borrowing LoopServices)
+        -> Bool
+    {
+        shards[shard].view.takesWrites
+            && byteCount
+                <= min(services.settings.limits.writeByteCount, services.settings.partByteCount)
+            && byteCount < shards[shard].view.certainRoom &- memory.awaitedGrowth
+            && hasRoom(shard, for: byteCount, limit: services.settings.proposalByteCount)
+            && fitsIntoBatch(shard, byteCount)
+    }
+
+    /// Adds such a write to the shard's open batch.
+    @inline(__always)
+    mutating func take(
+        _ request: Span<UInt8>, as operation: PendingOperation, on shard: ShardIndex,
+        using services: inout LoopServices
+    ) {
+        append(request, at: operation.location, to: shard, operation, using: &services)
+        memory.awaitedGrowth &+= request.count
     }
 
     /// Takes a write into the shard's open batch, or answers it at once if it changes nothing.
@@ -222,20 +238,17 @@ extension Replicas {
         _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind,
         to shard: ShardIndex, using services: inout LoopServices
     ) {
-        if shards[shard].open.payload.isEmpty { beginPayload(of: shard, using: &services) }
+        if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
         EntryPayload.append(
-            request, at: location, kind: kind, to: &shards[shard].open.payload)
+            request, at: location, kind: kind, to: &shards[shard].payload)
         shards[shard].open.commandCount += 1
     }
 
-    /// Begins the payload of the shard's open batch, in the memory of an earlier one.
+    /// Begins the payload of the shard's open batch.
     @inline(never)
     mutating func beginPayload(of shard: ShardIndex, using services: inout LoopServices) {
-        if shards[shard].open.payload.capacity == 0, let spare = sparePayloads.popLast() {
-            shards[shard].open.payload = spare
-        }
         EntryPayload.begin(
-            in: &shards[shard].open.payload, level: shards[shard].machine.level,
+            in: &shards[shard].payload, level: shards[shard].machine.level,
             seed: services.generator.next())
     }
 
@@ -243,17 +256,17 @@ extension Replicas {
     /// entry of its own, so that no entry is larger than the limit and no larger than its largest request.
     @inline(__always)
     func hasRoom(_ shard: ShardIndex, for byteCount: Int, limit: Int) -> Bool {
-        let open = shards[shard].open.byteCount
-        return shards[shard].proposedByteCount + open < limit
-            && (open == 0 || open + byteCount <= limit)
+        let open = shards[shard].openByteCount
+        return shards[shard].proposedByteCount &+ open < limit
+            && (open == 0 || open &+ byteCount <= limit)
     }
 
     /// Whether the open batch stays small with a request. Many of some hundred KB would else become one entry while the disk
     /// is busy, and what other shards write would wait for all of it.
     @inline(__always)
     private func fitsIntoBatch(_ shard: ShardIndex, _ byteCount: Int) -> Bool {
-        let open = shards[shard].open.payload.count
-        return open == 0 || open + byteCount <= batchByteCount
+        let open = shards[shard].payload.count
+        return open == 0 || open &+ byteCount <= batchByteCount
     }
 
     @inline(__always)

@@ -47,6 +47,9 @@ struct Replicas: ~Copyable {
 
     /// Whether shards have more to apply than the last turn could.
     var hasApplyBacklog = false
+    /// Whether a shard may have an entry that is committed and not applied, or reads that wait for a round. Only a call of its Raft
+    /// group makes that so.
+    var mayHaveToApply = true
     /// The shard that the next turn applies first.
     var firstToApply = ShardIndex(0)
     /// The shards that have more to apply than their share of a turn.
@@ -55,9 +58,7 @@ struct Replicas: ~Copyable {
     var partlyApplied: [PartlyAppliedEntry] = []
     /// Entries applied since ``takeApplied()``; only while the settings ask for it.
     private var applied: [AppliedEntry] = []
-    /// Empty arrays, whose memory is used for the next payloads.
-    var sparePayloads: [[UInt8]] = []
-    /// The same for their operations.
+    /// Empty arrays, whose memory is used for the operations of the next batches.
     var spareOperations: [[PendingOperation]] = []
     /// Keys of the last requests that came one by one: one whose table is being prefetched, and one whose
     /// bucket is.
@@ -193,8 +194,7 @@ struct Replicas: ~Copyable {
 
     /// Makes entries of what has reached the shards, and writes them.
     mutating func closeBatches(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices
-        where !shards[index].open.isEmpty || shards[index].longRequest != nil {
+        for index in shards.indices where shards[index].hasToPropose {
             closeBatch(of: index, now: now, using: &services)
         }
         flushJournal(now: now, using: &services)
@@ -205,9 +205,7 @@ struct Replicas: ~Copyable {
     mutating func endJournal(now: Moment, using services: inout LoopServices) {
         guard isStopping, !isJournalEnded, journal.isOpen, journal.canFlush,
             !journal.hasOpenRecords,
-            shards.indices.allSatisfy({
-                shards[$0].open.isEmpty && shards[$0].longRequest == nil
-            })
+            !shards.indices.contains(where: { shards[$0].hasToPropose })
         else { return }
         isJournalEnded = true
         journal.append(.cleanStop)

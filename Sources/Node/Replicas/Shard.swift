@@ -29,8 +29,8 @@ struct PendingOperation: Sendable {
 
 /// Writes, and reads bound to positions among them, that share an entry.
 struct Batch: Sendable {
-    /// Empty until the first operation.
-    var payload: [UInt8] = []
+    /// Of its entry; 0 while it is open.
+    var payloadByteCount = 0
     var commandCount = 0
     var operations: [PendingOperation] = []
     var readBytes: [UInt8] = []
@@ -58,7 +58,7 @@ struct Batch: Sendable {
     }
 
     /// What the batch counts for in limits.
-    var byteCount: Int { payload.count + readBytes.count + growth }
+    var byteCount: Int { payloadByteCount &+ readBytes.count &+ growth }
 }
 
 /// A batch that became an entry whose fate is open.
@@ -153,6 +153,8 @@ struct Shard: ~Copyable {
     var isInBacklog = false
 
     var open = Batch()
+    /// That of ``open``; empty until its first command.
+    var payload = ByteBuffer()
     var proposed: [ProposedBatch] = []
     var firstProposed = 0
     var proposedByteCount = 0
@@ -288,6 +290,21 @@ struct Shard: ~Copyable {
             index -= 1
         }
         return found
+    }
+
+    /// Whether something is still to become an entry.
+    var hasToPropose: Bool { @inline(__always) get { !open.isEmpty || longRequest != nil } }
+
+    /// What the open batch counts for in limits.
+    var openByteCount: Int { payload.count &+ open.byteCount }
+
+    /// Hands out the open batch, and begins another one.
+    mutating func takeOpen() -> Batch {
+        var batch = Batch()
+        swap(&batch, &open)
+        batch.payloadByteCount = payload.count
+        payload.removeAll()
+        return batch
     }
 
     /// Adds an operation to the open batch.

@@ -11,6 +11,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case commitOlderTermByCounting = "commit-older-term-by-counting"
     case notDoneForCommitted = "not-done-for-committed"
     case readBeforeOwnWrite = "read-before-own-write"
+    case runWakesNobody = "run-wakes-nobody"
     case expiryByPresentClock = "expiry-by-present-clock"
     case snapshotWithoutClock = "snapshot-without-clock"
     case snapshotMissesChangedKey = "snapshot-misses-changed-key"
@@ -99,6 +100,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .commitOlderTermByCounting: "an older term's entry commits once a majority has it"
         case .notDoneForCommitted: "\"not done\" is answered for an entry that commits"
         case .readBeforeOwnWrite: "a read is served before its own connection's write"
+        case .runWakesNobody: "equal writes are run as one though others wait for their keys"
         case .expiryByPresentClock: "expiry is judged by the leader's present clock"
         case .snapshotWithoutClock: "snapshots leave out the shard clock"
         case .snapshotMissesChangedKey:
@@ -189,6 +191,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .checkpointForgetsTruncation: .journal(.checkpointForgetsTruncation)
         case .notDoneForCommitted: .node(.notDoneForCommitted)
         case .readBeforeOwnWrite: .node(.readBeforeOwnWrite)
+        case .runWakesNobody: .node(.runWakesNobody)
         case .expiryByPresentClock: .node(.expiryByPresentClock)
         case .snapshotWithoutClock: .node(.snapshotWithoutClock)
         case .snapshotMissesChangedKey: .node(.snapshotMissesChangedKey)
