@@ -7,6 +7,7 @@ many rounds there are of each kind (one, and ten with --long).
 import collections
 import contextlib
 import os
+import re
 import shutil
 import subprocess
 import threading
@@ -284,7 +285,7 @@ def writes(base):
 
 @suite.test
 def sync_error():
-    """a failed sync ends the process with status 74, and names file and error"""
+    """a failed write or sync ends the process with status 74, and names file and error"""
     for _ in range(ROUNDS):
         with folder() as path, disks(path, [path / "disk"], 64, ("-O", "^has_journal")) as (disk,):
             with one_node(path, disk) as (process, base):
@@ -293,7 +294,7 @@ def sync_error():
                 wait_until(lambda: not writes(base) and process.poll() is not None, 20, "the process ends")
             text = (path / "log").read_text()
             assert process.returncode == DISK_ERROR, f"status {process.returncode}: {text}"
-            assert "sync" in text and "segment-" in text and "Input/output error" in text, text
+            assert re.search(r"(write|sync) \S*/segment-.*Input/output error", text), text
 
 
 @suite.test_each(0, 65534)

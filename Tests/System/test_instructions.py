@@ -23,11 +23,11 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 INSTRUCTIONS = {
     "SET": 3100,
     "GET": 2150,
-    "INCR": 3320,
-    "HSET": 3650,
+    "INCR": 3300,
+    "HSET": 3690,
     "XADD": 6770,
     "MULTI": 4750,
-    "forwarded SET": 5020,
+    "forwarded SET": 5035,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02

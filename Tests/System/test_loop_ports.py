@@ -137,9 +137,11 @@ def turned_off(nodes: LocalCluster) -> None:
     assert count == 1
     file.write_text(changed)
     nodes.restart(3)
+    nodes.wait_ready()
     wait_for_ports(nodes, loop_ports(nodes.nodes[0]) | loop_ports(nodes.nodes[1]) | {nodes.nodes[2]["cluster_port"]})
     with client_of(nodes) as client:
-        assert client.dbsize(target_nodes=client.PRIMARIES) == len(KEYS)
+        # Not DBSIZE: leaderships still move back to the node.
+        assert all(client.exists(key) for key in KEYS)
 
 
 @suite.test
