@@ -16,6 +16,8 @@ extension FileSystem {
     /// Not all that is free is for everybody. ext4 keeps a twentieth of the disk for root, and up to 4096 blocks for itself.
     package static func freeByteCount(at path: String) throws(SystemError) -> Int {
         let status = try status(at: path)
+        // ramfs, and a tmpfs without a limit, say that they have no blocks at all.
+        guard status.f_blocks > 0 else { return .max }
         guard isRoot, unsafe martlet_keeps_room_for_root(path) != 0 else {
             return byteCount(of: status.f_bavail, status)
         }

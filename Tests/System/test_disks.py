@@ -12,9 +12,10 @@ import shutil
 import subprocess
 import threading
 import time
+import types
 
 import test_faults
-from disks import disks, obstacle
+from disks import disks, obstacle, run
 from harness import (LONG, MARTLET, OPTIONS, Closed, LocalCluster, RawClient, Suite, admin, end_process,
                      folder, free_base_port, wait_until)
 
@@ -337,6 +338,20 @@ def starts_without_room():
                 process.kill()
                 process.wait()
             disk.fill_reserves()
+
+
+@suite.test
+def no_size():
+    """a file system that tells no size is not taken for a full one"""
+    with folder() as path:
+        disk = types.SimpleNamespace(point=path / "disk")
+        disk.point.mkdir()
+        run("mount", "-t", "ramfs", "ramfs", disk.point)
+        try:
+            with one_node(path, disk) as (_, base):
+                wait_until(lambda: writes(base), 20, (path / "log").read_text)
+        finally:
+            run("umount", disk.point)
 
 
 def main():
