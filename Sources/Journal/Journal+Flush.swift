@@ -42,6 +42,7 @@ extension Journal {
         append(
             front, records, recordByteCount: recordByteCount, to: &segment, now: now,
             bytes: &bytes, mustSync: &mustSync)
+        // The next batch gets this memory. `removeAll(keepingCapacity:)` costs more for a few records.
         while records.popLast() != nil {}
         swap(&records, &openRecords)
 

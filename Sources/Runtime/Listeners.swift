@@ -44,9 +44,8 @@ final class Listeners {
         )
         advertisedLoopPorts = try Self.loopPorts(
             behind: told == 0 ? clusterAddress.port : told, step, count: loopCount)
-        for (number, port) in try Self.loopPorts(
-            behind: clusterAddress.port, step, count: loopCount
-        ).enumerated() {
+        let loopPorts = try Self.loopPorts(behind: clusterAddress.port, step, count: loopCount)
+        for (number, port) in loopPorts.enumerated() {
             let address = Address(host: configuration.clusterListen.host, port: port)
             all.append(
                 try Self.open("loop (listen.loop-step)", address, on: loop, fail) {
@@ -55,7 +54,8 @@ final class Listeners {
         }
         self.all = all
         bound = BoundAddresses(
-            peer: peerAddress, cluster: clusterAddress, plain: plain?.boundAddress)
+            peer: peerAddress, cluster: clusterAddress, plain: plain?.boundAddress,
+            loopPorts: loopPorts)
     }
 
     private static func loopPorts(behind port: UInt16, _ step: Int, count: Int) throws(StartError)

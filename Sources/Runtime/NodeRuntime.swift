@@ -215,6 +215,8 @@ package struct BoundAddresses: Equatable, Sendable {
     package var peer: Address
     package var cluster: Address
     package var plain: Address?
+    /// On the cluster listener's host; empty where the loops have none.
+    package var loopPorts: [UInt16]
 }
 
 /// Why a node that ran has ended.

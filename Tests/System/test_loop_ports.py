@@ -53,6 +53,14 @@ def no_forwards(nodes: LocalCluster) -> None:
 
 
 @suite.test
+def logged(nodes: LocalCluster) -> None:
+    """the log names the ports"""
+    text = ", loops on ports {} {}\n".format(*sorted(loop_ports(nodes.nodes[0])))
+    log = nodes.path / "node-1" / "node.log"
+    wait_until(lambda: text in log.read_text(), 20, log.read_text)
+
+
+@suite.test
 def any_port(nodes: LocalCluster) -> None:
     """each port of a node does what the node leads, and MOVED names a loop's port"""
     first = nodes.nodes[0]

@@ -217,6 +217,31 @@ def node_by_node(old):
 
 
 @suite.test
+def loop_ports(old):
+    """nodes of it go on beside one that tells them of its loops' ports, and clients find their keys by each"""
+    harness.MARTLET = old
+    with cluster(3, ["node.loops=2"]) as nodes:
+        nodes.wait_ready()
+        file = nodes.path / "local.json"
+        state = json.loads(file.read_text())
+        state["flags"].append("--listen.loop-step=10")
+        file.write_text(json.dumps(state))
+        install(nodes, MARTLET, 1)
+        nodes.wait_leads(1)
+        first = nodes.nodes[0]["cluster_port"]
+        with nodes.connect(1) as client:
+            wait_until(lambda: {first + 10, first + 20} <= set(harness.slots_by_port(client)), 60, "the loops are named")
+        # It tells them once a second.
+        time.sleep(3)
+        for node in nodes.nodes:
+            with RedisCluster(host="127.0.0.1", port=node["cluster_port"]) as client:
+                assert {client.incr(f"key:{key}") for key in range(100)} == {node["number"]}
+        for number in (2, 3):
+            log = (nodes.path / f"node-{number}" / "node.log").read_text()
+            assert log.count(" starts in ") == 1 and " error " not in log, log[-3000:]
+
+
+@suite.test
 def newer_backup(old):
     """of a backup with a list nothing is restored into a cluster of it"""
     def run(nodes, *words):
@@ -316,7 +341,8 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder_of_program:
         found = released_program(pathlib.Path(folder_of_program))
         if not found:
-            print(f"not run: {node_by_node.__doc__}: there is no {PROGRAM}, and only --long builds it")
-            suite.tests.remove(node_by_node)
+            for test in (node_by_node, loop_ports, newer_backup, too_late):
+                print(f"not run: {test.__doc__}: there is no {PROGRAM}, and only --long builds it")
+                suite.tests.remove(test)
         suite.check_all(found)
     suite.end()

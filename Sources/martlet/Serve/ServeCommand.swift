@@ -149,10 +149,12 @@ private struct NodeServer {
             if let report, report.cluster.id != nil, report.stopping != true {
                 switch log.line(missing: report.missing, now: .now) {
                 case .ready:
+                    let ports = runtime.listeners.loopPorts.map { "\($0)" }.joined(separator: " ")
                     logger.info(
                         """
                         node \(label) listens: cluster \(runtime.listeners.cluster), plain \
-                        \(runtime.listeners.plain.map { "\($0)" } ?? "off")
+                        \(runtime.listeners.plain.map { "\($0)" } ?? "off")\
+                        \(ports.isEmpty ? "" : ", loops on ports \(ports)")
                         """)
                 case .readyAgain: logger.info("node \(label) is ready again")
                 case .notReady(let reasons):
