@@ -1,0 +1,54 @@
+"""How much work a node with two loops does beside one with a single loop, by processor time.
+
+On two cores the load's generator takes from the second loop, so requests a second would say little.
+"""
+import collections
+import pathlib
+import re
+import statistics
+from collections.abc import Callable
+from typing import Any
+
+import harness
+
+ROW = "two-loops"
+REACH = 1.8
+COMMANDS = ("set", "get")
+SETTINGS = {"one": ("durability=periodic",), "two": ("durability=periodic", "node.loops=2", "listen.loop-step=10")}
+
+
+def loop_times(pid: int) -> collections.Counter[str]:
+    """Nanoseconds of each loop so far, with its disk's thread."""
+    times = collections.Counter[str]()
+    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
+        try:
+            if name := re.fullmatch(r"(?:loop|disk)-(\d+)\n", (task / "comm").read_text()):
+                times[name[1]] += int((task / "schedstat").read_text().split()[0])
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # One that has made a segment, and ended.
+    return times
+
+
+def measure(bench: Callable[..., Any], load: list[object], round_count: int) -> dict[str, Any]:
+    """For each command and side, the microseconds that a request takes of the node's busiest loop."""
+    rounds: dict[str, dict[str, list[float]]] = {command: {side: [] for side in SETTINGS} for command in COMMANDS}
+    with harness.cluster(1, SETTINGS["one"]) as one, harness.cluster(1, SETTINGS["two"]) as two:
+        sides = [("one", one.nodes[0]), ("two", two.nodes[0])]
+        for command in COMMANDS:
+            for number in range(round_count):
+                for side, node in sides if number % 2 == 0 else reversed(sides):
+                    before = loop_times(node["pid"])
+                    report = bench(*load, "--cluster", f"127.0.0.1:{node['cluster_port']}", "--command", command,
+                                   "--pids", node["pid"], "--seed", number + 1)
+                    spent = loop_times(node["pid"]) - before
+                    rounds[command][side].append(
+                        report["median"]["server_cpu_s_per_million"] * max(spent.values()) / spent.total())
+    ratios = {command: statistics.median(a / b for a, b in zip(each["one"], each["two"], strict=True))
+              for command, each in rounds.items()}
+    return {"row": ROW, "ratios": ratios, "reach": REACH, "rounds": rounds}
+
+
+def markdown(result: dict[str, Any]) -> list[str]:
+    figures = ", ".join(f"`{command.upper()}` **{ratio:.2f}** ×" for command, ratio in result["ratios"].items())
+    return ["", "**Two loops beside one.** One node, periodic, a port for each loop, pipeline 16. Requests for each second of "
+            f"processor time of its busier loop, which is what it could do with a core for each: {figures} (to reach: ≥ {result['reach']:g})."]
