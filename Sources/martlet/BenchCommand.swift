@@ -59,7 +59,10 @@ struct BenchCommand: ParsableCommand {
                 entries), xreadgroup (10, with XACK), xadd100 (a stream of 100), multi (four SETs), \
                 lpush; on values of 100 elements rpop (with LPUSH), lrange, sadd (with SREM), \
                 sismember, zadd (with ZREM), zrange or zrangebyscore (10). For a Redis or Valkey with a \
-                replica, set-waitaof (WAITAOF 1 1 0 behind each pipeline).
+                replica, set-waitaof (WAITAOF 1 1 0 behind each pipeline). lock (LOCK.ACQUIRE and \
+                LOCK.RELEASE) and rate (RATE.LIMIT); the same by scripts are lock-script, window-script and \
+                sliding-script; loop-script (100 SETs). To prepare others: scripts (loads them), list100, \
+                set100, zset100 (write 100 elements).
                 """))
         var command = Workload.set
 
@@ -69,7 +72,10 @@ struct BenchCommand: ParsableCommand {
         @Option(help: "Requests that a connection sends before it waits for their replies.")
         var pipeline = 1
 
-        @Option(help: "How many keys, drawn at random.")
+        @Option(
+            help:
+                "How many keys, drawn at random. With 100 elements each, take 1000: all are written first."
+        )
         var keys = 100_000
 
         @Option(help: "Bytes of a value.")
