@@ -166,6 +166,18 @@ def impossible_ports(nodes: LocalCluster) -> None:
             assert done.returncode != 0 and text in done.stderr, done.stderr
 
 
+@suite.test
+def local_start(nodes: LocalCluster) -> None:
+    """martlet local refuses a step whose ports meet others, names the port, and leaves nothing behind"""
+    base = free_base_port()
+    for step, port in ((1, base + 1), (20, base + 40), (39, base + 40)):
+        with folder() as path:
+            done = LocalCluster(path / "new").local("start", "--base-port", base, "--set", "node.loops=2",
+                                                    "--set", f"listen.loop-step={step}", check=False)
+            assert done.returncode and "loop-step" in done.stderr and f"port {port}" in done.stderr, done.stderr
+            assert not (path / "new" / "local.json").exists()
+
+
 def main() -> None:
     with cluster(3, ("node.loops=2", f"listen.loop-step={STEP}", *CALM)) as nodes:
         nodes.wait_ready()
