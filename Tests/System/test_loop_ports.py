@@ -96,6 +96,10 @@ def events(nodes: LocalCluster) -> None:
     """who subscribes on all primaries hears each event once"""
     with client_of(nodes) as client:
         client.config_set("notify-keyspace-events", "E$")
+        # It is sent to one node, and reaches the others a moment later.
+        for node in client.get_primaries():
+            with redis.Redis(port=node.port, decode_responses=True) as one:
+                wait_until(lambda: all(one.config_get("notify-keyspace-events").values()), 20, "events are on")
         listeners = [redis.Redis(port=node.port, decode_responses=True).pubsub() for node in client.get_primaries()]
         for listener in listeners:
             listener.subscribe("__keyevent@0__:set")
@@ -107,7 +111,7 @@ def events(nodes: LocalCluster) -> None:
             while message := listener.get_message(timeout=1):
                 heard.append(message["data"])
             listener.close()
-        assert sorted(heard) == sorted(KEYS)
+        assert sorted(heard) == sorted(KEYS), f"{len(heard)} heard, and not {set(KEYS) - set(heard)}"
 
 
 @suite.test
@@ -179,13 +183,14 @@ def local_start(nodes: LocalCluster) -> None:
 
 
 def main() -> None:
-    with cluster(3, ("node.loops=2", f"listen.loop-step={STEP}", *CALM)) as nodes:
+    # With 16 shards, all five that a node leads are now and then of one loop.
+    with cluster(3, ("cluster.shards=30", "node.loops=2", f"listen.loop-step={STEP}", *CALM)) as nodes:
         nodes.wait_ready()
 
         def is_balanced() -> bool:
             with nodes.connect() as client:
                 slots = slots_by_port(client)
-            return all(sum(slots.get(port, 0) for port in loop_ports(node)) >= 5120 for node in nodes.nodes)
+            return all(sum(slots.get(port, 0) for port in loop_ports(node)) >= 5400 for node in nodes.nodes)
 
         wait_until(is_balanced, 60, "leaders are spread")
         wait_for_ports(nodes, {port for node in nodes.nodes for port in loop_ports(node)})
