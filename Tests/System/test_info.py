@@ -142,7 +142,16 @@ def slow_commands(nodes, redis_port):
         client.run("HGETALL", "big")
         reply = client.run("SLOWLOG", "GET", "10")
         assert b"HGETALL" in reply and b"more arguments" in reply
-        assert b"$7\r\ncommand\r\n" in client.run("LATENCY", "LATEST")
+        # No command takes a millisecond on every machine: the work doubles until the slow log says that it did.
+        for steps in (10_000 << doubled for doubled in range(12)):
+            assert client.run("EVAL", f"for step = 1, {steps} do end return 1", 0) == b":1\r\n"
+            newest = client.run("SLOWLOG", "GET", "1")
+            assert b"EVAL" in newest, newest
+            microseconds = int(re.findall(rb":(\d+)\r\n", newest)[2])
+            if microseconds >= 1000:
+                break
+        event = re.search(rb"\$7\r\ncommand\r\n:\d+\r\n:\d+\r\n:(\d+)\r\n", client.run("LATENCY", "LATEST"))
+        assert event and int(event[1]) >= microseconds // 1000 >= 1, (event, microseconds)
         assert b"hgetall" in client.run("LATENCY", "HISTOGRAM", "hgetall")
         client.run("CONFIG", "SET", "slowlog-log-slower-than", "10000",
                    "latency-monitor-threshold", "0")
