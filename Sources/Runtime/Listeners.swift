@@ -39,9 +39,7 @@ final class Listeners {
         }
         var all = [peer, cluster] + (plain.map { [$0] } ?? [])
         let clusterAddress = cluster.boundAddress ?? configuration.clusterListen
-        let (step, told) = (
-            loopCount > 1 ? configuration.loopPortStep : 0, configuration.advertised.cluster.port
-        )
+        let (step, told) = (configuration.loopPortStep, configuration.advertised.cluster.port)
         advertisedLoopPorts = try Self.loopPorts(
             behind: told == 0 ? clusterAddress.port : told, step, count: loopCount)
         let loopPorts = try Self.loopPorts(behind: clusterAddress.port, step, count: loopCount)
@@ -61,10 +59,9 @@ final class Listeners {
     private static func loopPorts(behind port: UInt16, _ step: Int, count: Int) throws(StartError)
         -> [UInt16]
     {
-        guard step > 0 else { return [] }
-        let last = Int(port) + count * step
-        guard last <= UInt16.max else { throw .noSuchPort(last) }
-        return (1...count).map { port + UInt16($0 * step) }
+        let ports = portsOfLoops(behind: Int(port), step: step, loopCount: count)
+        if let last = ports.last, last > UInt16.max { throw .noSuchPort(last) }
+        return ports.map { UInt16($0) }
     }
 
     /// Accepts no more; what is connected stays.

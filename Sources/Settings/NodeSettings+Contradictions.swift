@@ -85,19 +85,17 @@ extension NodeSettings {
     private func checkLoopPorts(
         beside listeners: [(name: String, address: Address)], _ refuse: Refusal
     ) {
-        guard loopPortStep > 0, loopCount > 1 else { return }
+        func ports(behind port: Int) -> [Int] {
+            portsOfLoops(behind: port, step: loopPortStep, loopCount: loopCount)
+        }
         let (listened, told) = (Int(clusterListen.port), Int(clusterAdvertise?.port ?? 0))
-        let last = max(listened, told) + loopCount * loopPortStep
-        guard last <= UInt16.max else {
+        if let last = ports(behind: max(listened, told)).last, last > UInt16.max {
             return refuse(
                 "listen.loop-step", "", "\(loopPortStep), which gives a loop port \(last)",
                 "ports up to 65535, counted from that of \(told > listened ? "advertise" : "listen").cluster"
             )
         }
-        for port in stride(
-            from: listened + loopPortStep, through: listened + loopCount * loopPortStep,
-            by: loopPortStep)
-        {
+        for port in ports(behind: listened) {
             let address = Address(host: clusterListen.host, port: UInt16(port))
             for other in listeners where collide(address, other.address) {
                 refuse(

@@ -2,6 +2,7 @@
 """A cluster port for each loop (listen.loop-step): clients take each loop for a primary, and nothing is passed between
 threads."""
 import re
+import socket
 import subprocess
 
 import redis
@@ -180,6 +181,20 @@ def local_start(nodes: LocalCluster) -> None:
                                                     "--set", f"listen.loop-step={step}", check=False)
             assert done.returncode and "loop-step" in done.stderr and f"port {port}" in done.stderr, done.stderr
             assert not (path / "new" / "local.json").exists()
+
+
+@suite.test
+def local_add(nodes: LocalCluster) -> None:
+    """martlet local add refuses nodes whose ports meet others or are taken, and adds none of them"""
+    with cluster(1, ("node.loops=2", "listen.loop-step=3")) as one:
+        base = one.nodes[0]["cluster_port"]
+        done = one.local("start", "--nodes", 4, check=False)
+        assert done.returncode and "loop-step" in done.stderr and f"port {base + 3}" in done.stderr, done.stderr
+        with socket.create_server(("127.0.0.1", base + 1 + 3)):
+            done = one.local("add", check=False)
+        assert done.returncode and f"another process listens on port {base + 4}" in done.stderr, done.stderr
+        assert len(one.local("status")) == 1
+        assert len(one.local("add")) == 2
 
 
 def main() -> None:

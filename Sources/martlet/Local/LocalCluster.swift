@@ -114,6 +114,7 @@ struct LocalCluster {
         let numbers = state.nodes.count + 1...state.nodes.count + count
         // Any of them lets a node in.
         let seeds = state.nodes.filter { $0.isRemoved != true && !wasRemoved($0.number) }
+        try state.checkPorts(of: Array(numbers), beside: seeds.map(\.number))
         for number in numbers {
             try layOut(number, seeds: seeds)
             state.nodes.append(LocalState.Node(number: number))

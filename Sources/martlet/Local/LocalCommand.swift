@@ -1,5 +1,4 @@
 import ArgumentParser
-import Settings
 
 /// `martlet local …`: a cluster of processes on this machine, to try and to test with.
 struct LocalCommand: ParsableCommand {
@@ -91,36 +90,12 @@ struct LocalCommand: ParsableCommand {
             }
         }
 
-        /// Refuses what can't start before there is a folder, whose settings would stay.
-        private func check(new state: LocalState) throws {
-            let loopPorts: [Int]
-            do {
-                loopPorts = state.loopPorts(
-                    by: try NodeSettings.load(file: nil, flags: state.addressFlags + state.flags))
-            } catch {
-                throw CommandFailure(.settings, error.description)
-            }
-            var used = Set(state.ports)
-            if let port = loopPorts.first(where: { !used.insert($0).inserted }) {
-                throw CommandFailure(
-                    .settings,
-                    "listen.loop-step gives a loop port \(port), which another node needs; take 100"
-                )
-            }
-            if let port = try LocalState.takenPort(among: state.ports + loopPorts) {
-                throw CommandFailure(
-                    .unavailable,
-                    "another process listens on port \(port); choose another --base-port than "
-                        + "\(state.basePort)")
-            }
-        }
-
         private func openOrMake() throws -> LocalCluster {
             let flags = settings.map { "--\($0)" }
             guard LocalCluster.exists(in: folder.dir) else {
                 let state = LocalState(
                     basePort: basePort ?? 7000, nodeCount: nodes ?? 3, flags: flags)
-                try check(new: state)
+                try state.checkPorts(of: state.nodes.map(\.number), beside: [])
                 return try LocalCluster(new: folder.dir, state: state)
             }
             let cluster = try LocalCluster(existing: folder.dir)

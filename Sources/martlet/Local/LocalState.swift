@@ -1,7 +1,4 @@
-import EventLoop
 import FoundationEssentials
-import Primitives
-import Settings
 
 /// What a local cluster's folder remembers of it, in `local.json`.
 struct LocalState: Codable, Equatable, Sendable {
@@ -40,45 +37,6 @@ struct LocalState: Codable, Equatable, Sendable {
     func plainPort(_ number: Int) -> Int { clusterPort(number) + Self.plainPortOffset }
     func adminPort(_ number: Int) -> Int { clusterPort(number) + Self.adminPortOffset }
     func peerPort(_ number: Int) -> Int { clusterPort(number) + Self.peerPortOffset }
-
-    /// The ports of the nodes' listeners, without those of their loops.
-    var ports: [Int] {
-        nodes.map(\.number).flatMap {
-            [clusterPort($0), plainPort($0), adminPort($0), peerPort($0)]
-        }
-    }
-
-    /// The first node's addresses as flags, but for those that ``flags`` has.
-    var addressFlags: [String] {
-        [
-            ("cluster", clusterPort(1)), ("plain", plainPort(1)), ("admin", adminPort(1)),
-            ("peer", peerPort(1)),
-        ]
-        .filter { name, _ in !flags.contains { $0.hasPrefix("--listen.\(name)=") } }
-        .map { name, port in "--listen.\(name)=127.0.0.1:\(port)" }
-    }
-
-    func loopPorts(by settings: NodeSettings) -> [Int] {
-        guard settings.loopCount > 1, settings.loopPortStep > 0 else { return [] }
-        return nodes.flatMap { node in
-            (1...settings.loopCount).map { clusterPort(node.number) + $0 * settings.loopPortStep }
-        }
-    }
-
-    /// One of `ports` that can't be listened on, if there is one.
-    static func takenPort(among ports: [Int]) throws(SystemError) -> Int? {
-        let loop = try Loop()
-        defer { loop.close() }
-        for port in ports {
-            guard let number = UInt16(exactly: port),
-                let address = SocketAddress(Address(host: "127.0.0.1", port: number)),
-                let listener = try? TCPListener(
-                    loop: loop, address: address, onConnection: { $0.close() })
-            else { return port }
-            listener.close()
-        }
-        return nil
-    }
 }
 
 /// What every verb of `martlet local` writes under `--json`. The keys are an interface.
