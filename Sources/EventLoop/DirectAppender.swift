@@ -21,6 +21,8 @@ import Glibc
     private var lastBlock: [UInt8] = []
     /// Where the file's last whole block ends: it must not grow.
     private var limit = 0
+    /// With how many zeros the buffer is known to begin.
+    private var zeroCount = 0
 
     package init() {}
 
@@ -31,15 +33,37 @@ import Glibc
     package mutating func write(_ bytes: Span<UInt8>, at offset: Int, to file: borrowing File)
         throws(SystemError)
     {
-        if offset == 0, martlet_set_direct(file.descriptor, 1) == 0 {
-            (end, lastBlock) = (0, [])
-            limit = try file.byteCount() / Self.blockByteCount * Self.blockByteCount
-        }
+        if offset == 0 { try begin(file) }
         if end == offset, offset + bytes.count <= limit, try append(bytes, at: offset, to: file) {
             return
         }
         finish(file)
         try file.write(bytes, at: offset)
+    }
+
+    /// The same for zeros. Whole blocks of them are not copied to the buffer again and again.
+    mutating func write(zeroCount count: Int, at offset: Int, to file: borrowing File)
+        throws(SystemError)
+    {
+        if offset == 0 { try begin(file) }
+        if end == offset, lastBlock.isEmpty, count.isMultiple(of: Self.blockByteCount),
+            count <= Self.chunkByteCount, offset + count <= limit
+        {
+            if zeroCount < count {
+                unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[..<count])
+                    .initializeMemory(as: UInt8.self, repeating: 0)
+                zeroCount = count
+            }
+            if try writeBlocks(count, at: offset, to: file) { return end = offset + count }
+        }
+        let zeros = [UInt8](repeating: 0, count: count)
+        try write(zeros.span, at: offset, to: file)
+    }
+
+    private mutating func begin(_ file: borrowing File) throws(SystemError) {
+        guard martlet_set_direct(file.descriptor, 1) == 0 else { return }
+        (end, lastBlock) = (0, [])
+        limit = try file.byteCount() / Self.blockByteCount * Self.blockByteCount
     }
 
     /// Has the file use the page cache again.
@@ -52,6 +76,7 @@ import Glibc
         throws(SystemError) -> Bool
     {
         let start = offset - lastBlock.count
+        zeroCount = 0
         unsafe buffer.copyBytes(from: lastBlock)
         var (written, filled) = (0, lastBlock.count)
         var rest = bytes

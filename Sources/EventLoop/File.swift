@@ -105,12 +105,11 @@ package struct File: ~Copyable {
     /// Makes the file `byteCount` zeros long, and writes them: blocks that exist make later syncs cheaper.
     package func fillWithZeros(_ byteCount: Int) throws(SystemError) {
         try truncate(byteCount)
-        let zeros = [UInt8](repeating: 0, count: min(byteCount, 128 << 10))
         var appender = DirectAppender()
         var offset = 0
         while offset < byteCount {
-            let count = min(zeros.count, byteCount - offset)
-            try appender.write(zeros.span.extracting(0..<count), at: offset, to: self)
+            let count = min(128 << 10, byteCount - offset)
+            try appender.write(zeroCount: count, at: offset, to: self)
             // Little by little, so that other files' syncs don't wait for all of it.
             writeOut(offset..<offset + count)
             offset += count

@@ -30,6 +30,17 @@ import Testing
         }
     }
 
+    @Test("zeros take the place of all that a file had", arguments: [8, 4096, 128 << 10, 300_000])
+    func zeros(byteCount: Int) throws {
+        let folder = try TemporaryFolder()
+        let file = try File(folder.path + "/file", O_RDWR | O_CREAT)
+        try file.write([UInt8](repeating: 9, count: byteCount + 5000), at: 0)
+        try file.fillWithZeros(byteCount)
+        let isRight =
+            try FileSystem.read(folder.path + "/file") == [UInt8](repeating: 0, count: byteCount)
+        #expect(isRight)
+    }
+
     @Test("a write that is no append changes only its own bytes, and so do those behind it")
     func elsewhere() throws {
         let folder = try TemporaryFolder()
