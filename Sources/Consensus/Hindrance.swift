@@ -35,7 +35,9 @@ extension RaftGroup {
     package func lacksRoom(now: Moment) -> Bool {
         guard role == .leader else { return false }
         if hindrance == .noRoom { return true }
-        guard followers.contains(where: { $0.hindrance == .noRoom }) else { return false }
+        guard followers.indices.contains(where: { followers[$0].hindrance == .noRoom }) else {
+            return false
+        }
         return !quorum.isReached { voter in
             guard voter != replica, let position = followerPosition(voter) else {
                 return voter == replica

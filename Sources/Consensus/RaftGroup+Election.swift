@@ -268,7 +268,7 @@ extension RaftGroup {
         readFloor = log.lastIndex.next
         quorumCheckDue = now.boot.advanced(milliseconds: settings.electionMilliseconds)
         effects.append(.becameLeader(term))
-        _ = appendOwn(.noop, [], now: now, into: &effects)
+        _ = appendOwn(.noop, SharedBytes([]), now: now, into: &effects)
         if !survivors.isEmpty {
             append(Configuration(voters: survivors), now: now, into: &effects)
             survivors = []

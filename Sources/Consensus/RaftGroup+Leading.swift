@@ -5,7 +5,7 @@ extension RaftGroup {
 
     /// Appends an entry of this leader's own and sends it on.
     mutating func appendOwn(
-        _ kind: EntryKind, _ payload: [UInt8], now: Moment, into effects: inout [RaftEffect]
+        _ kind: EntryKind, _ payload: SharedBytes, now: Moment, into effects: inout [RaftEffect]
     ) -> LogIndex {
         clock.advance(now: now)
         let entry = LogEntry(
@@ -23,8 +23,9 @@ extension RaftGroup {
         return entry.index
     }
 
-    /// Whether flow control allows another append; with `isProbe` also one without entries.
-    private func sendable(_ position: Int, isProbe: Bool) -> Bool {
+    /// Whether flow control allows another append; with `isProbe` also one without entries. Like ``standing(now:)``,
+    /// mutating so that the group isn't copied.
+    private mutating func sendable(_ position: Int, isProbe: Bool) -> Bool {
         switch followers[position].state {
         case .snapshot: false
         case .probe: followers[position].probeRound == nil
@@ -122,7 +123,7 @@ extension RaftGroup {
         var index = commitIndex
         while index < reached {
             index = index.next
-            uncommittedByteCount -= log.entry(at: index)?.byteCount ?? 0
+            uncommittedByteCount -= log.byteCount(at: index)
         }
         commitIndex = reached
         effects.append(.committed(through: reached))

@@ -47,7 +47,7 @@ extension RaftGroup {
         effects.append(.configurationChanged(configuration))
         var payload: [UInt8] = []
         configuration.encode(into: &payload)
-        _ = appendOwn(.configuration, payload, now: now, into: &effects)
+        _ = appendOwn(.configuration, SharedBytes(payload), now: now, into: &effects)
     }
 
     /// Once the latest configuration is committed: leaves it if it is joint, or steps down if this leader

@@ -266,7 +266,7 @@ package struct RaftGroup: Sendable {
     /// - Returns: Its index; `nil` when this replica doesn't lead, is handing over, or has too many
     ///   uncommitted bytes.
     package mutating func propose(
-        _ payload: [UInt8], now: Moment, into effects: inout [RaftEffect]
+        _ payload: SharedBytes, now: Moment, into effects: inout [RaftEffect]
     ) -> LogIndex? {
         guard role == .leader, transfer == nil,
             uncommittedByteCount == 0
@@ -294,8 +294,8 @@ package struct RaftGroup: Sendable {
     package mutating func forgetEntries(through last: LogIndex, byteCount: Int) -> Int {
         var forgotten = 0
         var next = firstIndex
-        while forgotten < byteCount, next <= last, let entry = log.entry(at: next) {
-            forgotten += entry.byteCount
+        while forgotten < byteCount, next <= min(last, log.lastIndex) {
+            forgotten += log.byteCount(at: next)
             next = next.next
         }
         if next > firstIndex { forgetEntries(through: next.previous) }
@@ -376,7 +376,7 @@ package struct RaftGroup: Sendable {
     }
 
     static func configuration(of entry: LogEntry) -> Configuration {
-        var reader = ByteReader(entry.payload)
+        var reader = ByteReader(entry.payload.array)
         do throws(DecodingFailure) {
             return try Configuration(reading: &reader)
         } catch {

@@ -29,7 +29,7 @@ struct RaftLog: Sendable {
 
     func term(at index: LogIndex) -> Term? {
         if index == boundaryIndex { return boundaryTerm }
-        return entry(at: index)?.term
+        return position(of: index).map { entries[$0].term }
     }
 
     func stamp(at index: LogIndex) -> Int64? {
@@ -37,10 +37,16 @@ struct RaftLog: Sendable {
         return entry(at: index)?.stamp
     }
 
-    func entry(at index: LogIndex) -> LogEntry? {
-        let offset = index - boundaryIndex - 1
-        guard offset >= 0, offset < entries.count else { return nil }
-        return entries[offset]
+    func entry(at index: LogIndex) -> LogEntry? { position(of: index).map { entries[$0] } }
+
+    /// See ``LogEntry/byteCount``; 0 for one that isn't held.
+    func byteCount(at index: LogIndex) -> Int {
+        position(of: index).map { entries[$0].byteCount } ?? 0
+    }
+
+    private func position(of index: LogIndex) -> Int? {
+        let position = index - boundaryIndex - 1
+        return position >= 0 && position < entries.count ? position : nil
     }
 
     mutating func append(_ entry: LogEntry) {

@@ -47,11 +47,17 @@ extension RaftMessage {
         }
     }
 
-    /// - Parameter reader: Afterwards at the end of the message.
+    /// - Parameters:
+    ///   - reader: Afterwards at the end of the message.
+    ///   - keep: Copies the payload of an entry of a group.
     /// - Throws: When the bytes end early or are no message; a configuration entry that does not hold
     ///   a configuration is refused too, and so are terms that no log has.
-    package init(reading reader: inout ByteReader) throws(DecodingFailure) {
-        group = GroupID(try reader.read(UInt32.self, "group"))
+    package init(
+        reading reader: inout ByteReader,
+        keep: (GroupID, Span<UInt8>) -> SharedBytes = { SharedBytes(copying: $1) }
+    ) throws(DecodingFailure) {
+        let group = GroupID(try reader.read(UInt32.self, "group"))
+        self.group = group
         from = try Self.readMember(&reader)
         to = try Self.readMember(&reader)
         term = try reader.readTerm("term")
@@ -59,7 +65,7 @@ extension RaftMessage {
         guard let kind = Kind(rawValue: try reader.read(UInt8.self, "message kind")) else {
             throw DecodingFailure(what: "message kind", offset: offset)
         }
-        body = try Self.readBody(kind, &reader)
+        body = try Self.readBody(kind, &reader) { keep(group, $0) }
         // Terms never fall along a log, and no log is ahead of the term of its replica.
         if case .append(let append) = body, append.lastTerm > term {
             throw DecodingFailure(what: "entry term", offset: offset)
@@ -87,14 +93,14 @@ extension RaftMessage {
     }
 
     private static func readBody(
-        _ kind: Kind, _ reader: inout ByteReader
+        _ kind: Kind, _ reader: inout ByteReader, keep: (Span<UInt8>) -> SharedBytes
     ) throws(DecodingFailure) -> Body {
         switch kind {
         case .preVote: return .preVote(try VoteRequest(reading: &reader))
         case .preVoteResponse: return .preVoteResponse(try VoteResponse(reading: &reader))
         case .vote: return .vote(try VoteRequest(reading: &reader))
         case .voteResponse: return .voteResponse(try VoteResponse(reading: &reader))
-        case .append: return .append(try Append(reading: &reader))
+        case .append: return .append(try Append(reading: &reader, keep: keep))
         case .appendAccepted:
             let match = try reader.readIndex("match")
             return .appendAccepted(
@@ -184,7 +190,9 @@ extension RaftMessage.Append {
         }
     }
 
-    fileprivate init(reading reader: inout ByteReader) throws(DecodingFailure) {
+    fileprivate init(reading reader: inout ByteReader, keep: (Span<UInt8>) -> SharedBytes)
+        throws(DecodingFailure)
+    {
         previousIndex = try reader.readIndex("previous index")
         previousTerm = try reader.readTerm("previous term")
         commitIndex = try reader.readIndex("commit index")
@@ -196,7 +204,7 @@ extension RaftMessage.Append {
         for _ in 0..<(try reader.read(UInt32.self, "entry count")) {
             index = index.next
             let offset = reader.offset
-            let entry = try Self.readEntry(index, &reader)
+            let entry = try Self.readEntry(index, &reader, keep: keep)
             guard entry.term >= lastTerm else {
                 throw DecodingFailure(what: "entry term", offset: offset)
             }
@@ -208,7 +216,7 @@ extension RaftMessage.Append {
     fileprivate var lastTerm: Term { entries.last?.term ?? previousTerm }
 
     private static func readEntry(
-        _ index: LogIndex, _ reader: inout ByteReader
+        _ index: LogIndex, _ reader: inout ByteReader, keep: (Span<UInt8>) -> SharedBytes
     ) throws(DecodingFailure) -> LogEntry {
         let term = try reader.readTerm("entry term")
         let offset = reader.offset
@@ -216,9 +224,10 @@ extension RaftMessage.Append {
             throw DecodingFailure(what: "entry kind", offset: offset)
         }
         let stamp = try reader.readStamp("entry stamp")
-        let payload = try reader.readSized("entry payload")
+        let byteCount = Int(try reader.read(UInt32.self, "entry payload"))
+        let payload = try reader.readBytes(byteCount, "entry payload", keep: keep)
         if kind == .configuration {
-            var inner = ByteReader(payload)
+            var inner = ByteReader(payload.array)
             _ = try Configuration(reading: &inner)
             try inner.expectEnd("configuration")
         }

@@ -43,7 +43,7 @@ extension Journal {
             front, records, recordByteCount: recordByteCount, to: &segment, now: now,
             bytes: &bytes, mustSync: &mustSync)
         // The next batch gets this memory. `removeAll(keepingCapacity:)` costs more for a few records.
-        while records.popLast() != nil {}
+        while !records.isEmpty { records.removeLast() }
         swap(&records, &openRecords)
 
         lastFlush += 1

@@ -180,7 +180,7 @@ extension ByteReader {
             throw DecodingFailure(what: "entry kind \(head.detail)", offset: offset)
         }
         let stamp = try readStamp("stamp")
-        let payload = try readBytes(remainingByteCount, "payload")
+        let payload = try readBytes(remainingByteCount, "payload") { SharedBytes(copying: $0) }
         return LogEntry(
             term: head.term, index: head.index, kind: kind, stamp: stamp, payload: payload)
     }

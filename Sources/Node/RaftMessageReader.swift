@@ -1,5 +1,5 @@
 package import Consensus
-import Primitives
+package import Primitives
 
 /// Reads the messages of Raft in a frame. One that this release doesn't know costs nothing but itself, if it comes with its
 /// length.
@@ -16,7 +16,10 @@ package struct RaftMessageReader: Sendable {
         isSized = frame.type != .consensus
     }
 
-    package mutating func next() -> RaftMessage? {
+    /// `keep` copies the payload of an entry of a group.
+    package mutating func next(
+        keep: (GroupID, Span<UInt8>) -> SharedBytes = { SharedBytes(copying: $1) }
+    ) -> RaftMessage? {
         while offset < body.count {
             var end = body.count
             if isSized {
@@ -32,7 +35,7 @@ package struct RaftMessageReader: Sendable {
                 end = offset + Int(byteCount)
             }
             var reader = ByteReader(body, in: offset..<end)
-            let message = try? RaftMessage(reading: &reader)
+            let message = try? RaftMessage(reading: &reader, keep: keep)
             offset = isSized || message == nil ? end : reader.offset
             if let message { return message }
             unreadableCount += 1

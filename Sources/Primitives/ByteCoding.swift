@@ -158,6 +158,15 @@ package struct ByteReader: Sendable {
         return Array(bytes[offset - byteCount..<offset])
     }
 
+    /// `byteCount` bytes, as `keep` has copied them.
+    @inline(__always)
+    package mutating func readBytes(
+        _ byteCount: Int, _ what: String, keep: (Span<UInt8>) -> SharedBytes
+    ) throws(DecodingFailure) -> SharedBytes {
+        let range = try skip(byteCount, what)
+        return keep(bytes.span.extracting(range))
+    }
+
     /// A `UInt32` byte count, then the bytes.
     package mutating func readSized(_ what: String) throws(DecodingFailure) -> [UInt8] {
         let byteCount = try read(UInt32.self, what)

@@ -96,9 +96,13 @@ package struct LogEntry: Equatable, Sendable {
     package var kind: EntryKind
     /// The shard clock's stamp, in milliseconds since the epoch; never lower than an earlier entry's.
     package var stamp: Int64
-    package var payload: [UInt8]
+    package var payload: SharedBytes
 
     package init(term: Term, index: LogIndex, kind: EntryKind, stamp: Int64, payload: [UInt8]) {
+        self.init(term: term, index: index, kind: kind, stamp: stamp, payload: SharedBytes(payload))
+    }
+
+    package init(term: Term, index: LogIndex, kind: EntryKind, stamp: Int64, payload: SharedBytes) {
         self.term = term
         self.index = index
         self.kind = kind

@@ -65,7 +65,7 @@ import Testing
             session: 0, nonce: 0, entries: [other])
         cluster.receive(Self.message(.append(append), from: 1, to: 2))
         #expect(cluster.takeLines().contains { $0.hasPrefix("2 ignores 1: ") })
-        #expect(cluster.group(2).entry(at: last)?.payload == Array("c".utf8))
+        #expect(cluster.group(2).entry(at: last)?.payload.array == Array("c".utf8))
     }
 
     @Test(

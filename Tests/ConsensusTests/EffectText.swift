@@ -48,7 +48,7 @@ extension [LogEntry] {
         map { entry in
             let content =
                 switch entry.kind {
-                case .command: String(decoding: entry.payload, as: UTF8.self)
+                case .command: String(decoding: entry.payload.array, as: UTF8.self)
                 case .noop: "noop"
                 case .configuration: "configuration"
                 }

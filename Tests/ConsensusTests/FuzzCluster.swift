@@ -339,7 +339,7 @@ struct FuzzCluster {
         let floor = checker.visibleIndex
         let now = replicas[position].now
         let index = replicas[position].group?.propose(
-            payload, now: now, into: &effects)
+            SharedBytes(payload), now: now, into: &effects)
         if let index, let term = replicas[position].group?.term {
             let id = replicas[position].id
             pendingWrites.append(

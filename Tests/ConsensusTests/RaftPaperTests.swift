@@ -400,7 +400,7 @@ struct RaftPaperTests {
         _ = cluster.propose(1, "d")
         cluster.run(100)
         #expect(cluster.group(3).lastIndex == LogIndex(5))
-        #expect(cluster.group(3).entry(at: LogIndex(5))?.payload == Array("d".utf8))
+        #expect(cluster.group(3).entry(at: LogIndex(5))?.payload.array == Array("d".utf8))
     }
 
     // MARK: §8 Client interaction

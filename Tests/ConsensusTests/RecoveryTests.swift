@@ -18,7 +18,9 @@ import Testing
     private static func log(_ cluster: ScriptCluster, _ number: Int) -> [String] {
         let group = cluster.group(number)
         return (1...group.lastIndex.rawValue).compactMap { index in
-            group.entry(at: LogIndex(index)).map { String(decoding: $0.payload, as: UTF8.self) }
+            group.entry(at: LogIndex(index)).map {
+                String(decoding: $0.payload.array, as: UTF8.self)
+            }
         }
     }
 

@@ -183,7 +183,7 @@ struct ScriptCluster {
 
     mutating func propose(_ number: Int, _ text: String) -> LogIndex? {
         var index: LogIndex?
-        act(number) { index = $0.propose(Array(text.utf8), now: $1, into: &$2) }
+        act(number) { index = $0.propose(SharedBytes(Array(text.utf8)), now: $1, into: &$2) }
         return index
     }
 

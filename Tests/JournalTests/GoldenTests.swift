@@ -136,7 +136,7 @@ struct GoldenTests {
         for _ in 0..<20 {
             index += 1
             var large = entry(index, "")
-            large.payload = [UInt8](repeating: 0, count: 2500)
+            large.payload = SharedBytes([UInt8](repeating: 0, count: 2500))
             journal.append(.entry(busy, large))
             journal.append(
                 .snapshot(

@@ -10,7 +10,8 @@ import Testing
         EntryPayload.append(
             [1, 2, 3].span, at: KeyLocation(sharded: SlotID(4)), to: &bytes)
         let byteCount = bytes.count
-        let payload = EntryPayload.end(&bytes, commandCount: 1)
+        var arena = ByteArena()
+        let payload = EntryPayload.end(&bytes, commandCount: 1, into: &arena).array
         #expect(try EntryPayload.header(of: payload.span).commandCount == 1)
         #expect(payload.count == byteCount)
         #expect(payload.capacity < payload.count + 32)

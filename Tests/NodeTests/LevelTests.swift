@@ -126,7 +126,9 @@ import Topology
             else { return }
             for position in append.entries.indices
             where append.entries[position].payload.count > offset {
-                append.entries[position].payload[offset] = byte
+                var payload = append.entries[position].payload.array
+                payload[offset] = byte
+                append.entries[position].payload = SharedBytes(payload)
             }
             message.body = .append(append)
         }

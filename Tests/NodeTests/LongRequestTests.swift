@@ -190,7 +190,8 @@ import Topology
         var bytes = ByteBuffer()
         EntryPayload.begin(in: &bytes, level: ApplyLevel.first, seed: 1)
         EntryPayload.append(part: range, of: request.span, to: &bytes)
-        let payload = EntryPayload.end(&bytes, commandCount: 1)
+        var arena = ByteArena()
+        let payload = EntryPayload.end(&bytes, commandCount: 1, into: &arena).array
         var offset = EntryPayload.headerByteCount
         let command = try? EntryPayload.command(of: payload.span, at: &offset)
         return command.map { Array(payload[$0.request]) } ?? []

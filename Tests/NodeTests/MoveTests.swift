@@ -65,7 +65,7 @@ import Topology
                 return true
             }
             for entry in append.entries where entry.kind == .configuration {
-                var reader = ByteReader(entry.payload)
+                var reader = ByteReader(entry.payload.array)
                 let next = try? Configuration(reading: &reader)
                 if next?.hasVote(message.from.replica) == false { hasLeftAsLeader = true }
             }

@@ -94,6 +94,8 @@ struct Outbox: Sendable {
     private mutating func sendRaftMessages(to node: NodeID) {
         var body: [UInt8] = []
         swap(&body, &raftMessages[node, default: []])
+        // The next frame will be about as long, and would be copied each time that it outgrows its memory.
+        raftMessages[node, default: []].reserveCapacity(min(2 * body.count, reservedByteCount))
         let type: FrameType = firstNodes.contains(node) ? .consensus : .sizedConsensus
         send(PeerFrame(type: type, body: body), to: node, over: .consensus)
     }
@@ -352,6 +354,8 @@ struct Outbox: Sendable {
 /// What is collected for a peer is sent in frames of about this size; links have a limit to what they carry in one
 /// piece.
 private let frameByteCount = 2 << 20
+/// The most memory that is set aside for the next frame of Raft's messages to a peer.
+private let reservedByteCount = 64 << 10
 /// How many parts of long requests and replies are given to a link before it has sent them.
 private let partsAtOnce = 4
 /// A link that is further behind with news loses its feeds, so that it fills no memory.

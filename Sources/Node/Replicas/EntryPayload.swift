@@ -49,10 +49,12 @@ enum EntryPayload {
 
     /// Ends a payload of so many commands.
     ///
-    /// - Returns: A copy without spare capacity, since it stays in memory for a while.
-    static func end(_ bytes: inout ByteBuffer, commandCount: Int) -> [UInt8] {
+    /// - Returns: A copy in `arena`.
+    static func end(_ bytes: inout ByteBuffer, commandCount: Int, into arena: inout ByteArena)
+        -> SharedBytes
+    {
         bytes.store(littleEndian: UInt32(commandCount), at: 11)
-        return [UInt8](copying: bytes.span)
+        return arena.keep(bytes.span)
     }
 
     @inline(__always)
@@ -82,13 +84,14 @@ enum EntryPayload {
     }
 
     /// A whole payload that splits its shard.
-    static func of(_ split: ShardSplit, level: UInt16) -> [UInt8] {
+    static func of(_ split: ShardSplit, level: UInt16) -> SharedBytes {
         var plan: [UInt8] = []
         var bytes = ByteBuffer()
         split.encode(into: &plan)
         begin(in: &bytes, level: level, seed: 0)
         append(plan.span, at: .none, kind: .split, to: &bytes)
-        return end(&bytes, commandCount: 1)
+        var arena = ByteArena()
+        return end(&bytes, commandCount: 1, into: &arena)
     }
 
     /// How an entry of a shard splits it, if it does.
@@ -96,9 +99,10 @@ enum EntryPayload {
     static func split(by entry: borrowing LogEntry) -> ShardSplit? {
         let kindOffset = headerByteCount + 6
         guard entry.payload.count > kindOffset,
-            entry.payload[kindOffset] == EntryCommandKind.split.rawValue, entry.kind == .command
+            entry.payload.span[kindOffset] == EntryCommandKind.split.rawValue,
+            entry.kind == .command
         else { return nil }
-        return split(in: entry.payload)
+        return split(in: entry.payload.array)
     }
 
     @inline(never)

@@ -162,7 +162,7 @@ extension Replicas {
                 stamp: entry.stamp,
                 isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)
         case .configuration:
-            var reader = ByteReader(entry.payload)
+            var reader = ByteReader(entry.payload.array)
             if let configuration = try? Configuration(reading: &reader) {
                 shards[index].appliedConfiguration = configuration
             }

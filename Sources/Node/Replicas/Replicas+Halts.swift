@@ -17,7 +17,7 @@ extension Replicas {
         guard entry.kind == .command else { return nil }
         let level: UInt16
         if machine.kind == .directory {
-            guard let command = try? DirectoryCommand(decoding: entry.payload) else {
+            guard let command = try? DirectoryCommand(decoding: entry.payload.array) else {
                 return "it is an unknown command"
             }
             level = command.level

@@ -96,7 +96,7 @@ extension Replicas {
         }
         note(state)
         for entry in entries where entry.kind == .command {
-            _ = state.apply(entry.payload)
+            _ = state.apply(entry.payload.array)
             note(state)
         }
         services.outbox.post(.formerPeers(addresses.values), to: .home)
@@ -167,7 +167,7 @@ extension Replicas {
     }
 
     mutating func applyToDirectory(_ entry: LogEntry, _ index: ShardIndex) {
-        _ = shards[index].machine.directory.apply(entry.payload)
+        _ = shards[index].machine.directory.apply(entry.payload.array)
     }
 
     /// Hosts the replicas that the directory wants here.
@@ -248,7 +248,7 @@ extension Replicas {
         _ command: DirectoryCommand, now: Moment, using services: inout LoopServices
     ) {
         guard let index = shardIndexes[.directory] else { return }
-        _ = shards[index].raft.propose(command.encode(), now: now, into: &raftEffects)
+        _ = shards[index].raft.propose(SharedBytes(command.encode()), now: now, into: &raftEffects)
         handleRaftEffects(of: index, now: now, using: &services)
     }
 
@@ -295,8 +295,7 @@ extension Replicas {
             !shards[index].raft.isTransferring
         else { return }
         if shards[index].payload.isEmpty { beginPayload(of: index, using: &services) }
-        let payload = EntryPayload.end(
-            &shards[index].payload, commandCount: shards[index].open.commandCount)
+        let payload = shards[index].endPayload()
         let entryIndex = shards[index].raft.propose(payload, now: now, into: &raftEffects)
         if entryIndex == nil, shards[index].isLeader { return }
         let batch = shards[index].takeOpen()
@@ -394,7 +393,7 @@ extension Replicas {
                         noteSplit(at: entry.index, of: index)
                     }
                 } else if entry.kind == .command,
-                    (try? DirectoryCommand(decoding: entry.payload))?.changesReplicas == true
+                    (try? DirectoryCommand(decoding: entry.payload.array))?.changesReplicas == true
                 {
                     journal.syncOpenBatch()
                 }

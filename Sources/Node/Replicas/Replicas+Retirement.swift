@@ -64,6 +64,7 @@ extension Replicas {
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         shards[index].heldByteCount = 0
+        shards[index].payloads = ByteArena()
         shards[index].check = StateCheck()
         shards[index].differsAfter = nil
         shards[index].splitIndex = .zero

@@ -259,7 +259,7 @@ struct Replicas: ~Copyable {
     ) {
         var reader = RaftMessageReader(frame)
         var elsewhere = SortedMap<Int, [UInt8]>()
-        while let message = reader.next() {
+        while let message = reader.next(keep: { keep(payload: $1, of: $0) }) {
             guard message.from.node == node, message.to.node == services.settings.nodeID else {
                 services.statistics.badFrames += 1
                 continue
@@ -280,6 +280,11 @@ struct Replicas: ~Copyable {
         for (loop, bytes) in elsewhere {
             services.outbox.post(.frame(from: node, PeerFrame(type: type, body: bytes)), to: loop)
         }
+    }
+
+    private mutating func keep(payload: Span<UInt8>, of group: GroupID) -> SharedBytes {
+        guard let index = shardIndexes[group] else { return SharedBytes(copying: payload) }
+        return shards[index].payloads.keep(payload)
     }
 
     // MARK: Slots

@@ -155,6 +155,8 @@ struct Shard: ~Copyable {
     var open = Batch()
     /// That of ``open``; empty until its first command.
     var payload = ByteBuffer()
+    /// Where the payloads of the log's entries go.
+    var payloads = ByteArena()
     var proposed: [ProposedBatch] = []
     var firstProposed = 0
     var proposedByteCount = 0
@@ -297,6 +299,11 @@ struct Shard: ~Copyable {
 
     /// What the open batch counts for in limits.
     var openByteCount: Int { payload.count &+ open.byteCount }
+
+    /// The open batch as the payload of an entry.
+    mutating func endPayload() -> SharedBytes {
+        EntryPayload.end(&payload, commandCount: open.commandCount, into: &payloads)
+    }
 
     /// Hands out the open batch, and begins another one.
     mutating func takeOpen() -> Batch {
