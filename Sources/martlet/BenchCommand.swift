@@ -78,7 +78,7 @@ struct BenchCommand: ParsableCommand {
         )
         var keys = 100_000
 
-        @Option(help: "Bytes of a value.")
+        @Option(help: "Bytes of a value, from 1 to 16777216.")
         var size = 64
 
         @Option(help: "Measure so many requests a round (instead of --seconds).")

@@ -185,7 +185,7 @@ def local_start(nodes: LocalCluster) -> None:
 
 @suite.test
 def local_add(nodes: LocalCluster) -> None:
-    """martlet local add refuses nodes whose ports meet others or are taken, and adds none of them"""
+    """martlet local add refuses nodes whose ports meet others or are taken, or that nobody lets in, and adds none of them"""
     with cluster(1, ("node.loops=2", "listen.loop-step=3")) as one:
         base = one.nodes[0]["cluster_port"]
         done = one.local("start", "--nodes", 4, check=False)
@@ -193,8 +193,17 @@ def local_add(nodes: LocalCluster) -> None:
         with socket.create_server(("127.0.0.1", base + 1 + 3)):
             done = one.local("add", check=False)
         assert done.returncode and f"another process listens on port {base + 4}" in done.stderr, done.stderr
-        assert len(one.local("status")) == 1
+        with socket.socket(type=socket.SOCK_DGRAM) as gossip:
+            gossip.bind(("127.0.0.1", one.nodes[0]["peer_port"] + 1))
+            done = one.local("add", check=False)
+        assert done.returncode and "nothing was added" in done.stderr, done.stderr
+        one.local("stop")
+        done = one.local("add", check=False)
+        assert done.returncode and "no node runs" in done.stderr, done.stderr
+        assert len(one.local("start")) == 1
         assert len(one.local("add")) == 2
+        done = one.local("start", "--nodes", 1, check=False)
+        assert done.returncode and "can only add" in done.stderr, done.stderr
 
 
 def main() -> None:

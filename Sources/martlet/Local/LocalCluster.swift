@@ -114,6 +114,12 @@ struct LocalCluster {
         let numbers = state.nodes.count + 1...state.nodes.count + count
         // Any of them lets a node in.
         let seeds = state.nodes.filter { $0.isRemoved != true && !wasRemoved($0.number) }
+        guard seeds.contains(where: { process($0.number)?.state ?? .gone != .gone }) else {
+            throw CommandFailure(
+                .unavailable,
+                "no node runs that could let a new one in; first: martlet local start --dir \(folder)"
+            )
+        }
         try state.checkPorts(of: Array(numbers), beside: seeds.map(\.number))
         for number in numbers {
             try layOut(number, seeds: seeds)

@@ -100,15 +100,20 @@ struct LocalCommand: ParsableCommand {
             }
             let cluster = try LocalCluster(existing: folder.dir)
             let state = cluster.state
-            guard nodes ?? state.nodes.count >= state.nodes.count,
-                basePort ?? state.basePort == state.basePort,
+            guard basePort ?? state.basePort == state.basePort,
                 flags.isEmpty || flags == state.flags
             else {
                 throw CommandFailure(
                     .usage,
                     "\(folder.dir) holds a cluster of \(state.nodes.count) nodes at base port "
                         + "\(state.basePort), whose ports and settings stay: leave out --base-port and --set, "
-                        + "and a lower --nodes, or take another --dir")
+                        + "or take another --dir")
+            }
+            guard nodes ?? state.nodes.count >= state.nodes.count else {
+                throw CommandFailure(
+                    .usage,
+                    "\(folder.dir) holds a cluster of \(state.nodes.count) nodes, counting removed ones, and --nodes "
+                        + "can only add to them: leave it out, or take another --dir")
             }
             return cluster
         }

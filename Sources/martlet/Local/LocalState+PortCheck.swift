@@ -8,6 +8,7 @@ extension LocalState {
     /// - Parameters:
     ///   - new: The numbers of the nodes that are to come.
     ///   - present: Those of the others that need their ports.
+    /// - Throws: ``CommandFailure``, which names the setting or the port.
     func checkPorts(of new: [Int], beside present: [Int]) throws {
         let settings: NodeSettings
         do {
@@ -29,7 +30,9 @@ extension LocalState {
                     + (present.isEmpty
                         ? "take 100" : "more nodes need a new cluster, with a step of 100"))
         }
-        if let port = try Self.takenPort(among: new.flatMap(ports) + new.flatMap(loopPorts)) {
+        if let port = try Self.takenPort(
+            among: new.flatMap(ports) + new.flatMap(loopPorts), withUDP: new.map(peerPort))
+        {
             throw CommandFailure(
                 .unavailable,
                 "another process listens on port \(port)"
@@ -54,8 +57,8 @@ extension LocalState {
         .map { name, port in "--listen.\(name)=127.0.0.1:\(port)" }
     }
 
-    /// One of `ports` that can't be listened on, if there is one.
-    private static func takenPort(among ports: [Int]) throws(SystemError) -> Int? {
+    /// One of `ports` that can't be listened on, if there is one. Those in `withUDP` are for datagrams too.
+    private static func takenPort(among ports: [Int], withUDP: [Int]) throws(SystemError) -> Int? {
         let loop = try Loop()
         defer { loop.close() }
         for port in ports {
@@ -65,6 +68,10 @@ extension LocalState {
                     loop: loop, address: address, onConnection: { $0.close() })
             else { return port }
             listener.close()
+            guard withUDP.contains(port) else { continue }
+            guard let socket = try? UDPSocket(loop: loop, address: address, onReceive: { _, _ in })
+            else { return port }
+            socket.close()
         }
         return nil
     }
