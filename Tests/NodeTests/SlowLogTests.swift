@@ -192,6 +192,18 @@ final class FakeStopwatch: Sendable {
         #expect(entries(rig, client).filter { $0.hasPrefix("600 ECHO") }.count == 4)
     }
 
+    @Test("a slow command of a transaction shares no time with the fast ones before it")
+    func inTransaction() throws {
+        let rig = try founded(loops: 1)
+        let client = rig.connect()
+        _ = rig.run(
+            [["MULTI"], ["SET", "{a}1", "x"], ["SET", "{a}2", "x"], ["HGETALL", "{a}"]], on: client)
+        watch.takes(microseconds: 12_000)
+        _ = rig.run([["EXEC"]], on: client)
+        watch.takes(microseconds: 1)
+        #expect(entries(rig, client).contains("12000 HGETALL {a}"))
+    }
+
     @Test("LATENCY keeps what took long, by seconds", arguments: [1, 2])
     func events(loops: Int) throws {
         let rig = try founded(loops: loops)

@@ -175,6 +175,7 @@ extension LoopServices {
         let errorCount = connections.writer.errorCount
         let byteLimit = connections.writer.byteLimit
         let isSpent = spentByteCount >= settings.replyByteCount
+        if !executor.table.rows[row].isBrief { executor.calls.endRunBefore() }
         if isWrite {
             if writeWork >= writeWorkLimit, executor.table.rows[row].level >= ApplyLevel.collections
             {
