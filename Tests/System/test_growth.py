@@ -278,12 +278,27 @@ def from_one():
         nodes.local("add")
         wait_for(nodes, lambda found: [copies for copies, _ in found.values()] == [4] * 3)
         wait_until(lambda: [node["role"] for node in topology(nodes)["nodes"]] == ["voter"] * 3, 30, "all vote")
-        assert not topology(nodes)["warnings"]
+        wait_until(lambda: not topology(nodes)["warnings"], 30, "it survives a failure")
         nodes.kill(1)
         nodes.nodes = nodes.nodes[1:]
         wait_until(lambda: shares(topology(nodes))["node-1"][1] == 0, 30, "others lead")
         nodes.wait_ready()
         check()
+
+
+@suite.test
+def votes_before_copies():
+    """a cluster of one node says that it survives no failure while the new nodes vote and have no room for copies"""
+    with cluster(1, (*QUICK, "cluster.shards=1")) as nodes:
+        nodes.wait_ready()
+        fill(nodes, 8)
+        redis.Redis(port=nodes.nodes[0]["plain_port"]).config_set("maxmemory", "1mb")
+        nodes.local("add")
+        nodes.local("add")
+        wait_until(lambda: [node["role"] for node in topology(nodes)["nodes"]] == ["voter"] * 3, 60, "all vote")
+        report = topology(nodes)
+        assert len(report["shards"][0]["replicas"]) < 3, report["shards"]
+        assert "survives no failure" in str(report["warnings"]), report["warnings"]
 
 
 @suite.test

@@ -37,10 +37,14 @@ extension HomeCore {
         let count = membership.founders.count
         // It may have grown since.
         let voterCount = leaderReports[.directory]?.status.configuration.voters.count ?? 0
-        guard count < 3, voterCount < 3 else { return nil }
+        let copyCount = min(3, directory.replicationFactor)
+        guard count < 3,
+            voterCount < 3
+                || directory.shards.values.contains(where: { $0.replicas.count < copyCount })
+        else { return nil }
         return
             "this cluster was founded by \(count == 1 ? "one seed" : "two seeds"), and survives no "
-            + "failure of a node: it needs at least three"
+            + "failure of a node: it needs at least three, each with its copies"
     }
 
     /// A warning, if the cluster has another kind of database 0 than this node's setting says.
