@@ -72,7 +72,8 @@ extension HomeCore {
         }
         var copy = directory
         if case .refused(let reason) = copy.apply(command) {
-            return CommandError("ERR the \(subject): \(reason)")
+            let doubt = directory.isCreated ? "" : "this node is still starting, or "
+            return CommandError("ERR the \(subject): \(doubt)\(reason)")
         }
         // Another node's change has come first: there is no need to wait for this one.
         if awaited.command?.1 != command, awaited.sentAt != nil { awaited.sentAt = .zero }
