@@ -40,12 +40,17 @@ extension Founding {
         if !isJoint, others.contains(where: \.isJoint) { return .yields }
         let listed = contacts.filter { settings.seeds.contains($0.address) }
         let rivals = others.filter { settings.seeds.contains($0.address) }
+        let hasMost = listed.count { isOwn($0, directory) } * 2 > listed.count
+        // No answer can make it yield.
+        if isJoint, hasMost { return .serves }
         guard !rivals.isEmpty else {
-            let isUnsure = listed.contains { $0.answer == nil && !isOwn($0, directory) }
+            // Lists go on naming nodes that have left, and the directory doesn't keep their addresses.
+            let silentCount = listed.count { $0.answer == nil && !isOwn($0, directory) }
+            let isUnsure = silentCount > directory.removedNodes.count
             return isUnsure && isYoung(now: now) ? .unsure : .serves
         }
         if isJoint, !rivals.contains(where: \.isJoint) { return .serves }
-        return listed.count { isOwn($0, directory) } * 2 > listed.count ? .serves : .yields
+        return hasMost ? .serves : .yields
     }
 
     /// Whether the address belongs to this node's cluster: the node there says so or, if it is silent, the directory.

@@ -61,12 +61,16 @@ def log(nodes, number):
     return (nodes.path / f"node-{number}" / "node.log").read_text()
 
 
+def wait_node_ready(nodes, number):
+    wait_until(lambda: admin(nodes.nodes[number - 1], "/readyz")[0] == 200, 30, f"node {number} is ready")
+
+
 def configure(nodes, number, *lines):
     """Starts a node again with further settings of its section [node]."""
     path = nodes.path / f"node-{number}" / "node.toml"
     path.write_text(path.read_text().replace("[node]\n", "[node]\n" + "".join(f"{line}\n" for line in lines)))
     nodes.restart(number)
-    wait_until(lambda: admin(nodes.nodes[number - 1], "/readyz")[0] == 200, 30, f"node {number} is ready")
+    wait_node_ready(nodes, number)
 
 
 def sharded(nodes):
@@ -321,6 +325,8 @@ def earlier_commands():
         configure(nodes, 4, 'stop = "leave"')
         nodes.restart(4)
         assert "this node ends without leaving the cluster: only 2 nodes would be left" in log(nodes, 4)
+        # It may have been handed a shard while it stopped.
+        wait_node_ready(nodes, 4)
         check()
 
 

@@ -122,6 +122,19 @@ struct FoundingWorld {
         machines[index].file = nil
     }
 
+    /// Takes the machine's node out of its cluster's directory, and stops it for good.
+    mutating func remove(_ index: Int) {
+        guard let cluster = membershipOnDisk(index)?.clusterID, let node = nodeOnDisk(index) else {
+            return violations.append("machine \(index) is no member")
+        }
+        // Founders don't register in this world.
+        _ = directories[cluster]?.apply(.registerNode(node, Samples.addresses(index + 1)))
+        if directories[cluster]?.apply(.removeNode(node)) != .applied {
+            violations.append("machine \(index) is not removed")
+        }
+        wipe(index, downMilliseconds: 3_600_000)
+    }
+
     mutating func list(_ seeds: [Address], at index: Int) { machines[index].seeds = seeds }
 
     mutating func adjust(_ index: Int, _ change: (inout Machine) -> Void) {

@@ -114,6 +114,34 @@ import Topology
         #expect(world.standing(0) == .serves && world.obstacle(0) == nil)
     }
 
+    @Test("aren't looked for at the addresses of nodes that have left, but at further ones")
+    func removedSeeds() {
+        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 8)
+        world.run(milliseconds: 8000)
+        for index in 1...2 { world.remove(index) }
+        world.crash(0, downMilliseconds: 0)
+        world.run(milliseconds: 500)
+        #expect(world.standing(0) == .serves)
+        world.list(world.machines[0].seeds + [Address(host: "unknown", port: 17000)], at: 0)
+        world.crash(0, downMilliseconds: 0)
+        world.run(milliseconds: 500)
+        #expect(world.standing(0) == .unsure)
+        #expect(world.violations == [])
+    }
+
+    @Test(
+        "aren't waited for by one that several founded, if it has more than half of the list",
+        arguments: [(2, Standing.serves), (3, .unsure)])
+    func silentSeeds(count: Int, standing: Standing) {
+        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 9)
+        world.run(milliseconds: 8000)
+        let silent = (0..<count).map { Address(host: "unknown\($0)", port: 17000) }
+        world.list(world.machines[0].seeds + silent, at: 0)
+        world.crash(0, downMilliseconds: 0)
+        world.run(milliseconds: 500)
+        #expect(world.standing(0) == standing)
+    }
+
     @Test("aren't founded by a server that waits to be told what it is") func untold() {
         var world = FoundingWorld(seedCount: 1, extraCount: 0, seed: 6, maxStartMilliseconds: 1)
         world.adjust(0) {
