@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import time
 
 from harness import MARTLET, LocalCluster, Suite, admin, cluster, folder, wait_until
 
@@ -244,6 +245,18 @@ def one_node(nodes):
         with lone.connect() as client:
             assert client.run("SET", "k", "v") == b"+OK\r\n"
         assert "surviv" in status(lone.nodes[0]).stdout
+
+
+@suite.test
+def first_start(nodes):
+    """that there is no cluster in a node's first ten seconds is not listed afterwards as a problem that is over"""
+    begin = time.time()
+    with cluster(3) as new:
+        new.wait_ready()
+        for node in new.nodes:
+            early = [problem for problem in json.loads(admin(node, "/history")[1]).get("problems") or []
+                     if problem["what"] == "There is no cluster yet" and problem["from"] < (begin + 9) * 1000]
+            assert not early, early
 
 
 suite.run_on_cluster()

@@ -22,7 +22,16 @@ struct RuntimeStatusSource: StatusSource {
     func report() async throws -> StatusReport {
         var report = StatusReport(try await answer { reply in runtime.status { reply($0) } })
         let age = SystemClock.now().boot.milliseconds(since: startedAt.boot)
-        if age < Self.startMilliseconds, report.cluster.id != nil, !report.missing.isEmpty {
+        // What is wrong during every start is shown, and not kept in the history.
+        if age < Self.startMilliseconds, report.cluster.id == nil {
+            report.problems = report.problems?.map { problem in
+                var problem = problem
+                problem.since = startedAt.wallMilliseconds
+                return problem
+            }
+            return report
+        }
+        if age < Self.startMilliseconds, !report.missing.isEmpty {
             let start = Problem(
                 severity: .critical,
                 what:
