@@ -14,7 +14,8 @@ class SmallWriter(threading.Thread):
     """Writes into a database of its own until told to stop, and keeps how long each write took."""
 
     def __init__(self, port: int, database: int) -> None:
-        super().__init__()
+        # It must not keep a benchmark from ending that is interrupted.
+        super().__init__(daemon=True)
         self.port, self.database = port, database
         self.must_stop = threading.Event()
         self.seconds: list[float] = []
