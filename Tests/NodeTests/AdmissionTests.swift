@@ -64,6 +64,25 @@ import Topology
         #expect(world.admission(of: 0, by: 2) == .refused(.mutual))
     }
 
+    @Test("nobody while most other nodes take its folder for an old copy") func refusedByMost()
+        throws
+    {
+        let world = HomeWorld(seedCount: 5, seed: 1)
+        try world.startAll()
+        world.run(milliseconds: 5_000)
+        let nodes = try (0..<5).map { try #require(world.node($0)) }
+        for refuser in nodes[0..<2] {
+            world.act(on: 4) { $0.refused(by: refuser, now: $1, into: &$2) }
+        }
+        #expect(world.admission(of: 3, by: 4) == .admitted)
+        #expect(!world.machines[4].disconnected.contains(nodes[3]))
+        world.act(on: 4) { $0.refused(by: nodes[2], now: $1, into: &$2) }
+        #expect(world.machines[4].disconnected.contains(nodes[3]))
+        #expect(world.admission(of: 3, by: 4) == .refused(.mutual))
+        world.run(milliseconds: 3_000)
+        #expect(world.admission(of: 3, by: 4) == .admitted)
+    }
+
     @Test("no copy that was made while the process ran") func copyOfRunning() throws {
         let world = try Self.formed()
         let copy = world.machines[2].file

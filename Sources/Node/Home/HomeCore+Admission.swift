@@ -18,7 +18,7 @@ package enum LinkRefusal: UInt8, Sendable {
     case otherProcess = 10
     /// It has broken a rule of Raft.
     case contradiction = 11
-    /// It refuses this node.
+    /// It refuses this node, or most other nodes do.
     case mutual = 12
 }
 
@@ -113,7 +113,13 @@ extension HomeCore {
         if linkBook.contradictions[node]?.start?.isSameProcess(as: starts.latest) == true {
             return .contradiction
         }
-        return isRefused(by: node, now: now) ? .mutual : nil
+        return isRefused(by: node, now: now) || isRefusedByMost(now: now) ? .mutual : nil
+    }
+
+    /// Whether more than half of the other nodes take this node's folder for an old copy. Then it keeps away from all:
+    /// one that was away can't tell, and the two could be the majority of a shard.
+    private func isRefusedByMost(now: Instant) -> Bool {
+        2 * linkBook.refusers.keys.count { isRefused(by: $0, now: now) } > links.count
     }
 
     private func isRefused(by node: NodeID, now: Instant) -> Bool {
@@ -187,7 +193,8 @@ extension HomeCore {
         let ended = linkBook.ended[node].flatMap {
             open == nil && now.milliseconds(since: $0.at) < Self.endedMilliseconds ? $0.start : nil
         }
-        guard let known = open ?? ended, known.isSameProcess(as: start) else { return }
+        guard let known = open ?? ended, known.isSameProcess(as: start), !isRefusedByMost(now: now)
+        else { return }
         effects.append(.post(.raftDatagram(node, messages), to: .loop(0)))
     }
 
@@ -210,9 +217,12 @@ extension HomeCore {
     ) {
         let isNews = !isRefused(by: node, now: now.boot)
         linkBook.refusers[node] = now.boot
-        guard isNews else { return }
-        effects.append(.log(.error, text(ofRefuser: node)))
-        effects.append(.disconnect(node))
+        if isNews {
+            effects.append(.log(.error, text(ofRefuser: node)))
+            effects.append(.disconnect(node))
+        }
+        guard isRefusedByMost(now: now.boot) else { return }
+        for other in linkBook.open.keys where other != node { effects.append(.disconnect(other)) }
     }
 
     // MARK: Two processes with one identity
