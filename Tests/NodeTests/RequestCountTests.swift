@@ -91,6 +91,18 @@ import Testing
         #expect(leader["cmdstat_get"]?.hasPrefix("calls=1,") == true)
     }
 
+    @Test("the writes of a transaction count on the leader, and not on its followers")
+    func transaction() throws {
+        let rig = try cluster()
+        rig.link()
+        for group: UInt32 in [1, 2] { rig.lead(0, group: group) }
+        let reply = rig.run([["MULTI"], ["INCR", "a"], ["EXEC"]], on: rig.connect(0))
+        #expect(reply.hasSuffix("*1\r\n:1\r\n"))
+        rig.advance(milliseconds: 200)
+        let counts = (0..<3).map { fields(rig, rig.connect($0), "commandstats")["cmdstat_incr"] }
+        #expect(counts.map { $0?.prefix(8) } == ["calls=1,", nil, nil])
+    }
+
     @Test("a split command that is refused is one error") func errors() throws {
         let rig = try cluster()
         // There are no links to the leader.

@@ -192,6 +192,18 @@ final class FakeStopwatch: Sendable {
         #expect(entries(rig, client).filter { $0.hasPrefix("600 ECHO") }.count == 4)
     }
 
+    @Test(
+        "a slow command of a pipeline shares no time with the fast ones before it",
+        arguments: [["HGETALL", "{a}"], ["COMMAND", "LIST"]])
+    func inPipeline(command: [String]) throws {
+        let rig = try founded(loops: 1)
+        let client = rig.connect()
+        watch.takes(microseconds: 12_000)
+        _ = rig.run([["GET", "{a}1"], ["GET", "{a}2"], command, ["GET", "{a}3"]], on: client)
+        watch.takes(microseconds: 1)
+        #expect(entries(rig, client).contains("12000 " + command.joined(separator: " ")))
+    }
+
     @Test("a slow command of a transaction shares no time with the fast ones before it")
     func inTransaction() throws {
         let rig = try founded(loops: 1)

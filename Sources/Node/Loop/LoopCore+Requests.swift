@@ -319,6 +319,7 @@ extension LoopCore {
         if let done = takeShortWay(request, row, for: requester, slot: hints.slot, now: now) {
             disposition = done
         } else {
+            if row >= 0 { services.beginCall(row) }
             var found = row
             disposition = route(request, for: requester, slot: hints.slot, row: &found, now: now)
             row = found

@@ -18,6 +18,7 @@ extension LoopServices {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
+        beginCall(row)
         context.touchesKeys = touchesKeys(session)
         guard executor.table.isTransaction(row) else {
             return executor.read(row, request, on: machine, &context, into: &connections.writer)
@@ -30,6 +31,7 @@ extension LoopServices {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
+        beginCall(row)
         context.touchesKeys = touchesKeys(session)
         guard executor.table.isTransaction(row) else {
             return executor.write(row, request, on: machine, &context, into: &connections.writer)
@@ -175,7 +177,7 @@ extension LoopServices {
         let errorCount = connections.writer.errorCount
         let byteLimit = connections.writer.byteLimit
         let isSpent = spentByteCount >= settings.replyByteCount
-        if !executor.table.rows[row].isBrief { executor.calls.endRunBefore() }
+        beginCall(row)
         if isWrite {
             if writeWork >= writeWorkLimit, executor.table.rows[row].level >= ApplyLevel.collections
             {
@@ -205,6 +207,8 @@ extension LoopServices {
             connections.replaceTooLongReply(
                 by: isWrite ? .replyTooLongOfWrite(byteLimit) : nil)
         }
+        // Followers have no client.
+        if session == nil { return }
         countCall(
             row, bytes, of: session, hasFailed: connections.writer.errorCount != errorCount,
             isFollowed: true)

@@ -113,6 +113,12 @@ struct LoopServices: ~Copyable {
 
     // MARK: Counting and timing calls
 
+    /// A command is about to be executed. One that may take long isn't timed together with those before it.
+    @inline(__always)
+    mutating func beginCall(_ row: Int) {
+        if !executor.table.rows[row].isBrief { executor.calls.endRunBefore() }
+    }
+
     /// Counts a command that was just executed for a client. Of a transaction each command is counted, and not the
     /// request that has them all.
     ///

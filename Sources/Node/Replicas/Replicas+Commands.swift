@@ -333,7 +333,6 @@ extension Replicas {
             services.connections.writer.error(unreadableRequestText)
             return nil
         }
-        if !services.executor.table.rows[found].isBrief { services.executor.calls.endRunBefore() }
         services.write(found, request, on: machine, &context, for: session)
         services.replaceTooLongReplyOfWrite()
         return found

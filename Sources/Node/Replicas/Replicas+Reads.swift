@@ -212,7 +212,6 @@ extension Replicas {
         else { preconditionFailure("a read that was kept can't be read") }
         let reply = services.connections.beginReply(ticket)
         services.executor.calls.begin()
-        if !services.executor.table.rows[row].isBrief { services.executor.calls.endRunBefore() }
         let isAnswered = answer(
             Request(bytes: bytes, frame: frame), row, on: shard, &context, reply,
             for: services.connections.session(ticket.session), isBound: isBound,
