@@ -283,6 +283,10 @@ def from_one():
         wait_for(nodes, lambda found: [copies for copies, _ in found.values()] == [4] * 3)
         wait_until(lambda: [node["role"] for node in topology(nodes)["nodes"]] == ["voter"] * 3, 30, "all vote")
         wait_until(lambda: not topology(nodes)["warnings"], 30, "it survives a failure")
+        warned = log(nodes, 2).count("survives no failure")
+        nodes.restart(2)
+        nodes.wait_ready()
+        assert log(nodes, 2).count("survives no failure") == warned
         nodes.kill(1)
         nodes.nodes = nodes.nodes[1:]
         wait_until(lambda: shares(topology(nodes))["node-1"][1] == 0, 30, "others lead")

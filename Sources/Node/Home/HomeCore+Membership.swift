@@ -28,14 +28,21 @@ extension HomeCore {
         let host = CoreMessage.hostDirectory(
             membership.replica, membership.foundingConfiguration)
         effects.append(.post(host, to: .loop(0)))
-        if let warning = foundingWarning { effects.append(.log(.warning, warning)) }
+    }
+
+    /// Says ``foundingWarning`` once in the log.
+    mutating func warnOfFounding(into effects: inout [HomeEffect]) {
+        guard !hasWarnedOfFounding, let warning = foundingWarning else { return }
+        hasWarnedOfFounding = true
+        effects.append(.log(.warning, warning))
     }
 
     /// A warning, if the cluster was founded by too few nodes to survive a failure.
     var foundingWarning: String? {
         guard let membership = founding.membership else { return nil }
         let count = membership.founders.count
-        // It may have grown since.
+        // It may have grown since, which a node that starts doesn't know until its directory has caught up.
+        guard progresses[.directory]?.currentAt != nil else { return nil }
         let voterCount = leaderReports[.directory]?.status.configuration.voters.count ?? 0
         let copyCount = min(3, directory.replicationFactor)
         guard count < 3,

@@ -39,6 +39,7 @@ package struct HomeCore: ~Copyable {
     var directoryLead: DirectoryLead?
     /// As the loops know it.
     var standing = Standing.serves
+    var hasWarnedOfFounding = false
     /// What was wrong with other nodes at the seeds when the node last looked.
     var seedWarnings: [String] = []
     var balance = BalanceWatch()
@@ -192,6 +193,7 @@ package struct HomeCore: ~Copyable {
         founding.tick(now: now.boot, into: &steps)
         carryOut(steps, now: now, into: &effects)
         watchStanding(now: now.boot, into: &effects)
+        warnOfFounding(into: &effects)
         var news: [GossipEffect] = []
         gossip.tick(now: now.boot, into: &news)
         carryOut(news, into: &effects)
