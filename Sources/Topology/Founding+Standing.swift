@@ -149,7 +149,7 @@ extension Founding {
                 "Correct cluster.seeds here."
             } else if others.contains(where: \.isJoint) {
                 "To let this server join, stop it, empty \(folder) and start it again, with the same cluster.seeds as there. "
-                    + "If it shall stay alone, correct cluster.seeds."
+                    + "That loses its data. If you need them, or it shall stay alone, correct cluster.seeds."
             } else {
                 "If you need none of their data, stop them all, empty their data folders (here \(folder)) and start them "
                     + "again: they found one cluster. Otherwise empty all but one, or correct cluster.seeds."
@@ -169,8 +169,8 @@ extension Founding {
                     + "\(membership.clusterID): "
                     + (other.isJoint
                         ? "correct cluster.seeds here or there"
-                        : "stop the server there, empty its data folder and start it again, so that it joins; or correct "
-                            + "cluster.seeds")
+                        : "if you don't need its data, stop the server there, empty its data folder and start it again, so that "
+                            + "it joins; or correct cluster.seeds")
             }
         }
         if nodeAtOwnAddress(now: now) == nil, let claim = sharedAddress(now: now) {

@@ -45,9 +45,11 @@ import Topology
         #expect(world.standing(2) == .yields)
         #expect(
             world.obstacle(2)?.remedy?.hasPrefix("To let this server join, stop it, empty") == true)
+        #expect(world.obstacle(2)?.remedy?.contains("That loses its data") == true)
         for index in 0..<2 {
             #expect(world.standing(index) == .serves && world.obstacle(index) == nil)
             let warning = try #require(world.warnings(index).first)
+            #expect(warning.contains("if you don't need its data"))
             #expect(warning.hasPrefix("machine2:17000 has another cluster named \"demo\""))
             #expect(warning.contains("empty its data folder") && world.warnings(index).count == 1)
         }
