@@ -52,6 +52,15 @@ struct FixedStatus: StatusSource {
 
 @Suite("Status")
 struct StatusTests {
+    @Test("counts one of a kind in the singular")
+    func singular() {
+        var report = sampleReport()
+        report.nodes.removeLast()
+        report.shards.removeLast()
+        report.cluster.replicas = 1
+        #expect(StatusTable(report).text.contains(": 1 node, 1 shard × 1 replica, epoch 9"))
+    }
+
     @Test("is shown as a table that names what is wrong")
     func table() {
         let expected = """

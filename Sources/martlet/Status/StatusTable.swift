@@ -84,13 +84,17 @@ struct StatusTable {
         let mayRise =
             !report.shards.isEmpty
             && report.nodes.allSatisfy { $0.level ?? 0 > cluster.level ?? .max }
-        return "cluster \(cluster.name)\(id): \(report.nodes.count) nodes, "
-            + "\(report.shards.count) shards × \(cluster.replicas) replicas, epoch \(cluster.epoch)"
+        return "cluster \(cluster.name)\(id): \(counted(report.nodes.count, "node")), "
+            + "\(counted(report.shards.count, "shard")) × \(counted(cluster.replicas, "replica")), epoch \(cluster.epoch)"
             + (cluster.level.map { ", level \($0)" } ?? "")
             + (mayRise ? " (rises unless hold-level is on)" : "")
             + (cluster.balance == false ? ", balancing is off" : "")
             + (cluster.database0.map { ", plain database 0 is \($0)" } ?? "")
             + "; answered by \(name(report.node))"
+    }
+
+    private func counted(_ count: Int, _ noun: String) -> String {
+        "\(count) \(noun)\(count == 1 ? "" : "s")"
     }
 
     private var nodes: String {
