@@ -15,7 +15,7 @@ package struct Obstacle: Equatable, Sendable {
     package var sentence: String { remedy.map { "\(text). \($0)" } ?? text }
 }
 
-/// Tells the operator why there is no cluster yet. ``Founding/obstacle(_:now:)`` is for members too.
+/// Tells the operator why there is no cluster yet. ``Founding/obstacle(_:directory:now:)`` is for members too.
 extension Founding {
     mutating func advise(now: Instant, into effects: inout [FoundingEffect]) {
         if isUndecided { return report(10, Self.undecided.sentence, now: now, into: &effects) }
@@ -56,7 +56,10 @@ extension Founding {
             )
         }
         if let cluster = clusters.first {
-            return (3, "cluster \(cluster) has not registered this node yet: has it a leader?")
+            return (
+                3,
+                "cluster \(cluster) has not registered this node yet: has it a leader, and does it serve clients?"
+            )
         }
         if let other = otherDatabaseZero() { return (9, other) }
         if let replaced = replacedSeed() { return (4, replaced) }
@@ -71,7 +74,7 @@ extension Founding {
                 6,
                 "no answer from \(list), \(silent.count) of \(contacts.count) seeds: a cluster is "
                     + "founded once all are up. If one is gone for good, name another server in its place, in "
-                    + "cluster.seeds of all"
+                    + "cluster.seeds of all. If it runs, check that its address has the port of listen.peer"
             )
         }
         guard contacts.contains(where: { $0.answer?.sender == node }) else {

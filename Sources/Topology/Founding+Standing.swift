@@ -9,6 +9,20 @@ package enum Standing: Equatable, Sendable {
     case yields
 }
 
+/// How likely a cluster is the one that was meant, by the number of nodes that it began with and has had.
+enum ClusterRank: Comparable, Sendable {
+    /// One node founded it, and it has never had another.
+    case alone
+    /// One node founded it, and others have joined.
+    case grown
+    /// Several nodes founded it together.
+    case joint
+
+    init(founders: [Member], hasGrown: Bool) {
+        self = founders.count > 1 ? .joint : hasGrown ? .grown : .alone
+    }
+}
+
 /// Finds nodes that belong to different clusters of one name, though one list of seeds names them: each of them founded
 /// its own before it had the list (docs/decisions/0038).
 extension Founding {
@@ -25,8 +39,8 @@ extension Founding {
         now.milliseconds(since: startedAt) < settings.freshMilliseconds
     }
 
-    /// Of two clusters that one list names, at most one serves clients: the one that several nodes founded together, if
-    /// the other was founded by a node alone; otherwise the one that has most addresses of the list.
+    /// Of two clusters that one list names, at most one serves clients: the one of the higher ``ClusterRank``; with the
+    /// same rank, the one that has most addresses of the list.
     ///
     /// - Parameters:
     ///   - directory: As far as this node has applied it.
@@ -36,21 +50,31 @@ extension Founding {
         // Without a directory it serves nobody anyway.
         guard let membership, directory.isCreated else { return .serves }
         let others = otherMembers(now: now)
-        let isJoint = membership.founders.count > 1
-        if !isJoint, others.contains(where: \.isJoint) { return .yields }
+        let rank = self.rank(membership, directory)
+        if others.contains(where: { $0.rank > rank }) { return .yields }
         let listed = contacts.filter { settings.seeds.contains($0.address) }
         let rivals = others.filter { settings.seeds.contains($0.address) }
         let hasMost = listed.count { isOwn($0, directory) } * 2 > listed.count
         // No answer can make it yield.
-        if isJoint, hasMost { return .serves }
+        if rank == .joint, hasMost { return .serves }
         guard !rivals.isEmpty else {
             // Lists go on naming nodes that have left, and the directory doesn't keep their addresses.
             let silentCount = listed.count { $0.answer == nil && !isOwn($0, directory) }
             let isUnsure = silentCount > directory.removedNodes.count
             return isUnsure && isYoung(now: now) ? .unsure : .serves
         }
-        if isJoint, !rivals.contains(where: \.isJoint) { return .serves }
-        return hasMost ? .serves : .yields
+        return hasMost || rivals.allSatisfy { $0.rank < rank } ? .serves : .yields
+    }
+
+    private func rank(_ membership: Membership, _ directory: DirectoryState) -> ClusterRank {
+        ClusterRank(founders: membership.founders, hasGrown: hasGrown(membership, directory))
+    }
+
+    /// Whether the cluster has ever had a node besides its founders.
+    func hasGrown(_ membership: Membership, _ directory: DirectoryState) -> Bool {
+        ([node] + directory.nodes.keys + directory.removedNodes).contains { known in
+            !membership.founders.contains { $0.node == known }
+        }
     }
 
     /// Whether the address belongs to this node's cluster: the node there says so or, if it is silent, the directory.
@@ -64,8 +88,7 @@ extension Founding {
     struct OtherMember: Sendable {
         var address: Address
         var cluster: ClusterID
-        /// Whether several nodes founded its cluster.
-        var isJoint: Bool
+        var rank: ClusterRank
     }
 
     /// Those at addresses of the list, and those whose lists name this node, as far as they have answered lately. One that
@@ -76,7 +99,8 @@ extension Founding {
                 let answer = contact.answer, let cluster = otherCluster(at: contact)
             else { return nil }
             return OtherMember(
-                address: contact.address, cluster: cluster, isJoint: answer.founders.count > 1)
+                address: contact.address, cluster: cluster,
+                rank: ClusterRank(founders: answer.founders, hasGrown: answer.hasGrown))
         }
     }
 
@@ -122,14 +146,16 @@ extension Founding {
     // MARK: What operators see
 
     /// What keeps a node of this standing from serving clients; `nil` when nothing does that its settings could mend.
-    package func obstacle(_ standing: Standing, now: Instant) -> Obstacle? {
+    package func obstacle(_ standing: Standing, directory: DirectoryState, now: Instant)
+        -> Obstacle?
+    {
         guard membership != nil else {
             return isUndecided
                 ? Self.undecided : Obstacle(problem(now: now)?.text ?? "the others are being asked")
         }
         switch standing {
         case .unsure: return Obstacle("the seeds are being asked which cluster they have")
-        case .yields: return otherClusters(now: now)
+        case .yields: return otherClusters(directory, now: now)
         case .serves:
             return nodeAtOwnAddress(now: now).map { other in
                 Obstacle(
@@ -139,16 +165,17 @@ extension Founding {
         }
     }
 
-    private func otherClusters(now: Instant) -> Obstacle? {
+    private func otherClusters(_ directory: DirectoryState, now: Instant) -> Obstacle? {
         guard let membership else { return nil }
         let others = otherMembers(now: now)
         let list = others.map { "\($0.address) has \($0.cluster)" }.joined(separator: ", ")
         let folder = settings.dataDirectory
+        let rank = self.rank(membership, directory)
         let remedy =
-            if membership.founders.count > 1 {
+            if rank == .joint {
                 "Correct cluster.seeds here."
-            } else if others.contains(where: \.isJoint) {
-                "To let this server join, stop it, empty \(folder) and start it again, with the same cluster.seeds as there. "
+            } else if let better = others.first(where: { $0.rank > rank }) {
+                "To let this server join, stop it, empty \(folder) and start it again, with \(better.address) in cluster.seeds. "
                     + "That loses its data. If you need them, or it shall stay alone, correct cluster.seeds."
             } else {
                 "If you need none of their data, stop them all, empty their data folders (here \(folder)) and start them "
@@ -167,10 +194,10 @@ extension Founding {
             texts = otherMembers(now: now).map { other in
                 "\(other.address) has another cluster named \"\(settings.name)\", \(other.cluster), and this server has "
                     + "\(membership.clusterID): "
-                    + (other.isJoint
+                    + (other.rank > .alone
                         ? "correct cluster.seeds here or there"
-                        : "if you don't need its data, stop the server there, empty its data folder and start it again, so that "
-                            + "it joins; or correct cluster.seeds")
+                        : "if you don't need its data, stop the server there, empty its data folder and start it again, with "
+                            + "\(settings.addresses.peer) in its cluster.seeds, so that it joins; or correct cluster.seeds")
             }
         }
         if nodeAtOwnAddress(now: now) == nil, let claim = sharedAddress(now: now) {

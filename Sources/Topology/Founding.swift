@@ -157,7 +157,9 @@ package struct Founding: Sendable {
             note(question, from: source, now: now)
             if let joining = question.joining, joining == membership?.clusterID,
                 question.name == settings.name, question.sender != node,
-                directory.nodes[question.sender] == nil
+                directory.nodes[question.sender] == nil,
+                // By growing it would come to displace the cluster that it yields to.
+                standing(directory: directory, now: now) != .yields
             {
                 effects.append(.registrationAsked(question.sender, question.addresses))
             }
@@ -250,6 +252,7 @@ package struct Founding: Sendable {
         case .member(let membership):
             answer.clusterID = membership.clusterID
             answer.founders = membership.founders
+            answer.hasGrown = hasGrown(membership, directory)
             answer.replica = directory.nodes[question.sender]?.directoryReplica
         }
         return answer

@@ -40,6 +40,8 @@ package enum FoundingMessage: Equatable, Sendable {
         package var clusterID: ClusterID?
         /// Its founders; empty without a cluster.
         package var founders: [Member]
+        /// Whether any other node has joined them. Older versions don't tell.
+        package var hasGrown = false
         /// The asker's replica of group 0, once the asker is registered.
         package var replica: ReplicaID?
         /// What database 0 of the plain listener would be in a cluster that the sender founds.
@@ -85,7 +87,9 @@ package enum FoundingMessage: Equatable, Sendable {
             bytes.append(littleEndian: answer.nonce)
             bytes.append(littleEndian: answer.sender.rawValue)
             bytes.append(sized: answer.name)
-            bytes.append(littleEndian: answer.seen ?? 0)
+            // A member sees no set, and older versions take nothing from its answer in this place.
+            let growth: UInt64 = answer.hasGrown ? 1 : 0
+            bytes.append(littleEndian: answer.clusterID == nil ? answer.seen ?? 0 : growth)
             bytes.append(littleEndian: answer.promise ?? 0)
             bytes.append(littleEndian: answer.clusterID?.rawValue ?? 0)
             Configuration(voters: answer.founders).encode(into: &bytes)
@@ -116,7 +120,7 @@ package enum FoundingMessage: Equatable, Sendable {
                     nonce: nonce, sender: NodeID(sender), name: name, joining: joining,
                     addresses: try AdvertisedAddresses(reading: &reader)))
         case .answer:
-            let seen = try reader.readOptional("seen set")
+            let seenOrGrowth = try reader.readOptional("seen set")
             let promise = try reader.readOptional("promise")
             let clusterID = try reader.readOptional("cluster").map { ClusterID($0) }
             let founders = try Configuration(reading: &reader).voters
@@ -125,11 +129,12 @@ package enum FoundingMessage: Equatable, Sendable {
             guard let zero = DatabaseID(rawValue: try reader.read(UInt8.self, "database 0")) else {
                 throw DecodingFailure(what: "database 0", offset: place)
             }
-            self = .answer(
-                Answer(
-                    nonce: nonce, sender: NodeID(sender), name: name, seen: seen,
-                    promise: promise, clusterID: clusterID, founders: founders, replica: replica,
-                    plainDatabaseZero: zero))
+            var answer = Answer(
+                nonce: nonce, sender: NodeID(sender), name: name,
+                seen: clusterID == nil ? seenOrGrowth : nil, promise: promise,
+                clusterID: clusterID, founders: founders, replica: replica, plainDatabaseZero: zero)
+            answer.hasGrown = clusterID != nil && seenOrGrowth != nil
+            self = .answer(answer)
         }
         try reader.expectEnd("end of founding message")
     }

@@ -141,6 +141,38 @@ def newcomer() -> None:
 
 
 @suite.test
+def emptied_founder() -> None:
+    """a cluster that grew from one server goes on when that one starts empty, and its advice brings the server back"""
+    with servers(4) as four:
+        first, *others = four
+        quick = ["--cluster.join-delay=1s", "--cluster.leave-delay=2s", "--cluster.balance-period=5s"]
+        first.start(f"--cluster.secret={SECRET}", *quick)
+        first.wait_ready()
+        assert first.run("SET", "who", "one") == b"+OK\r\n"
+        for server in others:
+            server.start(*flags([first]), *quick)
+        for server in others:
+            server.wait_ready()
+        status = json.loads(admin({"admin_port": first.admin_port}, "/topology")[1])
+        subprocess.run([str(MARTLET), "cluster", "remove", status["node"], "--connect",
+                        f"127.0.0.1:{others[0].admin_port}"], check=True, timeout=180, capture_output=True)
+        first.empty()
+        first.start(f"--cluster.secret={SECRET}")
+        text = first.wait_unready("there are other clusters")
+        assert first.run("GET", "who").startswith(b"-CLUSTERDOWN ")
+        for server in others:
+            wait_until(lambda server=server: f"{first.peer} has another cluster" in server.warnings(), 30,
+                       lambda server=server: f"{server.host} names the empty one: {server.warnings()}")
+            assert server.run("GET", "who") == b"$3\r\none\r\n", server.missing()
+        named = [server for server in others if f"with {server.peer} in cluster.seeds" in text]
+        assert len(named) == 1, text
+        first.empty()
+        first.start(*flags(named))
+        first.wait_ready()
+        assert first.run("GET", "who") == b"$3\r\none\r\n"
+
+
+@suite.test
 def service() -> None:
     """a service waits until it is told what it is, and keeps serving what it has"""
     with servers(1) as (server,):

@@ -33,7 +33,8 @@ import Topology
         #expect(world.clusters.isEmpty)
         let expected =
             "no answer from machine2:17000, 1 of 3 seeds: a cluster is founded once all are up. "
-            + "If one is gone for good, name another server in its place, in cluster.seeds of all"
+            + "If one is gone for good, name another server in its place, in cluster.seeds of all. "
+            + "If it runs, check that its address has the port of listen.peer"
         #expect(world.machines[0].problems == [expected])
         world.run(milliseconds: 10_000)
         #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })

@@ -162,7 +162,9 @@ struct FoundingWorld {
     }
 
     func obstacle(_ index: Int) -> Obstacle? {
-        standing(index).flatMap { machines[index].founding?.obstacle($0, now: now) }
+        standing(index).flatMap {
+            machines[index].founding?.obstacle($0, directory: directory(of: index), now: now)
+        }
     }
 
     func warnings(_ index: Int) -> [String] {

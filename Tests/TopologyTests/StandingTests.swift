@@ -101,6 +101,65 @@ import Topology
         #expect(world.obstacle(2)?.text.contains("machine0:17000 has ") == true)
     }
 
+    /// A cluster that the first machine founded alone, and the next two joined; the fourth one isn't started.
+    private static func grown(seed: UInt64) -> FoundingWorld {
+        var world = FoundingWorld(seedCount: 1, extraCount: 3, seed: seed, maxStartMilliseconds: 1)
+        world.list([], at: 0)
+        world.adjust(3) { $0.startsAt = 3_600_000 }
+        world.run(milliseconds: 6000)
+        #expect(world.clusters.count == 1 && world.members[..<3].allSatisfy { $0 != nil })
+        return world
+    }
+
+    @Test("yield to one that has grown, if a server is still alone at its only seed's address")
+    func emptiedFounder() throws {
+        var world = Self.grown(seed: 10)
+        let cluster = world.members[1]?.clusterID
+        world.wipe(0, downMilliseconds: 0)
+        world.run(milliseconds: 5000)
+        #expect((0..<3).map { world.standing($0) } == [.yields, .serves, .serves])
+        #expect(world.warnings(1).first?.contains("machine1:17000 in its cluster.seeds") == true)
+        let remedy = try #require(world.obstacle(0)?.remedy)
+        let named = try #require(
+            world.machines[1...2].first { remedy.contains("with \($0.address) in cluster.seeds") })
+        world.wipe(0, downMilliseconds: 0)
+        world.list([named.address], at: 0)
+        world.run(milliseconds: 5000)
+        #expect(try #require(world.members[0]).clusterID == cluster)
+        #expect((0..<3).allSatisfy { world.standing($0) == .serves && world.warnings($0) == [] })
+    }
+
+    @Test("yield to one that has grown and shrunk again") func movedFounder() {
+        var world = Self.grown(seed: 11)
+        for index in [0, 2] { world.remove(index) }
+        world.adjust(0) { $0.startsAt = 0 }
+        world.run(milliseconds: 5000)
+        #expect((0..<2).map { world.standing($0) } == [.yields, .serves])
+    }
+
+    @Test("take no new server while they yield, so they don't outgrow the other") func noGrowth() {
+        var world = Self.grown(seed: 12)
+        world.wipe(0, downMilliseconds: 0)
+        world.run(milliseconds: 5000)
+        world.adjust(3) { $0.startsAt = 0 }
+        world.run(milliseconds: 10_000)
+        #expect(world.members[3] == nil)
+        #expect((0..<3).map { world.standing($0) } == [.yields, .serves, .serves])
+    }
+
+    @Test("don't both serve when both have grown") func bothGrown() {
+        var world = Self.grown(seed: 13)
+        for index in 1...2 { world.groupOfMachine[index] = 1 }
+        world.wipe(0, downMilliseconds: 0)
+        world.adjust(3) { $0.startsAt = 0 }
+        world.run(milliseconds: 5000)
+        world.heal()
+        world.run(milliseconds: 5000)
+        #expect((0..<4).map { world.standing($0) } == [.serves, .yields, .yields, .serves])
+        // Nobody can tell which of them has the data that count.
+        #expect(world.obstacle(1)?.remedy?.hasPrefix("If you need none of their data") == true)
+    }
+
     @Test("aren't known at once: until the seeds have answered, or could have, clients wait")
     func unsure() {
         var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 5, maxStartMilliseconds: 1)

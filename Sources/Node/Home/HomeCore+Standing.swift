@@ -11,7 +11,8 @@ extension HomeCore {
         }
         seedWarnings = warnings
         guard found != standing else { return }
-        if found == .yields, let obstacle = founding.obstacle(found, now: now) {
+        if found == .yields, let obstacle = founding.obstacle(found, directory: directory, now: now)
+        {
             effects.append(.log(.error, "clients are refused: \(obstacle.sentence)"))
         } else if standing == .yields {
             effects.append(.log(.info, "clients are served again"))

@@ -5,7 +5,7 @@ import Topology
 extension HomeCore {
     package func status(now: Moment) -> ClusterStatus {
         let group = shardStatus(.directory, desired: directory.founders, now: now.boot)
-        var obstacle = founding.obstacle(standing, now: now.boot)
+        var obstacle = founding.obstacle(standing, directory: directory, now: now.boot)
         // Then it is why the others don't answer.
         if clusterID == nil, !settings.seeds.isEmpty, let text = strangerText(now: now.boot) {
             obstacle = Obstacle(
