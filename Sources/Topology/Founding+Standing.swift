@@ -66,6 +66,18 @@ extension Founding {
         return hasMost || rivals.allSatisfy { $0.rank < rank } ? .serves : .yields
     }
 
+    /// Whether a node may join. By growing, a cluster that has to yield would displace the other one.
+    func takesNewNodes(directory: DirectoryState, now: Instant) -> Bool {
+        guard let membership, standing(directory: directory, now: now) != .yields else {
+            return false
+        }
+        // Without seeds it learns of another cluster only when that one asks, twice.
+        let mayBeUnaware =
+            settings.seeds.isEmpty
+            && now.milliseconds(since: startedAt) < settings.patienceMilliseconds
+        return !mayBeUnaware || rank(membership, directory) > .alone
+    }
+
     private func rank(_ membership: Membership, _ directory: DirectoryState) -> ClusterRank {
         ClusterRank(founders: membership.founders, hasGrown: hasGrown(membership, directory))
     }
@@ -179,7 +191,8 @@ extension Founding {
                     + "That loses its data. If you need them, or it shall stay alone, correct cluster.seeds."
             } else {
                 "If you need none of their data, stop them all, empty their data folders (here \(folder)) and start them "
-                    + "again: they found one cluster. Otherwise empty all but one, or correct cluster.seeds."
+                    + "again: they found one cluster. Otherwise do so only with the servers of the clusters that you don't "
+                    + "need, or correct cluster.seeds."
             }
         return Obstacle(
             "there are other clusters named \"\(settings.name)\": \(list), and this server has "

@@ -158,8 +158,7 @@ package struct Founding: Sendable {
             if let joining = question.joining, joining == membership?.clusterID,
                 question.name == settings.name, question.sender != node,
                 directory.nodes[question.sender] == nil,
-                // By growing it would come to displace the cluster that it yields to.
-                standing(directory: directory, now: now) != .yields
+                takesNewNodes(directory: directory, now: now)
             {
                 effects.append(.registrationAsked(question.sender, question.addresses))
             }

@@ -71,7 +71,7 @@ import Topology
         world.adjust(1) { $0.startsAt = 2000 }
         // The second one reaches only the first, and joins it.
         world.groupOfMachine[2] = 1
-        world.run(milliseconds: 6000)
+        world.run(milliseconds: 12_000)
         #expect(world.members[1]?.clusterID == world.members[0]?.clusterID)
         for index in [0, 2] {
             world.list(seeds, at: index)
@@ -106,7 +106,7 @@ import Topology
         var world = FoundingWorld(seedCount: 1, extraCount: 3, seed: seed, maxStartMilliseconds: 1)
         world.list([], at: 0)
         world.adjust(3) { $0.startsAt = 3_600_000 }
-        world.run(milliseconds: 6000)
+        world.run(milliseconds: 12_000)
         #expect(world.clusters.count == 1 && world.members[..<3].allSatisfy { $0 != nil })
         return world
     }
@@ -143,6 +143,11 @@ import Topology
         world.run(milliseconds: 5000)
         world.adjust(3) { $0.startsAt = 0 }
         world.run(milliseconds: 10_000)
+        // Nor at a start, before they have heard of the other.
+        for _ in 0..<5 {
+            world.crash(0, downMilliseconds: 300)
+            world.run(milliseconds: 7000)
+        }
         #expect(world.members[3] == nil)
         #expect((0..<3).map { world.standing($0) } == [.yields, .serves, .serves])
     }
@@ -152,7 +157,7 @@ import Topology
         for index in 1...2 { world.groupOfMachine[index] = 1 }
         world.wipe(0, downMilliseconds: 0)
         world.adjust(3) { $0.startsAt = 0 }
-        world.run(milliseconds: 5000)
+        world.run(milliseconds: 12_000)
         world.heal()
         world.run(milliseconds: 5000)
         #expect((0..<4).map { world.standing($0) } == [.serves, .yields, .yields, .serves])
