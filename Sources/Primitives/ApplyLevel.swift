@@ -27,6 +27,10 @@ package enum ApplyLevel {
     package static let splits: UInt16 = 8
     /// Users in the directory, and scripts with their user's rights in the log. No node is left whose links aren't sealed.
     package static let users: UInt16 = 9
+    /// Growth that is unknown at admission is bounded by a memory budget in the log.
+    package static let budgets: UInt16 = 10
+    /// Followers state how long they refuse to vote, and the leader's lease rests on that.
+    package static let promises: UInt16 = 10
     /// The highest that this build knows.
-    package static let newest: UInt16 = 9
+    package static let newest: UInt16 = 10
 }
