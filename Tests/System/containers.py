@@ -33,7 +33,7 @@ def obstacle(*tools):
         return "root is needed"
     missing = [tool for tool in tools if not shutil.which(tool)]
     if missing:
-        return f"not installed: {', '.join(missing)}; run tools/setup"
+        return f"not installed: {', '.join(missing)}; run tools/setup --extended"
     # Root of a container may not have this right.
     if run("unshare", "--mount", "--net", "true", check=False).returncode != 0:
         return "not allowed: a network and mounts of its own (unshare)"
@@ -198,3 +198,8 @@ def wait_ready(made, name, seconds=60):
         last[:] = [done.stdout + done.stderr]
         return done.returncode == 0
     wait_until(is_ready, seconds, lambda: f"{name} is ready: {last[0]}{made('logs', '--tail', 10, name)}")
+
+
+# tools/test downloads the image during the build. If it can't be made here, the tests that need it report the skip.
+if __name__ == "__main__":
+    print(obstacle("mmdebstrap") or debian())

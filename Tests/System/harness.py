@@ -1,4 +1,5 @@
 """What the system tests share: temporary folders, servers, counting, a raw RESP client."""
+import collections
 import contextlib
 import functools
 import itertools
@@ -12,6 +13,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import traceback
 
@@ -19,7 +21,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 MARTLET = pathlib.Path(os.environ.get("MARTLET", ROOT / ".build/release/martlet"))
 
 # What a file may take: `--long` of Tests/System/run makes them look longer.
-LONG = "--long" in sys.argv[1:]
+LONG = "--long" in sys.argv[1:] or os.environ.get("MARTLET_TEST_LONG") == "1"
 # How many times slower than a quiet machine one may be. It costs time only where a test fails.
 PATIENCE = 5
 # For tests in which no node dies: leaders stay though the machine stands still for a moment.
@@ -33,9 +35,10 @@ for _number in (signal.SIGTERM, signal.SIGHUP):
 # What the tests themselves are told. Servers inherit the rest, and would take these variables for settings.
 OPTIONS = {name: os.environ.pop(name) for name in list(os.environ) if name.startswith("MARTLET_TEST_")}
 
-# Files that run at the same time have ports of their own (Tests/System/run).
+# The runner gives each concurrent file a range of ports. MARTLET_TEST_PORT is for a file that is run by hand.
 _first_port = int(OPTIONS.get("MARTLET_TEST_PORT", "11000"))
-_ports = range(_first_port, _first_port + 2500, 100)
+_first_port, _end_port = map(int, os.environ.get("TEST_PORTS", f"{_first_port}-{_first_port + 2500}").split("-"))
+_ports = range(_first_port, _end_port, 100)
 _base_ports = itertools.cycle(_ports)
 
 
@@ -98,8 +101,31 @@ def wait_until(condition, seconds, what):
         time.sleep(0.02)
 
 
+class Skip(Exception):
+    """Raised by a test of a Suite that can't run here, with the reason."""
+
+
+# Tracebacks of threads that died, until a Suite reports them.
+_thread_errors = collections.deque()
+
+
+def _record_thread_error(error, previous_hook=threading.excepthook):
+    _thread_errors.append("".join(traceback.format_exception(error.exc_value)))
+    # Under pytest, this is the hook that fails the test.
+    previous_hook(error)
+
+
+threading.excepthook = _record_thread_error
+
+
+def _take_thread_errors():
+    return "".join(f"In a thread: {_thread_errors.popleft()}" for _ in range(len(_thread_errors)))
+
+
 class Suite:
-    """Runs the tests of one file and counts them."""
+    """Runs the tests of a script. All suites of a process share one set of counts."""
+
+    _counts = collections.Counter()
 
     def __init__(self, name):
         self.name = name
@@ -121,21 +147,32 @@ class Suite:
 
     def check_all(self, *arguments):
         """Runs every test with `arguments`; a failing one doesn't keep the others from running."""
-        self.passed = getattr(self, "passed", 0)
-        self.failed = getattr(self, "failed", 0)
         for function in self.tests:
             title = (function.__doc__ or function.__name__).splitlines()[0]
             begin = time.monotonic()
+            errors, skipped = "", None
             try:
                 function(*arguments)
+            except Skip as reason:
+                skipped = reason
             except Exception:
-                self.failed += 1
-                print(f"FAILED {self.name}: {title}")
-                traceback.print_exc(file=sys.stdout)
+                errors = traceback.format_exc()
+            errors += _take_thread_errors()
+            if errors:
+                self._report("FAILED", f"{title}\n{errors.rstrip()}")
+            elif skipped:
+                self.skip(function, skipped)
             else:
-                self.passed += 1
-                print(f"ok     {self.name}: {title} ({time.monotonic() - begin:.1f} s)")
-            sys.stdout.flush()
+                self._report("ok", f"{title} ({time.monotonic() - begin:.1f} s)")
+
+    def skip(self, function, reason):
+        self._report("SKIPPED", f"{(function.__doc__ or function.__name__).splitlines()[0]}: {reason}")
+
+    def skip_all(self, reason):
+        """Reports every test as skipped, and ends."""
+        for function in self.tests:
+            self.skip(function, reason)
+        self.end()
 
     def run_on_cluster(self, settings=()):
         """Runs every test with the same three nodes, and ends."""
@@ -147,8 +184,17 @@ class Suite:
 
     def end(self):
         """The last line, and the exit status."""
-        print(f"{self.passed} passed, {self.failed} failed")
-        sys.exit(1 if self.failed else 0)
+        if errors := _take_thread_errors():
+            self._report("FAILED", f"after the last test\n{errors.rstrip()}")
+        if not self._counts:
+            self._report("FAILED", "ran no test")
+        passed, failed, skipped = (self._counts[outcome] for outcome in ("ok", "FAILED", "SKIPPED"))
+        print(f"{passed} passed, {failed} failed" + (f", {skipped} skipped" if skipped else ""), flush=True)
+        sys.exit(1 if failed else 0)
+
+    def _report(self, outcome, text):
+        self._counts[outcome] += 1
+        print(f"{outcome:6} {self.name}: {text}", flush=True)
 
 
 def end_process(process):
@@ -169,6 +215,9 @@ def folder():
     path = pathlib.Path(tempfile.mkdtemp(prefix="martlet-test-"))
     try:
         yield path
+    except Skip:
+        shutil.rmtree(path, ignore_errors=True)
+        raise
     except BaseException:
         print(f"       kept: {path}")
         raise

@@ -11,7 +11,7 @@ import threading
 import time
 
 from disks import disks, obstacle
-from harness import MARTLET, OPTIONS, ROOT, Closed, LocalCluster, RawClient, Suite, client_of, cluster, folder, wait_until
+from harness import MARTLET, OPTIONS, ROOT, Closed, LocalCluster, RawClient, Skip, Suite, client_of, cluster, folder, wait_until
 
 CHROMIUM = shutil.which("chromium")
 PICTURES = bool(OPTIONS.get("MARTLET_TEST_PICTURES"))
@@ -147,7 +147,7 @@ def busy_keys(nodes, browser, _disk):
 def full_disk(nodes, browser, disk):
     """a full disk is named, until there is room"""
     if disk is None:
-        return print("       skipped: the nodes have no disks of their own")
+        raise Skip("needs root and loop devices")
     console = Console(browser, nodes.nodes[0])
     console.wait(lambda: console.health == WELL, WELL)
     begin = time.monotonic()
@@ -255,9 +255,7 @@ def moves(_nodes, browser, _disk):
 
 def main():
     if CHROMIUM is None:
-        print("skipped: needs chromium")
-        print("0 passed, 0 failed")
-        return
+        suite.skip_all("needs chromium")
     from playwright.sync_api import sync_playwright
     with folder() as path, contextlib.ExitStack() as stack:
         reason = obstacle(path)

@@ -177,9 +177,7 @@ def live(podman, path):
 def main():
     reason = containers.obstacle("podman", "runc", "mmdebstrap", "ip")
     if reason:
-        print(f"skipped: {reason}")
-        print("0 passed, 0 failed")
-        return
+        suite.skip_all(reason)
     debian = containers.debian()
     with folder() as kept:
         whole = containers.whole_image(kept) if LONG else None

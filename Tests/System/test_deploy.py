@@ -10,7 +10,7 @@ import yaml
 
 import alerts
 from certificates import Authority
-from harness import ROOT, Suite, cluster, folder
+from harness import ROOT, Skip, Suite, cluster, folder
 
 DEPLOY = ROOT / "deploy"
 TOOLS = ROOT / ".build-venv/bin"
@@ -23,12 +23,9 @@ def accepts(*words, **options):
     assert done.returncode == 0, f"{words}: status {done.returncode}\n{done.stdout}{done.stderr}"
 
 
-def has(tool):
-    """Whether a tool is there that tools/setup installs on Debian only."""
+def require(tool):
     if not shutil.which(tool):
-        print(f"       skipped: {tool} is not installed")
-        return False
-    return True
+        raise Skip(f"needs {tool}; run tools/setup --extended")
 
 
 @suite.test
@@ -87,19 +84,19 @@ def variables(nodes):
 @suite.test
 def systemd(nodes):
     """the systemd unit is sound, and leaves the service few ways to do harm"""
-    if has("systemd-analyze"):
-        # In tenths: below 3 of 10.
-        accepts("systemd-analyze", "security", "--offline=yes", "--threshold=29", DEPLOY / "systemd/martlet.service")
+    require("systemd-analyze")
+    # In tenths: below 3 of 10.
+    accepts("systemd-analyze", "security", "--offline=yes", "--threshold=29", DEPLOY / "systemd/martlet.service")
 
 
 @suite.test
 def prometheus(nodes):
     """Prometheus takes its configuration, the alerts, and what a server answers"""
     page = metrics(nodes)
-    if has("promtool"):
-        accepts("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
-        # It would rather have seconds than the days that the status and the alert count in.
-        accepts("promtool", "check", "metrics", input=page.replace("martlet_tls_certificate_days", "martlet_tls_certificate_left"))
+    require("promtool")
+    accepts("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
+    # It would rather have seconds than the days that the status and the alert count in.
+    accepts("promtool", "check", "metrics", input=page.replace("martlet_tls_certificate_days", "martlet_tls_certificate_left"))
 
 
 @suite.test
@@ -108,10 +105,10 @@ def alerts_last(nodes):
     rules = DEPLOY / "prometheus/alerts.yml"
     names = {rule["alert"] for rule in yaml.safe_load(rules.read_text())["groups"][0]["rules"]}
     assert names == set(alerts.CASES), names ^ set(alerts.CASES)
-    if has("promtool"):
-        with folder() as place:
-            alerts.write_tests(rules, place / "tests.yml")
-            accepts("promtool", "test", "rules", place / "tests.yml")
+    require("promtool")
+    with folder() as place:
+        alerts.write_tests(rules, place / "tests.yml")
+        accepts("promtool", "test", "rules", place / "tests.yml")
 
 
 @suite.test

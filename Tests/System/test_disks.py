@@ -358,9 +358,7 @@ def main():
     with folder() as path:
         reason = obstacle(path)
     if reason:
-        print(f"skipped: {reason}")
-        print("0 passed, 0 failed")
-        return
+        suite.skip_all(reason)
     suite.check_all()
     suite.end()
 

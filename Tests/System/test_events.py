@@ -295,6 +295,5 @@ with cluster(3, [*CALM, "durability=periodic"]) as nodes:
     nodes.wait_ready()
     nodes.wait_balanced()
     configure(nodes, SETTING, "KEA")
-    three.passed, three.failed = alone.passed, alone.failed
     three.check_all(nodes)
 three.end()

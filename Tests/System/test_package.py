@@ -155,9 +155,7 @@ def is_documented(machine):
 def main():
     reason = containers.obstacle("mmdebstrap", "dpkg-shlibdeps", "chroot", "ip")
     if reason:
-        print(f"skipped: {reason}")
-        print("0 passed, 0 failed")
-        return
+        suite.skip_all(reason)
     debian = containers.debian()
     containers.isolate()
     with containers.memory() as path:

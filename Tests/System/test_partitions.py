@@ -291,9 +291,7 @@ def main():
     with folder() as path:
         reason = world.obstacle(path)
     if reason:
-        print(f"skipped: {reason}")
-        print("0 passed, 0 failed")
-        return
+        suite.skip_all(reason)
     whole = Suite("partitions")
     whole.test(same_schedule)
     if LONG:
@@ -321,8 +319,6 @@ def main():
             """with durability = "periodic", a power cut of all nodes loses confirmed writes, and the verdict shows it"""
             assert powerless.result()["violations"], powerless.result()
     whole.check_all()
-    whole.passed += getattr(suite, "passed", 0)
-    whole.failed += getattr(suite, "failed", 0)
     whole.end()
 
 

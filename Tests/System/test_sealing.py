@@ -137,7 +137,7 @@ def old_secret():
 
 if __name__ == "__main__":
     if reason := containers.obstacle("tcpdump", "ip"):
-        print(f"skipped: the capture: {reason}")
+        suite.skip(captured, reason)
     else:
         containers.isolate()
         suite.test(captured)

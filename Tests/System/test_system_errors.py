@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
 
-from harness import MARTLET, ROOT, Closed, RawClient, Suite, end_process, folder, free_base_port, wait_until
+from harness import MARTLET, ROOT, Closed, RawClient, Skip, Suite, end_process, folder, free_base_port, wait_until
 from shims import fault, preloaded
 
 FOLDER = 73
@@ -147,7 +147,7 @@ def hanging_name() -> None:
 def only_version_six() -> None:
     """a node on `::` hears the others' packets where sockets have IPv6 only unless they ask for more"""
     if os.geteuid() != 0:
-        return print("       skipped: needs root")
+        raise Skip("needs root")
     script = 'ip link set lo up && echo 1 >/proc/sys/net/ipv6/bindv6only && exec "$@"'
     with folder() as path, Node(path, "--listen.peer=[::]:17000", "--advertise.host=127.0.0.1",
                                 program=("unshare", "--net", "sh", "-c", script, "sh", str(MARTLET))) as node:
@@ -172,7 +172,7 @@ def changed_environment() -> None:
 def quiet_start() -> None:
     """a start by an ordinary user leaves nothing in the system's log"""
     if os.geteuid() != 0:
-        return print("       skipped: needs root")
+        raise Skip("needs root")
     with folder() as path:
         os.chown(path, NOBODY, NOBODY)
         # The user may not be allowed to look at the program's folder.

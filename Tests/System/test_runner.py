@@ -1,0 +1,100 @@
+"""The harness and the runner never report a pass for a test that failed, was skipped or didn't run."""
+import os
+import subprocess
+import sys
+
+import pytest
+
+from harness import ROOT
+
+sys.path.insert(0, str(ROOT / "tools/lib"))
+
+from testing.scheduler import Job, Mode, Scheduler, report  # noqa: E402
+
+THREAD = "thread = threading.Thread(target=lambda: 1 / 0); thread.start(); thread.join()"
+
+
+def script(*bodies, end="suite.end()"):
+    tests = "".join(f"@suite.test\ndef case():\n    {body}\n" for body in bodies)
+    return (f"import os, threading, harness\nsuite = harness.Suite('sample')\ndef skip(why): raise harness.Skip(why)\n"
+            f"{tests}suite.check_all()\n{end}\n")
+
+
+def module(*bodies):
+    tests = "".join(f"def test_{number}():\n    {body}\n" for number, body in enumerate(bodies))
+    return f"import os, threading, harness\nfrom pytest import skip\n{tests}"
+
+
+@pytest.fixture
+def run(tmp_path):
+    """Runs files with the given sources; returns the exit status, the line of counts and the summary."""
+    def run_files(*sources, options=()):
+        paths = [tmp_path / f"test_{number}.py" for number in range(len(sources))]
+        for path, source in zip(paths, sources, strict=True):
+            path.write_text(source)
+        done = subprocess.run([ROOT / "Tests/System/run", *options, *paths], capture_output=True, text=True, timeout=600,
+                              env=dict(os.environ, PYTHONPATH=str(ROOT / "Tests/System")))
+        return done.returncode, done.stdout.splitlines()[-1], done.stdout.rpartition(" total\n")[2]
+    return run_files
+
+
+@pytest.mark.parametrize("style", [script, module])
+@pytest.mark.parametrize("body, options, status, counts, text", [
+    ("pass", ["--no-skips"], 0, "2 passed, 0 failed", ""),
+    ("raise KeyError('cause')", [], 1, "1 passed, 1 failed", "KeyError: 'cause'"),
+    ("skip('needs a tool')", [], 0, "1 passed, 0 failed, 1 skipped", "needs a tool"),
+    ("skip('needs a tool')", ["--no-skips"], 1, "1 passed, 1 failed, 1 skipped", "--no-skips"),
+    (THREAD, [], 1, "1 passed, 1 failed", "ZeroDivisionError"),
+    ("os._exit(0)", [], 1, "0 passed, 1 failed", "reported no result"),
+], ids=["pass", "failure", "skip", "forbidden skip", "thread", "early exit"])
+def test_outcomes(run, style, body, options, status, counts, text):
+    *found, summary = run(style(body, "pass"), options=options)
+    assert found == [status, counts] and text in summary, summary
+
+
+def test_files_that_run_nothing_fail(run):
+    assert run(script("pass"), script(), "", "print('0 passed, 0 failed')", "class TestNothing: pass")[:2] == (1, "1 passed, 4 failed")
+
+
+def test_skipped_files_count_as_skipped(run):
+    skipped = (script("pass").replace("check_all()", "skip_all('needs root')"),
+               module("pass") + "skip('needs root', allow_module_level=True)")
+    assert run(script("pass"), *skipped)[:2] == (0, "1 passed, 0 failed, 2 skipped")
+    assert run(*skipped)[:2] == (1, "0 passed, 1 failed, 2 skipped")
+
+
+@pytest.mark.parametrize("end", [f"{THREAD}; suite.end()", "print('1 passed, 0 failed'); exit(3)"], ids=["thread", "status"])
+def test_failure_after_the_last_test(run, end):
+    assert run(script("pass", end=end))[:2] == (1, "1 passed, 1 failed")
+
+
+def test_failed_prerequisite_stops_only_its_dependents(tmp_path):
+    build, other = Job("build", ["false"]), Job("other", ["true"])
+    jobs = [build, Job("dependent", ["true"], needs=[build]), other]
+    outcomes = Scheduler(jobs, 1, tmp_path).run()
+    assert set(outcomes) == {build, other}
+    assert report(jobs, {other: outcomes[other]}, allows_skips=True) == 1
+
+
+def test_hung_job_fails(tmp_path):
+    job = Job("hung", ["sleep", "600"], limit_seconds=1)
+    assert "interrupted" in Scheduler([job], 1, tmp_path).run()[job].result.failures[-1]
+
+
+def test_slots_and_priorities(tmp_path):
+    modes = {"a": Mode.SHARED, "b": Mode.SHARED, "alone": Mode.EXCLUSIVE, "c": Mode.SHARED, "idle": Mode.IDLE}
+    jobs = [Job(name, ["sh", "-c", "echo $TEST_PORTS; nice"], mode=mode) for name, mode in modes.items()]
+    a, b, alone, c, idle = map(Scheduler(jobs, 4, tmp_path).run().get, jobs)
+    assert max(b.started, idle.started) < a.started + a.seconds <= alone.started
+    assert b.started + b.seconds <= alone.started and alone.started + alone.seconds <= c.started
+    logs = {name: (tmp_path / f"{name}.log").read_text().split() for name in modes}
+    assert (logs["a"][0], logs["b"][0], logs["idle"][-1]) == ("11000-13500", "13500-16000", "19")
+
+
+def test_each_file_is_in_exactly_one_tier():
+    def jobs(*options):
+        return set(subprocess.check_output([ROOT / "tools/test", "--list", *options], text=True).splitlines())
+
+    default, extended = jobs(), jobs("--extended")
+    assert default & extended == {"build", "setup"}
+    assert default | extended == jobs("--all") >= {path.name for path in (ROOT / "Tests/System").glob("test_*.py")}
