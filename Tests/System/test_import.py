@@ -14,15 +14,16 @@ import time
 
 import redis
 
-from harness import LONG, MARTLET, ROOT, Suite, folder, redis_server, wait_until
+from harness import LONG, MARTLET, ROOT, Skip, Suite, folder, redis_server, wait_until
 from key_contents import contents
 from pipelines import leader_of
 
 suite = Suite("import")
 
+# Files written by other versions of Redis and by Valkey, which the installed redis-server can't generate.
 SAMPLES = ROOT.parent / "shared/references/rdb-samples"
-EXPECTED = {name: facts for name, facts in json.loads((SAMPLES / "expected.json").read_text())["files"].items()
-            if name.endswith(".rdb")}
+INDEX = SAMPLES / "expected.json"
+EXPECTED = json.loads(INDEX.read_text())["files"] if INDEX.exists() else {}
 TYPES = ("string", "list", "set", "zset", "hash", "stream")
 USAGE, BAD_DATA, UNAVAILABLE = 64, 65, 69
 
@@ -132,9 +133,11 @@ def check_key(client, key):
     assert shown(value) == expected, value
 
 
-@suite.test_each(*EXPECTED)
+@suite.test_each(*[name for name in EXPECTED if name.endswith(".rdb")] or ["files of other servers"])
 def sample(name, nodes):
     """each key is as its server answered it; those of other types are named"""
+    if not INDEX.exists():
+        raise Skip(f"needs {INDEX}")
     client = emptied(nodes)
     keys = [key for key in EXPECTED[name]["keys"] if key["type"] in TYPES]
     others = [key["key"] for key in EXPECTED[name]["keys"] if key["type"] not in TYPES]
@@ -150,6 +153,38 @@ def sample(name, nodes):
             raise AssertionError(f"key {key['key']!r}") from error
     if EXPECTED[name].get("functions"):
         assert client.fcall("f1", 0, "echo") == b"echo"
+
+
+def fill_with_every_encoding(old):
+    old.mset({"text": "a\r\nb", "empty": "", "int8": -5, "int16": 300, "int32": 70_000, "compressed": "ab" * 500, b"\xff\0": b"\0"})
+    old.set("expiring", 1, px=86_400_000)
+    for count in (3, 700):
+        members = [f"member {number}" for number in range(count)]
+        old.rpush(f"list:{count}", *members, *(-3 ** power for power in range(40)))
+        old.sadd(f"set:{count}", *members)
+        old.sadd(f"integers:{count}", *range(count))
+        old.zadd(f"zset:{count}", {member: number / 7 for number, member in enumerate(members)} | {"last": "inf"})
+        old.hset(f"hash:{count}", mapping=dict(enumerate(members)))
+    for number in range(1, 251):
+        old.xadd("stream", {f"field {number % 3}": number}, id=f"{number}-1")
+    old.xgroup_create("stream", "group", 0)
+    old.xreadgroup("group", "consumer", {"stream": ">"}, 5)
+    old.xdel("stream", "100-1")
+    old.execute_command("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('first', function(_, args) return args[1] end)")
+
+
+@suite.test
+def generated(nodes):
+    """every type and encoding of the installed redis-server arrives, with expiry times and functions"""
+    client = emptied(nodes)
+    with old_server() as (port, save):
+        old = raw(port)
+        fill_with_every_encoding(old)
+        assert f"\n{old.dbsize()} keys are imported, and equal" in run(nodes, save())
+        assert sorted(client.keys()) == sorted(old.keys())
+        for key in old.keys():
+            assert (contents(client, key), client.pexpiretime(key)) == (contents(old, key), old.pexpiretime(key)), key
+    assert client.fcall("first", 0, "echo") == b"echo"
 
 
 @suite.test
@@ -232,9 +267,12 @@ def ending_fields(nodes):
 @suite.test
 def damaged(nodes):
     """nothing is written of a file whose end is damaged or missing"""
-    client, whole = emptied(nodes), (SAMPLES / "redis-7.0.15.rdb").read_bytes()
+    client = emptied(nodes)
+    with old_server() as (port, save):
+        fill_with_every_encoding(raw(port))
+        whole = save().read_bytes()
     with folder() as path:
-        for data, text in ((whole[:-20], "cut off"), (whole[:-1] + b"?", "checksum is wrong")):
+        for data, text in ((whole[:-20], "cut off"), (whole[:-1] + bytes([whole[-1] ^ 1]), "checksum is wrong")):
             (path / "dump.rdb").write_bytes(data)
             assert text in run(nodes, path / "dump.rdb", status=BAD_DATA)
         assert "redis-cli --rdb" in run(nodes, "-", status=USAGE)
