@@ -1,7 +1,7 @@
 import EventLoop
 package import Primitives
 
-/// The memory that this process can have before the kernel ends it.
+/// The memory that this process can have before the kernel kills or throttles it.
 package struct AvailableMemory: Equatable, Sendable {
     package var byteCount: Int
     /// Whether it is the limit of a cgroup, and not all that the machine has.
@@ -22,8 +22,7 @@ package struct AvailableMemory: Equatable, Sendable {
     ///   - read: The text of a file; `nil` if it can't be read.
     package init(machineByteCount: Int, read: (String) -> String?) {
         let least = Self.limitFiles(read).compactMap { path in
-            // Without a limit, version 2 says "max", and version 1 a very large number.
-            read(path).flatMap { Int($0.prefix { !$0.isWhitespace }) }
+            read(path).flatMap(Self.limit(in:))
         }.filter { $0 > 0 && $0 < machineByteCount }.min()
         self.init(byteCount: least ?? machineByteCount, isOfCgroup: least != nil)
     }
@@ -47,6 +46,14 @@ package struct AvailableMemory: Equatable, Sendable {
         let share = byteCount / nodeCount
         let rest = max(share / 4, limits.entryCacheByteCount * loopCount + Self.processByteCount)
         return max(1, max(share / 4, share - rest) >> 20) << 20
+    }
+
+    /// Parses a file with a single value, or version 1's `memory.stat`, which also covers ancestors that aren't mounted.
+    private static func limit(in text: String) -> Int? {
+        let words = text.split(whereSeparator: \.isWhitespace)
+        let index = words.firstIndex(of: "hierarchical_memory_limit").map { $0 + 1 } ?? 0
+        // Without a limit, version 2 says "max", and version 1 a very large number.
+        return index < words.count ? Int(words[index]) : nil
     }
 
     /// The files that may hold a limit of this process.
@@ -89,9 +96,12 @@ private struct CgroupMount {
     func limitFiles(of cgroup: Substring) -> [String] {
         let path = cgroup.split(separator: "/")
         guard path.starts(with: root), !path.contains("..") else { return [] }
-        let name: Substring = isVersionTwo ? "memory.max" : "memory.limit_in_bytes"
-        return (root.count...path.count).map { end in
-            ([folder] + Array(path[root.count..<end]) + [name]).joined(separator: "/")
+        let names =
+            isVersionTwo
+            ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
+        return (root.count...path.count).flatMap { end -> [String] in
+            let directory = ([folder] + Array(path[root.count..<end])).joined(separator: "/")
+            return names.map { "\(directory)/\($0)" }
         }
     }
 }

@@ -51,6 +51,23 @@ import Testing
         #expect(found == AvailableMemory(byteCount: 4000, isOfCgroup: true))
     }
 
+    @Test("includes memory.high, at which the kernel throttles") func throttlingLimit() {
+        let limits = ["a/memory.high": "900", "a/b/memory.high": "max", "a/b/memory.max": "2000"]
+        #expect(find(cgroups: "0::/a/b\n", limits).byteCount == 900)
+        #expect(find(cgroups: "0::/\n", ["memory.high": "9", "memory.max": "5"]).byteCount == 5)
+    }
+
+    @Test("includes the limit of a version 1 parent that isn't mounted") func hiddenParent() {
+        let found = find(
+            cgroups: "4:memory:/task/x\n",
+            mounts: "41 30 0:34 /task/x /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory",
+            [
+                "memory/memory.limit_in_bytes": "9223372036854771712",
+                "memory/memory.stat": "cache 12\nhierarchical_memory_limit 6000\ntotal_rss 7",
+            ])
+        #expect(found == AvailableMemory(byteCount: 6000, isOfCgroup: true))
+    }
+
     @Test(
         "goes by the machine where no cgroup allows less",
         arguments: ["max", "9223372036854771712", "18446744073709551615", "", "-1"])
