@@ -15,6 +15,7 @@ enum RuleFailure: String, Error {
     case badDigest = """
         The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters
         """
+    case databaseRestriction = "Restricting a user to some databases is not supported"
     case costlyPattern = "The pattern has too many '?' and '['"
 }
 

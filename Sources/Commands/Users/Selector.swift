@@ -36,6 +36,9 @@ struct Selector: Sendable {
         case "resetkeys": keys = []
         case "allchannels", "&*": channels = nil
         case "resetchannels": channels = []
+        // Valkey's rules for databases. Every user has all of them here, so nothing is stored.
+        case "alldbs": break
+        case let word where word == "resetdbs" || word.hasPrefix("db="): throw .databaseRestriction
         case "allcommands": commands = CommandRules(all: true)
         case "nocommands": commands = CommandRules(all: false)
         default:
