@@ -1,4 +1,4 @@
-/// Columns padded to their widest cell.
+/// Columns padded to their widest cell. Cells are escaped, since they may hold clients' text.
 struct TextTable {
     private var rows: [[String]]
 
@@ -9,7 +9,7 @@ struct TextTable {
     mutating func add(_ cells: [String]) {
         precondition(
             cells.count == rows[0].count, "\(cells.count) cells for \(rows[0].count) columns")
-        rows.append(cells)
+        rows.append(cells.map(\.escapedForTerminal))
     }
 
     var text: String {

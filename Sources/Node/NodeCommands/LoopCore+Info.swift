@@ -216,7 +216,15 @@ extension LoopCore {
 
     private func errorSection(_ report: LoopReport) -> InfoSection {
         var section = InfoSection(name: "Errorstats")
-        for (code, count) in report.errors { section.add("errorstat_\(code)", "count=\(count)") }
+        // Scripts choose their own error codes, which may contain the separators of INFO.
+        var counts = SortedMap<String, Int>()
+        for (code, count) in report.errors {
+            let safe = code.utf8.map {
+                $0 < 0x20 || "#:".utf8.contains($0) ? UInt8(ascii: "_") : $0
+            }
+            counts[String(decoding: safe, as: UTF8.self), default: 0] += count
+        }
+        for (code, count) in counts { section.add("errorstat_\(code)", "count=\(count)") }
         return section
     }
 

@@ -66,13 +66,14 @@ struct MetricsPage {
     }
 
     private static func escaped(_ value: String) -> String {
-        value.flatMap { character -> [Character] in
-            switch character {
+        // By scalar: CR LF, or a quote with a combining mark, is one Character that equals none of these.
+        value.unicodeScalars.flatMap { scalar -> [Unicode.Scalar] in
+            switch scalar {
             case "\\": ["\\", "\\"]
             case "\"": ["\\", "\""]
             case "\n": ["\\", "n"]
-            default: [character]
+            default: [scalar]
             }
-        }.reduce(into: "") { $0.append($1) }
+        }.reduce(into: "") { $0.unicodeScalars.append($1) }
     }
 }

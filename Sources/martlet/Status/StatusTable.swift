@@ -15,10 +15,11 @@ struct StatusTable {
     }
 
     var text: String {
-        ([header] + (report.problems ?? []).flatMap(lines) + passed
-            + report.missing.map { "NOT READY: \($0)" } + ["", nodes] + moves + ["", shards]
-            + busyKeys)
-            .joined(separator: "\n")
+        let summary: [String] =
+            [header] + (report.problems ?? []).flatMap(lines) + passed
+            + report.missing.map { "NOT READY: \($0)" }
+        let tables: [String] = ["", nodes] + moves + ["", shards] + busyKeys
+        return (summary.map(\.escapedForTerminal) + tables).joined(separator: "\n")
     }
 
     /// The copies that are on their way.
