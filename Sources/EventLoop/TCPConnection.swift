@@ -9,6 +9,8 @@ package import Primitives
 @safe package final class TCPConnection: LoopObject {
     /// How much of what the socket didn't take at once is kept until it does.
     static let heldByteCount = 64 << 10
+    /// In effect until ``keepAlive(seconds:)`` is called.
+    package static let defaultKeepAliveSeconds = 300
 
     /// For its owner's use.
     package var tag: UInt64 = 0
@@ -76,7 +78,31 @@ package import Primitives
 
     private func tune() {
         unsafe uv_tcp_nodelay(tcp, 1)
-        unsafe uv_tcp_keepalive(tcp, 1, 60)
+        keepAlive(seconds: Self.defaultKeepAliveSeconds)
+    }
+
+    /// Ends an idle connection once three probes, spread over `seconds`, are unanswered; 0 disables the probes.
+    package func keepAlive(seconds: Int) {
+        guard seconds > 0 else {
+            unsafe uv_tcp_keepalive(tcp, 0, 0)
+            return
+        }
+        // A probe each minute keeps NAT and load balancer entries alive. Linux rejects intervals above Int16.max.
+        probe(
+            afterSeconds: Int32(min(seconds, 60)),
+            intervalSeconds: Int32(Int16(clamping: max(1, seconds / 3))), count: 3)
+    }
+
+    /// `uv_tcp_keepalive` can't set the interval or the count.
+    private func probe(afterSeconds: Int32, intervalSeconds: Int32, count: Int32) {
+        var descriptor: Int32 = -1
+        guard unsafe uv_fileno(handle, &descriptor) == 0 else { return }
+        var on: Int32 = 1
+        unsafe setsockopt(
+            descriptor, SOL_SOCKET, SO_KEEPALIVE, &on, socklen_t(MemoryLayout<Int32>.size))
+        set(TCP_KEEPIDLE, afterSeconds, of: descriptor)
+        set(TCP_KEEPINTVL, intervalSeconds, of: descriptor)
+        set(TCP_KEEPCNT, count, of: descriptor)
     }
 
     /// For a connection on which others wait: it ends when bytes that were sent stay unacknowledged for this long, or
@@ -85,7 +111,7 @@ package import Primitives
         var descriptor: Int32 = -1
         guard unsafe uv_fileno(handle, &descriptor) == 0 else { return }
         // Asks after a second of silence; what isn't answered counts as unacknowledged.
-        unsafe uv_tcp_keepalive(tcp, 1, 1)
+        probe(afterSeconds: 1, intervalSeconds: 1, count: 10)
         set(TCP_USER_TIMEOUT, Int32(milliseconds), of: descriptor)
         // On a quiet link each further loss of the same bytes would double the wait: a leader would seem to be gone.
         set(TCP_THIN_LINEAR_TIMEOUTS, 1, of: descriptor)

@@ -36,6 +36,9 @@ extension LoopShell {
         guard !isDisconnecting, let remote = connection.remoteAddress else {
             return connection.close()
         }
+        if core.keepAliveSeconds != TCPConnection.defaultKeepAliveSeconds {
+            connection.keepAlive(seconds: core.keepAliveSeconds)
+        }
         needsEndOfTurn = true
         let id = core.clientConnected(kind, remote: remote, now: now)
         let client = Client(connection: connection, id: id, place: place)

@@ -42,7 +42,11 @@ package enum ParameterTable {
         Parameter(
             "timeout", .integer(count), "0", .works,
             note: "Seconds after which a client that asks for nothing is closed; 0: never."),
-        Parameter("tcp-keepalive", .integer(count), "300"),
+        Parameter(
+            "tcp-keepalive", .integer(count), "300", .works,
+            note:
+                "Seconds for which a client may leave TCP keepalive probes unanswered; 0: no probes. Probing starts after "
+                + "as many idle seconds, at most 60. Applies to new connections."),
         Parameter(
             "maxclients", .integer(1...Int64(UInt32.max)), "10000", .works,
             note:

@@ -192,6 +192,9 @@ package struct LoopCore: ~Copyable {
     /// Whether subscribers of other nodes would be disconnected if the loop stopped now, though its shards are handed over.
     package var owesMessages: Bool { replicas.hasAudienceOfPastTerm || !announcements.isIdle }
 
+    /// The parameter `tcp-keepalive`, for new client connections.
+    package var keepAliveSeconds: Int { administration.parameters.keepAliveSeconds }
+
     /// Whether everything that ``stop(now:)`` asked for is done.
     package var hasStopped: Bool {
         replicas.isJournalEnded && replicas.requestsUnderWay.isEmpty

@@ -44,6 +44,7 @@ struct LoopAdministration: Sendable {
 struct LoopParameters: Equatable, Sendable {
     /// Seconds; 0: a client may be idle for ever.
     var idleSeconds = 0
+    var keepAliveSeconds = 300
     /// Negative: nothing is slow.
     var slowMicroseconds = 10_000
     var slowLogCount = 128

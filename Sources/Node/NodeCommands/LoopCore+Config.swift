@@ -299,7 +299,8 @@ extension LoopCore {
             count: number("zset-max-listpack-entries"), byteCount: number("zset-max-listpack-value")
         )
         administration.parameters = LoopParameters(
-            idleSeconds: number("timeout"), slowMicroseconds: number("slowlog-log-slower-than"),
+            idleSeconds: number("timeout"), keepAliveSeconds: number("tcp-keepalive"),
+            slowMicroseconds: number("slowlog-log-slower-than"),
             slowLogCount: min(number("slowlog-max-len"), slowLogLimit),
             accessLogCount: min(number("acllog-max-len"), accessLogLimit),
             latencyMilliseconds: number("latency-monitor-threshold"),
