@@ -41,6 +41,21 @@ package struct SocketAddress: Sendable {
 
     var isVersionSix: Bool { Int32(storage.ss_family) == AF_INET6 }
 
+    /// Whether it is `::`, the only address on which a socket serves both families (ipv6(7)).
+    var isDualStack: Bool { address.host == "::" }
+
+    /// The address to bind: `0.0.0.0` in place of `::` on a kernel without IPv6.
+    var bindable: SocketAddress {
+        guard isDualStack else { return self }
+        let probe = socket(AF_INET6, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard probe < 0 else {
+            close(probe)
+            return self
+        }
+        guard errno == EAFNOSUPPORT else { return self }
+        return SocketAddress(Address(host: "0.0.0.0", port: address.port)) ?? self
+    }
+
     /// The address as numbers. A v4 address that came through a v6 socket is written as v4.
     package var address: Address {
         unsafe withPointer { pointer in

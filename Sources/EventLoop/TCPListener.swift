@@ -43,7 +43,7 @@ package import Primitives
         self.acceptCount = acceptCount
         self.onFailure = onFailure
         self.onSocket = onSocket
-        descriptor = try Self.listen(on: address, backlog: backlog)
+        descriptor = try Self.listen(on: address.bindable, backlog: backlog)
         super.init(UV_POLL)
         let status = unsafe uv_poll_init(loop.raw, poll, descriptor)
         if status < 0 { Glibc.close(descriptor) }

@@ -7,8 +7,13 @@ package import Primitives
 /// Sendable and safe: nothing changes after `init`, and OpenSSL lets threads share an `SSL_CTX`.
 @safe package final class TLSContext: Equatable, @unchecked Sendable {
     let raw: OpaquePointer
-    /// When all of its own certificates are valid, in seconds since 1970; `nil` without any.
-    package private(set) var validity: (start: Int64, end: Int64)?
+    /// Of each certificate in its own chain, the leaf first.
+    package private(set) var validities: [Validity] = []
+    /// The earliest end in the chain, not counting issuers that had expired when it was loaded.
+    package private(set) var expiry: Int64?
+
+    /// In seconds since 1970.
+    package typealias Validity = (start: Int64, end: Int64)
 
     /// That of a server. Errors name the settings.
     package convenience init(serving settings: TLSSettings) throws(TLSFailure) {
@@ -103,10 +108,12 @@ package import Primitives
         }
         var next: OpaquePointer? = unsafe SSL_CTX_get0_certificate(raw)
         var count: Int32 = 0
+        let now = SystemClock.now().wallMilliseconds / 1000
         while let one = unsafe next {
             let start = unsafe Self.seconds(X509_get0_notBefore(one))
             let end = unsafe Self.seconds(X509_get0_notAfter(one))
-            validity = (max(start, validity?.start ?? .min), min(end, validity?.end ?? .max))
+            validities.append((start, end))
+            if count == 0 || end >= now { expiry = min(end, expiry ?? .max) }
             unsafe next = martlet_chain_certificate(raw, count)
             count += 1
         }
@@ -141,6 +148,10 @@ package import Primitives
         }
         if let found = unsafe found { return unsafe found }
         ERR_clear_error()
+        // The byte-order mark is tried first, because `openssl -passout file:` makes it part of the password.
+        if let password, password.hasPrefix("\u{FEFF}") {
+            return unsafe try read(key: key, password: String(password.dropFirst()))
+        }
         guard text.firstRange(of: "ENCRYPTED") != nil else {
             throw TLSFailure("\(key) has no whole private key in PEM (-----BEGIN PRIVATE KEY-----)")
         }

@@ -9,6 +9,7 @@ package import Primitives
 
     private let loop: Loop
     private let isVersionSix: Bool
+    private let reaches: (versionFour: Bool, versionSix: Bool)
     private let onReceive: (Span<UInt8>, SocketAddress) -> Void
 
     private var udp: UnsafeMutablePointer<uv_udp_t> {
@@ -22,7 +23,11 @@ package import Primitives
     ) throws(SystemError) {
         self.loop = loop
         self.onReceive = onReceive
+        let address = address.bindable
         isVersionSix = address.isVersionSix
+        // Also true of a v4-mapped address.
+        let isVersionFour = !address.address.host.contains(":")
+        reaches = (isVersionFour || address.isDualStack, !isVersionFour)
         super.init(UV_UDP)
         let family = UInt32(isVersionSix ? AF_INET6 : AF_INET)
         try SystemError.check(unsafe uv_udp_init_ex(loop.raw, udp, family), "make a UDP socket")
@@ -93,7 +98,7 @@ package import Primitives
 
     /// Whether the socket's family can speak to the address.
     package func canReach(_ address: SocketAddress) -> Bool {
-        isVersionSix || !address.isVersionSix
+        address.isVersionSix ? reaches.versionSix : reaches.versionFour
     }
 
     /// Sends one packet, or drops it: UDP promises no more than that.

@@ -94,8 +94,10 @@ final class HomeShell {
     }
 
     func received(packet: Span<UInt8>, from sender: SocketAddress) {
+        let address = sender.address
+        names.notePacket(from: address)
         core.datagramReceived(
-            [UInt8](copying: packet), from: sender.address, now: SystemClock.now(),
+            [UInt8](copying: packet), from: address, now: SystemClock.now(),
             into: &effects)
     }
 
@@ -121,8 +123,9 @@ final class HomeShell {
         var shown = Credentials()
         shown.secretMarks = credentials.secrets.map { ClusterSecret($0).mark }
         shown.tlsMode = credentials.tls.mode
-        shown.certificateEnd = credentials.context?.validity?.end
+        shown.certificateEnd = credentials.context?.expiry
         shown.problem = credentials.problem
+        shown.warnings = credentials.warnings
         shown.isUnlocked = shell.context.configuration.unlocksDefaultUser
         core.credentials = shown
     }

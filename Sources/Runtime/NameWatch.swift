@@ -34,7 +34,9 @@ struct NameWatch {
         nextAt = now.advanced(milliseconds: Self.intervalMilliseconds)
         problems = []
         for (setting, address) in names {
-            cache.find(address, now: now, where: isFit) { _ in }
+            // The other listeners may use another address family than listen.peer.
+            let isPeer = setting == "cluster.seeds" || setting == "advertise.peer"
+            cache.find(address, now: now, where: { !isPeer || isFit($0) }, { _ in })
             guard let failure = cache.failure(of: address),
                 now.milliseconds(since: failure.since) >= Self.patienceMilliseconds
             else { continue }

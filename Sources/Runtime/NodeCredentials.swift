@@ -10,6 +10,8 @@ package struct NodeCredentials: Equatable, Sendable {
     package var context: TLSContext?
     /// Why its files or settings have something else by now; empty when they haven't.
     package var problem = ""
+    /// Settings in use that look like mistakes.
+    package var warnings: [String] = []
 
     package init() {}
 

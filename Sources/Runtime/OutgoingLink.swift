@@ -31,8 +31,8 @@ final class OutgoingLink {
     private var state = State.idle(retryAt: .zero)
     private var handshake: LinkHandshake?
     private var queue = SendQueue()
-    /// A name with several addresses is tried at each in turn.
-    private var attemptCount = -1
+    /// A name with several addresses is tried at each in turn, starting with the last one that worked.
+    private var attemptCount = 0
     private var backoffMilliseconds = LinkLimits.backoffMilliseconds
 
     init(shell: LoopShell, peer: PeerLink, kind: LinkKind) {
@@ -114,7 +114,6 @@ final class OutgoingLink {
             guard let self, case .resolving(let since) = state, since == now else { return }
             switch result {
             case .success(let addresses):
-                attemptCount += 1
                 connect(
                     to: addresses[attemptCount % addresses.count], now: SystemClock.now().boot)
             case .failure(let error): fail("\(error)", now: SystemClock.now().boot)
@@ -223,6 +222,7 @@ final class OutgoingLink {
     }
 
     private func fail(_ what: String, now: Instant) {
+        if !isUp { attemptCount += 1 }
         disconnect()
         state = .idle(retryAt: now.advanced(milliseconds: backoffMilliseconds))
         backoffMilliseconds = min(backoffMilliseconds * 2, LinkLimits.backoffMaxMilliseconds)

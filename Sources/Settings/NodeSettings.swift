@@ -42,9 +42,8 @@ package struct NodeSettings: Equatable, Sendable {
     package var clusterName = "martlet"
     /// What the nodes of a cluster prove to each other; `nil` in a cluster that has no other node.
     package var secret: String?
-    /// The file that it is from, and what that has below it: secrets that are taken too.
-    package var secretPath: String?
-    package var otherSecrets: [String] = []
+    /// The file that it was read from, which may hold further accepted secrets.
+    package var secretFile: SecretFile?
     package var seeds: [Address] = []
     /// Whether somebody has said that this node is a cluster of its own.
     package var isStandalone = false
@@ -73,6 +72,8 @@ package struct NodeSettings: Equatable, Sendable {
     package var logFormatName = LogFormat.text.rawValue
     /// `nil`: standard error.
     package var logFile: String?
+
+    package var warnings: [SettingWarning] = []
 
     package init() {}
 

@@ -5,6 +5,12 @@ package struct SecretFile: Equatable, Sendable {
     package let first: String
     /// Without comments, and lines that can't be a secret.
     package let others: [String]
+    /// The comments below the first line.
+    package let comments: [String]
+    /// Set if the first line looks like a comment or a header. It is the secret all the same: skipping it would change the
+    /// key of an existing cluster.
+    package let warning: String?
+    package let path: String
 
     /// The bytes of the cluster's secret.
     package static let lengths = 16...1024
@@ -31,5 +37,23 @@ package struct SecretFile: Equatable, Sendable {
             lengths.contains(line.utf8.count) && line.first { !$0.isWhitespace } ?? "#" != "#"
         }
         others = Array(secrets.prefix(Self.otherLimit))
+        comments = lines.dropFirst().filter { $0.drop(while: \.isWhitespace).hasPrefix("#") }
+        self.path = path
+        warning = Self.kind(ofFirstLine: first, isOnlyLine: lines.count == 1).map {
+            "the first line of \(path) looks like \($0), but is used as the secret "
+                + "(docs/security.md, Secret files)"
+        }
+    }
+
+    /// What the line appears to be, if not a secret.
+    private static func kind(ofFirstLine line: String, isOnlyLine: Bool) -> String? {
+        let visible = line.drop { $0.isWhitespace || $0 == "\u{FEFF}" }
+        if visible.isEmpty { return "a blank line" }
+        if ["---", "$ANSIBLE_VAULT;"].contains(where: { visible.hasPrefix($0) }), !isOnlyLine {
+            return "a header"
+        }
+        // A generated password may start with one of these, but is a single word on a single line.
+        let hasMarker = ["#", ";", "// "].contains { visible.hasPrefix($0) }
+        return hasMarker && (!isOnlyLine || visible.contains(" ")) ? "a comment" : nil
     }
 }

@@ -81,19 +81,6 @@ package struct Setting: Sendable {
         return true
     }
 
-    /// The unit of the value, where it has one.
-    package var unit: String? {
-        switch kind {
-        case .byteCount, .optionalByteCount: "bytes, or with kb, mb, gb (1024s)"
-        case .milliseconds: "ms, s, m or h"
-        case .text, .secret, .path, .optionalPath, .optionalText, .integer, .flag, .choice,
-            .databaseRules,
-            .listener,
-            .optionalListener, .optionalAddress, .optionalHost, .addresses:
-            nil
-        }
-    }
-
     /// What a value must be, as an error and the documentation say it.
     package var expectation: String {
         switch kind {

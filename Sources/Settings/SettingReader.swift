@@ -37,12 +37,19 @@ extension Setting {
         case .secret(let path, let lengths):
             let (secret, file) = try secret(found, lengths: lengths, files: files)
             settings[keyPath: path] = secret
-            if path == \.secret {
-                (settings.secretPath, settings.otherSecrets) = (file?.path, file?.others ?? [])
-            }
+            if path == \.secret { settings.secretFile = file }
+            // A wrong key password needs no warning: the key fails to load.
+            if path == \.tls.keyPassword { break }
+            setWarning(
+                file == nil ? InlineSecret.warning(for: secret, files: files) : file?.warning,
+                in: &settings)
         case .path(let path):
-            settings[keyPath: path] = try nonEmpty(found)
-        case .optionalPath(let path), .optionalText(let path):
+            let value = try filePath(found, warningIn: &settings, files: files)
+            settings[keyPath: path] = value
+        case .optionalPath(let path):
+            let value = try filePath(found, warningIn: &settings, files: files)
+            settings[keyPath: path] = value
+        case .optionalText(let path):
             settings[keyPath: path] = try nonEmpty(found)
         case .integer(let path, let range):
             guard case .integer(let value) = found, range.contains(value) else {
@@ -55,9 +62,10 @@ extension Setting {
             settings[keyPath: path] =
                 found == .text("auto") ? nil : try byteCount(found, range: range)
         case .milliseconds(let path, let range):
-            guard let value = parseMilliseconds(try text(found)), range.contains(value) else {
-                throw refused(found)
+            guard let value = parseMilliseconds(try text(found)) else {
+                throw refused(found, units: "ms, s, m or h")
             }
+            guard range.contains(value) else { throw refused(found) }
             settings[keyPath: path] = value
         case .flag(let path):
             guard case .flag(let value) = found else { throw refused(found) }
@@ -94,7 +102,7 @@ extension Setting {
                 text == "[]"
                     ? []
                     : text.split(separator: ",", omittingEmptySubsequences: false)
-                        .map { FoundValue.text(String($0)) })
+                        .map { FoundValue.text(trimmed($0)) })
         case .text, .secret, .path, .optionalPath, .optionalText, .byteCount, .optionalByteCount,
             .milliseconds,
             .choice, .databaseRules, .listener, .optionalListener, .optionalAddress, .optionalHost:
@@ -104,6 +112,29 @@ extension Setting {
 
     private func refused(_ found: FoundValue) -> RefusedValue {
         RefusedValue(found: isSecret ? found.concealedDescription : found.description)
+    }
+
+    private func refused(_ found: FoundValue, units: String) -> RefusedValue {
+        RefusedValue(
+            found: found.description,
+            expected: "\(expectation); write a whole number and one unit: \(units)")
+    }
+
+    /// Also drops the warning about a value that this one overrides.
+    private func setWarning(_ reason: String?, in settings: inout NodeSettings) {
+        settings.warnings.removeAll { $0.key == key }
+        if let reason { settings.warnings.append(SettingWarning(key: key, reason)) }
+    }
+
+    private func filePath(
+        _ found: FoundValue, warningIn settings: inout NodeSettings, files: SettingsFiles
+    ) throws(RefusedValue) -> String {
+        let path = files.expandingTilde(in: try nonEmpty(found))
+        setWarning(
+            path.hasPrefix("~")
+                ? "\(path) is used literally, relative to the working directory; write ./\(path) if that is intended"
+                : nil, in: &settings)
+        return path
     }
 
     private func listener(_ found: FoundValue) throws(RefusedValue) -> Address {
@@ -132,7 +163,10 @@ extension Setting {
             case .text(let text): parseByteCount(text)
             case .number, .flag, .list, .table, .moment: nil
             }
-        guard let count, range.contains(count) else { throw refused(found) }
+        guard let count else {
+            throw refused(found, units: "kb, mb, gb (powers of 1024) or k, m, g (powers of 1000)")
+        }
+        guard range.contains(count) else { throw refused(found) }
         return count
     }
 
@@ -159,20 +193,26 @@ extension Setting {
 
     private func secret(
         _ found: FoundValue, lengths: ClosedRange<Int>, files: SettingsFiles
-    ) throws(RefusedValue) -> (String, file: (path: String, others: [String])?) {
+    ) throws(RefusedValue) -> (String, file: SecretFile?) {
         let text = try text(found)
         guard text.hasPrefix("file:") else {
             guard lengths.contains(text.utf8.count) else { throw refused(found) }
             return (text, nil)
         }
-        let path = String(text.dropFirst("file:".count))
+        let path = files.expandingTilde(in: String(text.dropFirst("file:".count)))
         do throws(FileFailure) {
             let file = try SecretFile(path, lengths: lengths, files: files)
-            return (file.first, (path, file.others))
+            return (file.first, file)
         } catch {
             throw RefusedValue(found: error.reason)
         }
     }
+}
+
+private func trimmed(_ text: Substring) -> String {
+    var text = text.drop(while: \.isWhitespace)
+    while text.last?.isWhitespace == true { text.removeLast() }
+    return String(text)
 }
 
 private func isBlank(_ byte: UInt8) -> Bool { byte <= 0x20 || byte == 0x7F }

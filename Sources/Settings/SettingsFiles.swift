@@ -12,15 +12,38 @@ package struct FileFailure: Error, Equatable, Sendable {
 /// How settings reach files: the real ones, or a test's.
 package struct SettingsFiles: Sendable {
     private let reader: @Sendable (String) throws(FileFailure) -> String
+    let exists: @Sendable (String) -> Bool
+    private let home: String?
 
+    /// Files that can only be read, without a home directory.
     package init(_ reader: @escaping @Sendable (String) throws(FileFailure) -> String) {
+        self.init(home: nil, exists: { _ in false }, reader)
+    }
+
+    private init(
+        home: String?, exists: @escaping @Sendable (String) -> Bool,
+        _ reader: @escaping @Sendable (String) throws(FileFailure) -> String
+    ) {
+        self.home = home
+        self.exists = exists
         self.reader = reader
+    }
+
+    /// Replaces a leading `~` with the home directory, unless the literal path exists: earlier releases put data there.
+    func expandingTilde(in path: String) -> String {
+        guard path == "~" || path.hasPrefix("~/"), let home, !home.isEmpty, !exists(path) else {
+            return path
+        }
+        return home + path.dropFirst()
     }
 
     func read(_ path: String) throws(FileFailure) -> String { try reader(path) }
 
     /// The files of this machine.
-    package static let system = SettingsFiles { path throws(FileFailure) in
+    package static let system = SettingsFiles(
+        home: unsafe getenv("HOME").map { unsafe String(cString: $0) },
+        exists: { unsafe access($0, F_OK) == 0 }
+    ) { path throws(FileFailure) in
         let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             throw FileFailure(reason: unsafe String(cString: strerror(errno)))

@@ -68,7 +68,8 @@ private struct SettingsLoader {
                     SettingProblem(
                         location: name, found: "an unknown variable",
                         expected: "a setting of docs/configuration.md",
-                        nearest: nearest.map(Setting.variable(ofKey:))))
+                        nearest: secret(meantByFileKey: key).map { "\($0.variable)=file:PATH" }
+                            ?? nearest.map(Setting.variable(ofKey:))))
             }
         }
     }
@@ -144,11 +145,20 @@ private struct SettingsLoader {
 
     private func unknown(_ key: String, origin: SettingOrigin) -> SettingProblem {
         let sections = Setting.all.map(\.section).filter { !$0.isEmpty }
-        let nearest = nearestKey(to: key, among: Setting.all.map(\.key) + sections)
+        let nearest =
+            secret(meantByFileKey: key).map { "\($0.key)=\"file:PATH\"" }
+            ?? nearestKey(to: key, among: Setting.all.map(\.key) + sections)
         return SettingProblem(
             location: origin.location(of: key), found: "an unknown key",
             expected: "a setting of docs/configuration.md", nearest: nearest)
     }
+}
+
+/// The secret that an unknown key such as `cluster.secret-file` was meant to set.
+private func secret(meantByFileKey key: String) -> Setting? {
+    guard ["file", "path"].contains(key.suffix(4).lowercased()) else { return nil }
+    let nearest = nearestKey(to: String(key.dropLast(4)), among: Setting.all.map(\.key))
+    return Setting.all.first { $0.isSecret && $0.key == nearest }
 }
 
 /// Whether a variable is one of those that Kubernetes gives every container for each service: for a service called

@@ -55,12 +55,17 @@ struct ClusterAccessOptions: ParsableArguments {
         return try Self.password(in: passwordFile, option: "--password-file")
     }
 
-    /// The first line of a file.
+    /// Reads a password file as a node does.
     static func password(in path: String, option: String) throws -> String {
-        guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
-            throw CommandFailure(.usage, "\(option) \(path) can't be read")
+        do throws(FileFailure) {
+            let file = try SecretFile(path, lengths: 0...Int.max)
+            if let warning = file.warning {
+                Console.error("martlet: warning: \(option): \(warning)")
+            }
+            return String(file.first.trimmingPrefix("\u{FEFF}"))
+        } catch {
+            throw CommandFailure(.usage, "\(option) names \(error.reason)")
         }
-        return String(text.prefix { !$0.isNewline })
     }
 
     /// Writes a line a second to standard error.
@@ -224,12 +229,12 @@ struct RestoreCommand: ParsableCommand {
         for key in summary.tooLarge {
             let database = key.database.number.map { "database \($0)" } ?? "the sharded database"
             Console.error(
-                "martlet: too large to be restored: key '\(String(decoding: key.name, as: UTF8.self))' of "
+                "martlet: too large to be restored: key '\(String(decoding: key.name, as: UTF8.self).escapedForTerminal)' of "
                     + database)
         }
         for name in summary.incompleteStreams {
             Console.error(
-                "martlet: the backup lacks partitions of the sharded stream '\(String(decoding: name, as: UTF8.self))'"
+                "martlet: the backup lacks partitions of the sharded stream '\(String(decoding: name, as: UTF8.self).escapedForTerminal)'"
             )
         }
         if summary.leftoverPartitionCount > 0 {

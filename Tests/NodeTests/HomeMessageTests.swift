@@ -119,6 +119,17 @@ import Topology
         }
     }
 
+    @Test("carry warnings about settings only to peers that can read them") func warnings() throws {
+        var plain = Self.activity
+        plain.credentials = Credentials()
+        var warned = plain
+        warned.credentials?.warnings = ["a"]
+        let message = HomeMessage.activity(warned)
+        #expect(try HomeMessage(decoding: message.encode()) == message)
+        #expect(
+            try HomeMessage(decoding: message.encode(for: ApplyLevel.users)) == .activity(plain))
+    }
+
     @Test("are refused when cut short", arguments: messages)
     func truncation(message: HomeMessage, _: String) {
         if case .gossip = message { return }

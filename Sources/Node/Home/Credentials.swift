@@ -9,6 +9,8 @@ package struct Credentials: Equatable, Sendable {
     package var certificateEnd: Int64?
     /// Why it doesn't use what its files or settings have now; empty when it does.
     package var problem = ""
+    /// Settings in use that look like mistakes; empty from earlier releases.
+    package var warnings: [String] = []
     /// `security.unlock`.
     package var isUnlocked = false
 
@@ -24,13 +26,16 @@ package struct Credentials: Equatable, Sendable {
         }
     }
 
-    func encode(into bytes: inout [UInt8]) {
+    func encode(for level: UInt16, into bytes: inout [UInt8]) {
         bytes.append(UInt8(secretMarks.count))
         for mark in secretMarks { bytes.append(littleEndian: mark) }
         bytes.append(sized: tlsMode.rawValue)
         bytes.append(littleEndian: certificateEnd ?? 0)
         bytes.append(sized: problem)
         bytes.append(isUnlocked ? 1 : 0)
+        guard level > ApplyLevel.users else { return }
+        bytes.append(UInt8(clamping: warnings.count))
+        for warning in warnings.prefix(Int(UInt8.max)) { bytes.append(sized: warning) }
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -42,5 +47,9 @@ package struct Credentials: Equatable, Sendable {
         certificateEnd = end == 0 ? nil : end
         problem = try reader.readText("problem")
         isUnlocked = try reader.read(UInt8.self, "unlocked") != 0
+        guard !reader.isAtEnd else { return }
+        for _ in 0..<(try reader.read(UInt8.self, "warnings")) {
+            warnings.append(try reader.readText("warning"))
+        }
     }
 }

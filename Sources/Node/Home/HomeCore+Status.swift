@@ -60,7 +60,7 @@ extension HomeCore {
             guard let credentials = activity(of: node, now: now.boot)?.credentials else {
                 return []
             }
-            var warnings: [String] = []
+            var warnings = credentials.warnings.map { "node \(label(node)), \($0)" }
             if let days = credentials.certificateDayCount(now: now),
                 days < Credentials.warningDayCount
             {

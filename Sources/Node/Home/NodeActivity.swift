@@ -106,7 +106,7 @@ extension NodeActivity {
         for number in [hitRate, missRate, evictionRate] {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
-        if level >= ApplyLevel.users { credentials?.encode(into: &bytes) }
+        if level >= ApplyLevel.users { credentials?.encode(for: level, into: &bytes) }
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-LTVGxfVy82BV709rrzvbb9Z6iAdsQQNkBQqV+K7/4z8='; style-src 'sha256-tBkOffa6p5O5L3LWYmrfA0iIcLT+IahYmYTQ/eML7to='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-91QzBpnBL8GS3j7/7gQRFhRU7PhiF5ymm0mrD2bQ1jg='; style-src 'sha256-tBkOffa6p5O5L3LWYmrfA0iIcLT+IahYmYTQ/eML7to='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -232,7 +232,9 @@ function consoleOf(node) {
     return text;
   }
   const link = make("a", "", name);
-  link.href = `http://${node.admin}/`;
+  const needsTLS = node.tls === "required" && !isLocal(node.admin);
+  const keepsTLS = location.protocol === "https:" && node.tls !== "off";
+  link.href = `${needsTLS || keepsTLS ? "https" : "http"}://${node.admin}/`;
   return link;
 }
 

@@ -43,21 +43,28 @@ final class CredentialWatch: @unchecked Sendable {
     private var credentials = NodeCredentials()
     /// What is wanted; ``credentials`` has what is in use.
     private var tls: TLSSettings
+    private let initialSettings: NodeSettings
+    /// About the secrets in use, which may differ from those in the file.
+    private var secretWarning: String?
     private var secretPath: String?
     private var secretFile = Watched<[UInt8]?>(nil)
     private var tlsFiles = Watched<[[UInt8]?]>([])
     private var problems: (settings: String?, secrets: String?, tls: String?)
 
+    private static let secretKey = "cluster.secret"
     private static let lookMilliseconds = 1000
 
     /// A certificate that has expired keeps no node from starting: its copies are needed.
     init(_ settings: NodeSettings, log: @escaping Log) throws(TLSFailure) {
-        (self.log, tls, secretPath) = (log, settings.tls, settings.secretPath)
+        (self.log, tls, secretPath) = (log, settings.tls, settings.secretFile?.path)
+        initialSettings = settings
+        secretWarning = Self.secretWarning(of: settings)
         host = settings.clusterAddress.host
         credentials.secrets = Self.secrets(of: settings)
         credentials.tls = tls
         tlsFiles = Watched(readTLSFiles())
         credentials.context = tls.mode == .off ? nil : try TLSContext(serving: tls)
+        credentials.warnings = warnings
         shared.credentials = credentials
     }
 
@@ -108,6 +115,10 @@ final class CredentialWatch: @unchecked Sendable {
                 }
                 credentials.problem = [problems.settings, problems.secrets, problems.tls]
                     .compactMap { $0 }.joined(separator: "; ")
+                credentials.warnings = warnings
+                for warning in credentials.warnings where !former.warnings.contains(warning) {
+                    log(.warning, warning)
+                }
                 if credentials != former {
                     lock.withLock { shared.credentials = credentials }
                     runtime.use(credentials)
@@ -117,13 +128,21 @@ final class CredentialWatch: @unchecked Sendable {
         }.detach()
     }
 
+    private var warnings: [String] {
+        initialSettings.warnings.filter { $0.key != Self.secretKey }.map(\.text)
+            + [secretWarning, chainWarning].compactMap { $0 }
+    }
+
     private func look() {
         if let secretPath, secretFile.hasChanged(to: Self.contents(of: secretPath)),
             !Self.isStream(secretPath)
         {
             do throws(FileFailure) {
                 let file = try SecretFile(secretPath)
-                use(secrets: ([file.first] + file.others).map { Array($0.utf8) })
+                use(
+                    secrets: ([file.first] + file.others).map { Array($0.utf8) },
+                    comments: file.comments,
+                    warning: file.warning.map { SettingWarning(key: Self.secretKey, $0).text })
             } catch {
                 problems.secrets = report("cluster.secret names \(error.reason)")
             }
@@ -142,10 +161,25 @@ final class CredentialWatch: @unchecked Sendable {
             let text = error.description.split(separator: "\n").joined(separator: " ")
             problems.settings = report("the settings can't be read again: \(text)")
         case .success(let settings):
-            (problems.settings, tls, secretPath) = (nil, settings.tls, settings.secretPath)
-            use(secrets: Self.secrets(of: settings))
+            (problems.settings, tls, secretPath) = (nil, settings.tls, settings.secretFile?.path)
+            logChangesNeedingRestart(in: settings)
+            use(
+                secrets: Self.secrets(of: settings), comments: settings.secretFile?.comments ?? [],
+                warning: Self.secretWarning(of: settings))
             tlsFiles = Watched(readTLSFiles())
             useWantedTLS()
+        }
+    }
+
+    private func logChangesNeedingRestart(in settings: NodeSettings) {
+        for setting in Setting.all where setting.section != "tls" && setting.key != Self.secretKey {
+            guard setting.literal(in: settings) != setting.literal(in: initialSettings) else {
+                continue
+            }
+            let advice =
+                setting.key == "security.password"
+                ? "; ACL SETUSER default changes the password at once" : ""
+            log(.warning, "\(setting.key) has changed, but is only read at startup\(advice)")
         }
     }
 
@@ -159,12 +193,22 @@ final class CredentialWatch: @unchecked Sendable {
     // MARK: Secrets
 
     private static func secrets(of settings: NodeSettings) -> [[UInt8]] {
-        (settings.secret.map { [$0] + settings.otherSecrets } ?? []).map { Array($0.utf8) }
+        guard let secret = settings.secret else { return [] }
+        return ([secret] + (settings.secretFile?.others ?? [])).map { Array($0.utf8) }
     }
 
-    private func use(secrets: [[UInt8]]) {
+    private static func secretWarning(of settings: NodeSettings) -> String? {
+        settings.warnings.first { $0.key == secretKey }?.text
+    }
+
+    private func use(secrets listed: [[UInt8]], comments: [String], warning: String?) {
         problems.secrets = nil
-        guard secrets != credentials.secrets else { return }
+        // A comment that has served as the secret stays accepted while it is in the file, so that it can be rotated out.
+        let retiring = credentials.secrets.filter { secret in
+            let visible = secret.dropFirst(ByteOrderMark.byteCount(in: secret.span))
+            return !listed.contains(secret) && comments.contains { $0.utf8.elementsEqual(visible) }
+        }
+        let secrets = listed + retiring
         // Without it the node would be cut off from all others.
         guard credentials.secrets.first.map(secrets.contains) ?? true else {
             problems.secrets = report(
@@ -172,6 +216,11 @@ final class CredentialWatch: @unchecked Sendable {
                     + "without an outage, add the new one in a second line first")
             return
         }
+        secretWarning =
+            retiring.isEmpty
+            ? warning
+            : "\(Self.secretKey): a comment in its file is still accepted as a secret; remove it once no node uses it"
+        guard secrets != credentials.secrets else { return }
         credentials.secrets = secrets
         logSecrets()
     }
@@ -214,7 +263,7 @@ final class CredentialWatch: @unchecked Sendable {
         if let invalidity = Self.invalidity(of: context, settings) { return invalidity }
         if context != nil || credentials.context != nil {
             let until =
-                context?.validity.map { ", with a certificate until \(Self.date($0.end))" } ?? ""
+                context?.expiry.map { ", with a certificate until \(Self.date($0))" } ?? ""
             log(.info, "TLS is \(settings.modeName)\(until)")
         }
         if let mismatch = mismatch(of: context) { log(.warning, mismatch) }
@@ -229,13 +278,26 @@ final class CredentialWatch: @unchecked Sendable {
     }
 
     private static func invalidity(of context: TLSContext?, _ settings: TLSSettings) -> String? {
-        guard let (start, end) = context?.validity, let path = settings.certificatePath else {
+        guard let leaf = context?.validities.first, let path = settings.certificatePath else {
             return nil
         }
+        return dateProblem(of: leaf).map { "the certificate in tls.cert-file \(path) \($0)" }
+    }
+
+    /// Only a warning: whether a client needs an issuer's certificate depends on the roots that it trusts.
+    private var chainWarning: String? {
+        for (index, validity) in (credentials.context?.validities ?? []).enumerated().dropFirst() {
+            guard let problem = Self.dateProblem(of: validity) else { continue }
+            return "tls.cert-file: certificate \(index + 1) of the chain \(problem); "
+                + "clients that need it will reject the chain. Replace or remove it"
+        }
+        return nil
+    }
+
+    private static func dateProblem(of validity: TLSContext.Validity) -> String? {
         let now = SystemClock.now().wallMilliseconds / 1000
-        if now > end { return "a certificate in tls.cert-file \(path) has expired on \(date(end))" }
-        return now < start
-            ? "a certificate in tls.cert-file \(path) isn't valid before \(date(start))" : nil
+        if now > validity.end { return "has expired on \(date(validity.end))" }
+        return now < validity.start ? "isn't valid before \(date(validity.start))" : nil
     }
 
     private static func date(_ seconds: Int64) -> String {

@@ -67,7 +67,7 @@ struct RuntimeStatusSource: StatusSource {
                 (state, status.nodes.count { !$0.isSelf && $0.health == state })
             }, process: process, folder: folder.latest())
         var own = Credentials()
-        own.certificateEnd = credentials.current.context?.validity?.end
+        own.certificateEnd = credentials.current.context?.expiry
         node.certificateDayCount = own.certificateDayCount(now: SystemClock.now())
         return MetricsText.page(reports, node, version: Martlet.version)
     }

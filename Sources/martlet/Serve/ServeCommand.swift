@@ -62,11 +62,14 @@ struct ServeCommand: ParsableCommand {
                 if loaded.tls.mode == .off, loaded.tls.certificatePath != nil {
                     Console.error("martlet: tls.cert-file is not used, since tls.mode is \"off\"")
                 }
+                for text in credentials.current.warnings + PathCheck.warnings(for: loaded) {
+                    Console.error("martlet: warning: \(text)")
+                }
                 return Console.print("the settings are valid")
             }
             let writer = try LogWriter(path: loaded.logFile)
             defer { writer.flush() }
-            let isRepeatable = ![config, loaded.secretPath].contains {
+            let isRepeatable = ![config, loaded.secretFile?.path].contains {
                 $0.map(CredentialWatch.isStream) == true
             }
             try NodeServer(
@@ -111,6 +114,7 @@ private struct NodeServer {
         let credentials = try watchCredentials(of: settings, log: log)
         logger.info(
             "martlet \(Martlet.version) starts in \(settings.dataDirectory), pid \(getpid())")
+        for warning in credentials.current.warnings { log(.warning, warning) }
         let runtime: NodeRuntime
         do {
             var configuration = NodeConfiguration(settings, log: log)
