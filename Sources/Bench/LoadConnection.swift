@@ -13,6 +13,7 @@ final class LoadConnection {
     /// Of all connections of the load, from 0.
     let number: Int
     private(set) var node: LoadNode
+    private var dialer: Dialer?
     private var socket: TCPConnection?
     private var isReady = false
     private var batch: RequestBatch
@@ -41,17 +42,15 @@ final class LoadConnection {
     func connect() throws(BenchFailure) {
         node.connectionCount += 1
         do throws(SystemError) {
-            let addresses = try generator.loop.resolveNow(node.address)
-            let socket = try generator.plan.access.socket(on: generator.loop, for: node.address)
-            socket.onReceive = { [unowned self] _, bytes in receive(bytes) }
-            socket.onWritable = { [unowned self] _ in sendRest() }
-            socket.onEnd = { [unowned self] _, error in
-                generator.fail(
-                    .unreachable("\(node.address) ended a connection: \(error?.reason ?? "closed")")
-                )
+            dialer = try Dialer(node.address, access: generator.plan.access, on: generator.loop) {
+                [unowned self] result in
+                switch result {
+                case .success(let socket): adopt(socket)
+                case .failure(let error):
+                    generator.fail(
+                        .unreachable("\(node.address) can't be reached: \(error.reason)"))
+                }
             }
-            try socket.connect(to: addresses[0]) { [unowned self] error in didConnect(error) }
-            self.socket = socket
         } catch {
             throw .unreachable("\(node.address) can't be reached: \(error.reason)")
         }
@@ -68,22 +67,27 @@ final class LoadConnection {
     }
 
     func close() {
+        dialer = nil
         socket?.close()
         socket = nil
     }
 
-    private func didConnect(_ error: SystemError?) {
-        if let error {
-            return generator.fail(
-                .unreachable("\(node.address) can't be reached: \(error.reason)"))
+    private func adopt(_ socket: TCPConnection) {
+        self.socket = socket
+        socket.onReceive = { [unowned self] _, bytes in receive(bytes) }
+        socket.onWritable = { [unowned self] _ in sendRest() }
+        socket.onEnd = { [unowned self] _, error in
+            generator.fail(
+                .unreachable("\(node.address) ended a connection: \(error?.reason ?? "closed")")
+            )
         }
-        socket?.resume()
+        socket.resume()
         guard let login = generator.plan.access.login else { return becomeReady() }
         awaitsPassword = true
         var request: [UInt8] = []
         request.append(request: login)
         let bytes = request
-        guard socket?.send(bytes.span) == bytes.count else {
+        guard socket.send(bytes.span) == bytes.count else {
             return generator.fail(.unreachable("\(node.address) takes no bytes"))
         }
     }

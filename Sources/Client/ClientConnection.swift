@@ -18,7 +18,8 @@ package final class ClientConnection {
 
     package let address: Address
     private let loop: Loop
-    private let socket: TCPConnection
+    private var dialer: Dialer?
+    private var socket: TCPConnection?
     private var state = State.connecting
     /// The last reply, if it was an error.
     private var lastError: String?
@@ -41,21 +42,15 @@ package final class ClientConnection {
         self.address = address
         self.loop = loop
         do throws(SystemError) {
-            let addresses = try loop.resolveNow(address)
-            socket = try access.socket(on: loop, for: address)
-            try socket.connect(to: addresses[0]) { [weak self] error in self?.didConnect(error) }
+            dialer = try Dialer(address, access: access, on: loop) { [weak self] result in
+                self?.didConnect(result)
+            }
         } catch {
             throw .unreachable(address, reason: error.reason)
         }
-        socket.onReceive = { [weak self] _, bytes in self?.didReceive(bytes) }
-        socket.onWritable = { [weak self] _ in self?.flush() }
-        socket.onEnd = { [weak self] _, error in
-            let farewell = self?.lastError.map { "closed by the node, which said: \($0)" }
-            self?.end(farewell ?? error?.reason ?? "closed by the node")
-        }
     }
 
-    deinit { socket.close() }
+    deinit { socket?.close() }
 
     /// Whether requests can still be sent.
     package var isUsable: Bool { state != .ended }
@@ -76,24 +71,34 @@ package final class ClientConnection {
     /// Closes the connection; requests without a reply fail, later.
     package func close(reason: String) {
         guard state != .ended else { return }
-        socket.close()
+        socket?.close()
+        dialer = nil
         let failed = prepareEnd(reason)
         loop.handle.post { [box = LoopConfined(failed)] _ in box.value() }
     }
 
-    private func didConnect(_ error: SystemError?) {
-        guard state == .connecting else { return }
-        if let error {
-            end(error.reason)
-        } else {
-            state = .open
-            socket.resume()
-            flush()
+    private func didConnect(_ result: Result<TCPConnection, SystemError>) {
+        switch result {
+        case .success(let socket): adopt(socket)
+        case .failure(let error): end(error.reason)
         }
     }
 
+    private func adopt(_ socket: TCPConnection) {
+        self.socket = socket
+        socket.onReceive = { [weak self] _, bytes in self?.didReceive(bytes) }
+        socket.onWritable = { [weak self] _ in self?.flush() }
+        socket.onEnd = { [weak self] _, error in
+            let farewell = self?.lastError.map { "closed by the node, which said: \($0)" }
+            self?.end(farewell ?? error?.reason ?? "closed by the node")
+        }
+        state = .open
+        socket.resume()
+        flush()
+    }
+
     private func flush() {
-        guard state == .open, !unsent.isEmpty else { return }
+        guard state == .open, let socket, !unsent.isEmpty else { return }
         let bytes = unsent
         let count = socket.send(bytes.span)
         unsent.removeFirst(count)
@@ -115,7 +120,7 @@ package final class ClientConnection {
             }
             received.removeFirst(position)
         } catch {
-            socket.close()
+            socket?.close()
             end(error.description)
         }
     }

@@ -38,31 +38,34 @@ final class SourceConnection {
     deinit { loop.close() }
 
     private func connect(_ access: ServerAccess) throws(BackupFailure) {
-        var isOpen = false
         do throws(SystemError) {
-            let socket = try access.socket(on: loop, for: address)
-            self.socket = socket
-            socket.onReceive = { [unowned self] _, bytes in
-                input.append(copying: bytes)
-                loop.stop()
+            let dialer = try Dialer(address, access: access, on: loop) { [unowned self] result in
+                switch result {
+                case .success(let socket): adopt(socket)
+                case .failure(let error): ended(error.reason)
+                }
             }
-            socket.onWritable = { [unowned self] _ in flush() }
-            socket.onEnd = { [weak self] _, error in
-                self?.ended(error?.reason ?? "it has closed the connection")
-            }
-            try socket.connect(to: try loop.resolveNow(address)[0]) { [weak self] error in
-                isOpen = error == nil
-                if let error { self?.ended(error.reason) }
-                self?.loop.stop()
-            }
+            withExtendedLifetime(dialer) { _ = run(milliseconds: Self.connectMilliseconds) }
         } catch {
             end = error.reason
         }
-        if end == nil { run(milliseconds: Self.connectMilliseconds) }
-        guard isOpen else {
+        guard let socket else {
             throw .sourceLost("\(address) can't be reached: \(end ?? "no answer")")
         }
-        socket?.resume()
+        socket.resume()
+    }
+
+    private func adopt(_ socket: TCPConnection) {
+        self.socket = socket
+        socket.onReceive = { [unowned self] _, bytes in
+            input.append(copying: bytes)
+            loop.stop()
+        }
+        socket.onWritable = { [unowned self] _ in flush() }
+        socket.onEnd = { [weak self] _, error in
+            self?.ended(error?.reason ?? "it has closed the connection")
+        }
+        loop.stop()
     }
 
     private func ended(_ reason: String) {

@@ -9,13 +9,25 @@ import Simulation
 final class RealWorkload: WorkloadHost {
     /// Where a node is reached.
     struct Node {
-        var cluster: SocketAddress
+        var cluster: Endpoint
         /// `nil` if no client uses it.
-        var plain: SocketAddress?
+        var plain: Endpoint?
+    }
+
+    /// A listener, resolved once so that reconnecting never blocks the loop.
+    struct Endpoint {
+        let address: Address
+        let resolved: [SocketAddress]
+
+        init(_ address: Address, on loop: Loop) throws(SystemError) {
+            self.address = address
+            resolved = try loop.resolveNow(address)
+        }
     }
 
     private struct Connection {
-        var socket: TCPConnection
+        let dialer: Dialer
+        var socket: TCPConnection?
         /// What the socket hasn't taken yet.
         var unsent: [UInt8] = []
     }
@@ -197,10 +209,20 @@ final class RealWorkload: WorkloadHost {
         }
     }
 
-    private func connect(_ client: Int, to address: SocketAddress) throws(SystemError) {
+    private func connect(_ client: Int, to endpoint: Endpoint) throws(SystemError) {
         close(client)
-        let socket = try TCPConnection(loop: loop)
-        connections[client] = Connection(socket: socket)
+        let dialer = try Dialer(
+            endpoint.address, resolved: endpoint.resolved, access: ServerAccess(), on: loop
+        ) {
+            [unowned self] result in
+            guard case .success(let socket) = result else { return lose(client) }
+            adopt(socket, for: client)
+        }
+        connections[client] = Connection(dialer: dialer)
+    }
+
+    private func adopt(_ socket: TCPConnection, for client: Int) {
+        connections[client]?.socket = socket
         socket.onReceive = { [unowned self] _, bytes in
             let bytes = Array(copying: bytes)
             withWorkload { workload, now, effects in
@@ -209,18 +231,17 @@ final class RealWorkload: WorkloadHost {
         }
         socket.onWritable = { [unowned self] _ in flush(client) }
         socket.onEnd = { [unowned self] _, _ in lose(client) }
-        try socket.connect(to: address) { [unowned self] error in
-            guard error == nil else { return lose(client) }
-            socket.resume()
-            withWorkload { workload, now, effects in
-                workload.connected(client: client, now: now, into: &effects)
-            }
+        socket.resume()
+        withWorkload { workload, now, effects in
+            workload.connected(client: client, now: now, into: &effects)
         }
     }
 
     private func flush(_ client: Int) {
-        guard let connection = connections[client], !connection.unsent.isEmpty else { return }
-        let count = connection.socket.send(connection.unsent.span)
+        guard let connection = connections[client], let socket = connection.socket,
+            !connection.unsent.isEmpty
+        else { return }
+        let count = socket.send(connection.unsent.span)
         connections[client]?.unsent.removeFirst(count)
     }
 
@@ -232,7 +253,7 @@ final class RealWorkload: WorkloadHost {
     }
 
     private func close(_ client: Int) {
-        connections[client]?.socket.close()
+        connections[client]?.socket?.close()
         connections[client] = nil
     }
 

@@ -85,8 +85,8 @@ struct WorkloadCommand: ParsableCommand {
             for name in names {
                 addresses.append(
                     RealWorkload.Node(
-                        cluster: try loop.resolveNow(name.cluster)[0],
-                        plain: try name.plain.map { try loop.resolveNow($0)[0] }))
+                        cluster: try RealWorkload.Endpoint(name.cluster, on: loop),
+                        plain: try name.plain.map { try RealWorkload.Endpoint($0, on: loop) }))
             }
             let workload = Workload(
                 clientCount: Self.clientCount, nodes: names.map(\.cluster),
