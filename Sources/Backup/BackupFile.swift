@@ -172,7 +172,11 @@ package struct BackupReader: Sendable {
         _ read: (_ byteCount: Int, _ offset: Int) throws(BackupFailure) -> [UInt8]
     ) throws(BackupFailure) -> BackupPart? {
         if offset == 0 {
-            guard try read(BackupPart.magic.count, 0) == BackupPart.magic else {
+            let magic = try read(BackupPart.magic.count, 0)
+            guard !magic.starts(with: "REDIS".utf8), !magic.starts(with: "VALKEY".utf8) else {
+                throw .damaged("it is an RDB file of Redis or Valkey: use 'martlet import'")
+            }
+            guard magic == BackupPart.magic else {
                 throw .damaged("it is no backup, or one of a later version of Martlet")
             }
             offset = BackupPart.magic.count

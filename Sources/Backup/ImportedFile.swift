@@ -31,6 +31,8 @@ package struct ImportSummary: Equatable, Sendable {
     package fileprivate(set) var libraries: [[UInt8]] = []
     /// Modules that have saved data which belongs to no key.
     package fileprivate(set) var modules: [String] = []
+    /// Whether the file is the base of an AOF, whose later writes are in other files.
+    package fileprivate(set) var isAOFBase = false
 
     package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
 
@@ -85,6 +87,7 @@ final class ImportedFile {
     }
 
     init(_ path: String, chunkByteCount: Int = 4 << 20) throws(BackupFailure) {
+        try AppendOnlyFiles.check(path)
         // A named pipe would wait for its writer.
         let file = try onDisk { () throws(SystemError) in try File(path, O_RDONLY | O_NONBLOCK) }
         let beginning: [UInt8]
@@ -128,6 +131,7 @@ final class ImportedFile {
             }
             switch item {
             case nil: return summary
+            case .aofBase: summary.isAOFBase = true
             case .library(let text): summary.libraries.append(text)
             case .moduleData(let name):
                 if !summary.modules.contains(name) { summary.modules.append(name) }
@@ -203,7 +207,8 @@ final class ImportedFile {
         do throws(RDBFile.Failure) {
             return try body()
         } catch {
-            throw .badImport("\(name) \(error.text)")
+            let key = error.key.map { " (key \(quoted(key: $0)) in database \(error.database))" }
+            throw .badImport("\(name) \(error.text)\(key ?? "")")
         }
     }
 }

@@ -17,20 +17,29 @@ package struct RDBFile {
         case library([UInt8])
         /// Data of a module that belongs to no key was passed over.
         case moduleData(name: String)
+        /// The file declares itself the base of a multi-part AOF.
+        case aofBase
     }
 
     /// Why nothing more can be read. The text goes on a sentence that begins with the file's name.
     package struct Failure: Error, Equatable, Sendable {
         package let text: String
+        /// The key whose value can't be read, and its database.
+        package fileprivate(set) var key: [UInt8]?
+        package fileprivate(set) var database: UInt64 = 0
 
         package init(_ text: String) { self.text = text }
     }
 
     /// The byte that begins a record which is no key.
     private enum Opcode: UInt8 {
+        /// Redis Enterprise: how recently the next key was used.
+        case enterpriseRecency = 0x6B
         case keyMetadata = 0xF3
         case slotSizes = 0xF4
         case library = 0xF5
+        /// Written by the release candidates of Redis 7.0.
+        case prereleaseLibrary = 0xF6
         case moduleData = 0xF7
         case idleSeconds = 0xF8
         case frequency = 0xF9
@@ -100,13 +109,34 @@ package struct RDBFile {
                 if let item { return item }
             } catch {
                 if reader.hasRunOut, try readMore() { continue }
-                throw Failure(
-                    error == .badFormat
-                        ? "is damaged or cut off: the record at byte \(offset) can't be read"
-                        : "can't be read beyond byte \(offset): "
-                            + error.text.dropFirst("ERR ".count))
+                throw failure(error)
             }
         }
+    }
+
+    /// Describes the record at ``offset``, which can't be read.
+    private func failure(_ error: CommandError) -> Failure {
+        let bytes = window.bytes
+        var reader = RDBReader(bytes.span.extracting(droppingFirst: offset - window.offset))
+        guard let byte = try? reader.byte() else {
+            return Failure("is cut off: it ends at byte \(offset) without an end marker")
+        }
+        let isKey = byte <= RDBType.lastAssigned
+        let text: String
+        if error != .badFormat {
+            text = "can't be read beyond byte \(offset): \(error.text.dropFirst("ERR ".count))"
+        } else if isKey || Opcode(rawValue: byte) != nil {
+            let kind = isKey ? "type" : "opcode"
+            text =
+                "is damaged or cut off: the record of \(kind) \(byte) at byte \(offset) can't be read"
+        } else {
+            text =
+                "has the unknown type or opcode \(byte) at byte \(offset): it is damaged, or from an unsupported server"
+        }
+        var failure = Failure(text)
+        if isKey { failure.key = try? reader.string() }
+        failure.database = database
+        return failure
     }
 
     /// Moves the window to the next record, and at least doubles what is here of it.
@@ -131,6 +161,7 @@ package struct RDBFile {
             deadline = Keyspace.noDeadline
             return item
         case .library: return .library(try reader.string())
+        case .prereleaseLibrary: return .library(try reader.prereleaseLibrary())
         case .moduleData:
             let name = try reader.moduleName()
             try reader.skipModuleValue()
@@ -148,9 +179,13 @@ package struct RDBFile {
         case .database: database = try reader.length()
         case .slotSizes: for _ in 0..<3 { _ = try reader.length() }
         case .tableSizes: for _ in 0..<2 { _ = try reader.length() }
-        case .idleSeconds: _ = try reader.length()
+        case .idleSeconds, .enterpriseRecency: _ = try reader.length()
         case .frequency: _ = try reader.byte()
-        case .information: for _ in 0..<2 { _ = try reader.string() }
+        case .information:
+            let (name, value) = (try reader.string(), try reader.string())
+            if name.elementsEqual("aof-base".utf8), value.elementsEqual("1".utf8) {
+                return .aofBase
+            }
         case .end: preconditionFailure("the end is no record")
         }
         return nil
@@ -169,7 +204,7 @@ package struct RDBFile {
             try reader.skipArray()
         } else {
             var value = RDBValue(byteLimit: RDBReader.noByteLimit)
-            try value.read(RDBType(byte, version: version), from: &reader)
+            try value.readForImport(type: byte, version: version, from: &reader)
             if value.hasDistantDeadline {
                 what = RDBValue.distantField
             } else if value.byteCount > Self.valueByteLimit
@@ -221,7 +256,7 @@ package struct RDBFile {
     private static func guess(_ header: [UInt8]) -> String {
         if header.isEmpty { return ": it is empty" }
         if header.starts(with: [0x1F, 0x8B]) { return ": unpack it with gunzip first" }
-        if header.starts(with: "*".utf8) {
+        if ["*", "#TS:", "file "].contains(where: { header.starts(with: $0.utf8) }) {
             return ", but perhaps an AOF file. Have the server SAVE one"
         }
         return ": it begins with neither REDIS nor VALKEY and a version"
@@ -236,6 +271,16 @@ extension RDBReader {
         var strings = RDBStrings(byteLimit: Self.noByteLimit)
         let index = try string(into: &strings)
         return [UInt8](copying: strings[index])
+    }
+
+    /// Reads a name, an engine, an optional description and the code, and returns them as `FUNCTION LOAD` takes them.
+    fileprivate mutating func prereleaseLibrary() throws(CommandError) -> [UInt8] {
+        let (name, engine) = (try string(), try string())
+        if try length() != 0 { _ = try string() }
+        let parts: [[UInt8]] = [
+            Array("#!".utf8), engine, Array(" name=".utf8), name, [0x0A], try string(),
+        ]
+        return Array(parts.joined())
     }
 
     /// Nine letters of 6 bits, and a version of 10.

@@ -29,19 +29,22 @@ struct RDBStream {
     private var groups: [RDBStreamGroup] = []
     private var producers: RDBStreamProducers?
 
-    init(_ type: RDBType, _ reader: inout RDBReader, _ strings: inout RDBStrings)
+    /// With `recounts`, a stored length that disagrees with the entries is corrected instead of refused.
+    init(_ type: RDBType, _ reader: inout RDBReader, _ strings: inout RDBStrings, recounts: Bool)
         throws(CommandError)
     {
         hasCounts = type.includes(.streamWithCounts)
         for _ in 0..<(try reader.count()) { try readNode(&reader, &strings) }
-        addedCount = try reader.length(in: entries.count...entries.count)
+        guard try reader.length() == UInt64(entries.count) || recounts else { throw .badFormat }
+        addedCount = entries.count
         lastID = try reader.id()
         if let last = entries.last, last.id > lastID { throw .badFormat }
         if hasCounts {
             // The first ID, which follows from the entries.
             _ = try reader.id()
             greatestDeletedID = try reader.id()
-            addedCount = try reader.length(in: entries.count...Int.max)
+            let least = recounts ? 0 : entries.count
+            addedCount = max(entries.count, try reader.length(in: least...Int.max))
         }
         for _ in 0..<(try reader.count()) {
             let group = try RDBStreamGroup(type, &reader, &strings)

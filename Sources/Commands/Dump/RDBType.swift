@@ -25,6 +25,9 @@ enum RDBType: UInt8 {
     case streamWithProducers = 26
     case streamWithReturnedEntries = 27
 
+    /// Bytes up to this one are taken for types, including those that Martlet can't read.
+    static let lastAssigned: UInt8 = 36
+
     static func isValkeys(version: UInt16) -> Bool { 80...82 ~= version }
 
     /// Whether the meaning of type bytes is known in a version of the format.
@@ -38,7 +41,8 @@ enum RDBType: UInt8 {
         }
         switch byte {
         case 6, 7: throw .notRestorable("a value of a module")
-        case 23...36: throw .notRestorable("a value of RDB type \(byte) in version \(version)")
+        case 23...Self.lastAssigned:
+            throw .notRestorable("a value of RDB type \(byte) in version \(version)")
         default: throw .badFormat
         }
     }

@@ -55,8 +55,23 @@ struct RDBValue {
 
     // MARK: Read
 
+    /// Like ``read(_:from:recountsStream:)``, but also accepts rare forms that Redis loads from files. `RESTORE` must keep refusing them: its
+    /// effect is replicated, and has to be the same in every version.
+    mutating func readForImport(type byte: UInt8, version: UInt16, from reader: inout RDBReader)
+        throws(CommandError)
+    {
+        // The release candidates of Redis 7.4 wrote these hashes, with absolute deadlines. Valkey's type 22 has another layout.
+        if version >= 12, !RDBType.isValkeys(version: version) {
+            if byte == 22 { return try readTimedFields(&reader, earliest: 1) }
+            if byte == 23 { return try readPackedTimedFields(&reader) }
+        }
+        try read(RDBType(byte, version: version), from: &reader, recountsStream: true)
+    }
+
     /// Reads the value, once, and leaves `reader` behind it.
-    mutating func read(_ type: RDBType, from reader: inout RDBReader) throws(CommandError) {
+    mutating func read(_ type: RDBType, from reader: inout RDBReader, recountsStream: Bool = false)
+        throws(CommandError)
+    {
         switch type {
         case .string: try reader.string(into: &strings)
         case .list: try read(.list, nil, &reader)
@@ -76,12 +91,17 @@ struct RDBValue {
         case .hashZipmap: try read(.hash, .zipmap, &reader, stride: 2)
         case .hashZiplist: try read(.hash, .ziplist, &reader, stride: 2)
         case .hashListpack: try read(.hash, .listpack, &reader, stride: 2)
-        case .hashWithDeadlines: try readTimedFields(&reader)
-        case .hashListpackWithDeadlines: try readPackedTimedFields(&reader)
+        case .hashWithDeadlines:
+            let earliest = try reader.signed(8)
+            try readTimedFields(&reader, earliest: earliest)
+        case .hashListpackWithDeadlines:
+            // The earliest deadline, which follows from the fields.
+            _ = try reader.skip(8)
+            try readPackedTimedFields(&reader)
         case .valkeyHashWithDeadlines: try readValkeyTimedFields(&reader)
         case .stream, .streamWithCounts, .streamWithActiveTimes, .streamWithProducers,
             .streamWithReturnedEntries:
-            layout = .stream(try RDBStream(type, &reader, &strings))
+            layout = .stream(try RDBStream(type, &reader, &strings, recounts: recountsStream))
         }
     }
 
@@ -141,9 +161,10 @@ struct RDBValue {
     }
 
     /// Before each field is its deadline, counted from the earliest one as 1; 0 for none.
-    private mutating func readTimedFields(_ reader: inout RDBReader) throws(CommandError) {
+    private mutating func readTimedFields(_ reader: inout RDBReader, earliest: Int64)
+        throws(CommandError)
+    {
         (layout, stride) = (.hash, 2)
-        let earliest = try reader.signed(8)
         for _ in 0..<(try reader.count()) {
             let distance = Int64(try reader.length(in: 0...Int.max))
             let (deadline, overflow) = earliest.addingReportingOverflow(distance - 1)
@@ -154,8 +175,6 @@ struct RDBValue {
     }
 
     private mutating func readPackedTimedFields(_ reader: inout RDBReader) throws(CommandError) {
-        // The earliest deadline, which follows from the fields.
-        _ = try reader.skip(8)
         try read(.hash, .listpack, &reader, stride: 3)
         for index in 0..<count {
             guard let deadline = strings[3 * index + 2].decimalInteger() else { throw .badFormat }
