@@ -32,8 +32,8 @@ struct ClusterAccessOptions: ParsableArguments {
     var quiet = false
 
     func access() throws -> ClusterAccess {
-        guard let address = Address(connect) else {
-            throw CommandFailure(.usage, "--connect \(connect): expected host:port")
+        guard !connect.contains("@"), let address = Address(connect) else {
+            throw CommandFailure(.usage, "--connect \(redacted(connect)): expected host:port")
         }
         var byteCount: Int?
         if let rate {
@@ -168,6 +168,7 @@ struct RestoreCommand: ParsableCommand {
                     "a backup is read twice, and so can't come through a pipe: write it to a file first"
                 )
             }
+            try refuseURL(file, advice: "'martlet import' copies a running server")
             if verify {
                 let summary = try backingUp { () throws(BackupFailure) in
                     try BackupContents.read(file)
@@ -257,6 +258,22 @@ struct RestoreCommand: ParsableCommand {
             \(tableText(summary.rows))
             """
     }
+}
+
+/// Fails if a file argument names no file and looks like a URL, before another error can print its password.
+func refuseURL(_ path: String, advice: String) throws {
+    guard path.contains("@") || path.firstRange(of: "://") != nil,
+        !FileManager.default.fileExists(atPath: path)
+    else { return }
+    // A path may contain "@" too.
+    guard !path.hasPrefix("/"), !path.hasPrefix(".") else { return }
+    throw CommandFailure(.disk, "there is no file \(redacted(path)). \(advice)")
+}
+
+/// A URL without the parts that can hold a password: the credentials and the query.
+private func redacted(_ url: String) -> String {
+    let visible = url.lastIndex(of: "@").map { "***\(url[$0...])" } ?? url
+    return String(visible.prefix { $0 != "?" })
 }
 
 func tableText(_ rows: [BackupSummary.Row]) -> String {

@@ -16,12 +16,13 @@ extension ImportCommand {
                     : "--replace is for a file. For a server there is --overwrite, which also removes the keys that it lacks"
             )
         }
-        var source = try backingUp { () throws(BackupFailure) in try SourceAccess(url: file) }
-        if let sourcePasswordFile {
-            source.server.password = try ClusterAccessOptions.password(
-                in: sourcePasswordFile, option: "--source-password-file")
+        let password = try sourcePasswordFile.map {
+            try ClusterAccessOptions.password(in: $0, option: "--source-password-file")
         }
-        if file.hasPrefix("rediss://") {
+        var source = try backingUp { () throws(BackupFailure) in
+            try SourceAccess(url: file, password: password)
+        }
+        if namesTLSServer {
             source.server.tls = try TLSClient(
                 options: "--source-", cacert: sourceCacert, cert: sourceCert, key: sourceKey,
                 sni: sourceSni,
@@ -81,6 +82,11 @@ extension ImportCommand {
                 Console.error(
                     "martlet: clients have written to the cluster, it has evicted keys, or the old server was emptied or restarted. "
                         + "Type overwrite to make them as they are on the old server, and cutover after that. Ctrl-C keeps them"
+                )
+            case .differingLibraries(let names):
+                Console.error(
+                    "martlet: function libraries are missing or different on the old server: \(names.joined(separator: ", ")). "
+                        + "The cluster keeps them. Load them there again, or type overwrite to discard them"
                 )
             case .trouble(let text): Console.error("martlet: \(text)")
             case .stopping(let address, let undo):

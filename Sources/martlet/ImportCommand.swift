@@ -22,7 +22,7 @@ struct ImportCommand: ParsableCommand {
 
     @Argument(
         help: ArgumentHelp(
-            "A dump.rdb, what 'redis-cli --rdb' has written, or redis://[user:password@]host:port; rediss:// for TLS.",
+            "A dump.rdb, what 'redis-cli --rdb' has written, or redis://[user:password@]host:port; rediss:// for TLS. valkey:// and valkeys:// are synonyms.",
             valueName: "file-or-server"), completion: .file())
     var file: String
 
@@ -72,17 +72,24 @@ struct ImportCommand: ParsableCommand {
     @Flag(help: "Put database 0 where clients of Redis Cluster find it: on the cluster listener.")
     var sharded = false
 
+    private var scheme: String? {
+        file.firstRange(of: "://").map { file[..<$0.lowerBound].lowercased() }
+    }
+    var namesTLSServer: Bool { scheme == "rediss" || scheme == "valkeys" }
+
     func run() throws {
         try reportingFailures {
             let hasTLS =
                 sourceInsecure
                 || [sourceCacert, sourceCert, sourceKey, sourceSni].contains { $0 != nil }
-            guard !hasTLS || file.hasPrefix("rediss://") else {
+            guard !hasTLS || namesTLSServer else {
                 throw CommandFailure(
                     .usage,
                     "the --source- options of TLS are for a server named as rediss://host:port")
             }
-            if file.hasPrefix("redis://") || file.hasPrefix("rediss://") { return try follow() }
+            if scheme == "redis" || scheme == "valkey" || namesTLSServer { return try follow() }
+            try refuseURL(
+                file, advice: "Name a server with redis://, rediss://, valkey:// or valkeys://")
             guard file != "-" else {
                 throw CommandFailure(
                     .usage, "import reads no pipe: 'redis-cli --rdb dump.rdb' fetches a file")
@@ -131,6 +138,11 @@ struct ImportCommand: ParsableCommand {
         if summary.endedCount > 0 { counts.append("\(summary.endedCount) keys that have expired") }
         Console.print("\(name): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")
         for group in summary.leftOut { warn(of: group, "are left out, since") }
+        if summary.isAOFBase {
+            Console.error(
+                "martlet: warning: \(name) is the base file of an AOF, and lacks all writes since the last rewrite. "
+                    + AppendOnlyFiles.advice)
+        }
         for name in summary.modules {
             Console.error("martlet: left out: what the module \(name) has saved beside its keys")
         }

@@ -40,8 +40,8 @@ import Testing
         #expect(try Self.change("MOVE a 5") == .keys([Self.key("a"), Self.key("a", in: 5)]))
         #expect(try Self.change("COPY a db DB 7 REPLACE") == .keys([Self.key("db", in: 7)]))
         #expect(try Self.change("SELECT 11") == .database(11))
-        #expect(
-            try Self.change("SWAPDB 0 1") == .everything && Self.change("flushdb") == .everything)
+        #expect(try Self.change("SWAPDB 0 1") == .everything)
+        #expect(try Self.change("flushdb") == .flushed(DatabaseSet.only(2)))
         #expect(
             try Self.change("JSON.SET a $ 1") == .unknownKeys
                 && Self.change("XGROUP NEW a") == .unknownKeys)

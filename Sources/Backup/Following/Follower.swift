@@ -30,6 +30,8 @@ package final class Follower {
         case leftOut(ImportSummary.KeyGroup)
         /// Keys that stay different until the operator says `overwrite`.
         case differing(ImportSummary.KeyGroup)
+        /// The same for function libraries, by their quoted names.
+        case differingLibraries([String])
         /// Something that passes, or that the operator can mend while the import goes on.
         case trouble(String)
         /// The server is about to refuse writes; the commands undo that.
@@ -45,8 +47,8 @@ package final class Follower {
         package var whyWritable: String?
     }
 
-    /// How long the cutover waits for a link.
-    private static let linkPatience = Duration.seconds(30)
+    /// How often the cutover looks for a quiet second while saves reset a server's write counter.
+    private static let quietAttemptLimit = 3
 
     private let source: SourceAccess
     private let isSharded: Bool
@@ -55,8 +57,6 @@ package final class Follower {
     private let tell: (Event) -> Void
     private var sources: [Mirror.Source] = []
     private var lastTrouble: String?
-    /// Whether keys differ, and the operator has not said what is to become of them.
-    private var isDisputed = false
     /// Keys that Martlet can't take, of those that have changed since the last comparison; one group for each reason.
     private var leftOut: [ImportSummary.KeyGroup] = []
     /// A server isn't asked for another file before then, however often it empties a database.
@@ -141,13 +141,14 @@ package final class Follower {
                 case .cutover:
                     if let outcome = try cutOver(mirror) { return outcome }
                     if orders.areOver {
+                        let what = mirror.disputedLibraries.isEmpty ? "keys" : "libraries"
                         throw .badImport(
-                            "no cutover: keys differ. The old server takes writes as before")
+                            "no cutover: \(what) differ. The old server takes writes as before")
                     }
                 case .overwrite:
                     let comparison = try mirror.compare(
                         try fetchFiles(of: sources), remedy: .overwrite)
-                    isDisputed = false
+                    try copyLibraries(mirror)
                     tell(.following(removedCount: comparison.removedCount))
                 case nil: ClusterCaller.sleep(.milliseconds(count < 1000 ? 20 : 0))
                 }
@@ -176,6 +177,7 @@ package final class Follower {
         var receivedByteCount: Int?
         var changedCount: Int
         var changeCount: Int
+        var removalCount: Int
         /// Whether the link is up, and names all keys that differ.
         var isWhole: Bool
     }
@@ -191,7 +193,8 @@ package final class Follower {
                     Glance(
                         file: state.file, receivedByteCount: state.receivedByteCount,
                         changedCount: state.changed.count, changeCount: state.changeCount,
-                        isWhole: state.trouble == nil && state.file == nil && !state.needsFile))
+                        removalCount: state.removalCount,
+                        isWhole: state.trouble == nil && state.unsettled.isEmpty))
                 return state.failure
             }
             if let failure { throw failure }
@@ -235,27 +238,13 @@ package final class Follower {
             files = try fetchFiles(of: sources.filter { $0.link.use { $0.needsFile } })
         }
         if !files.isEmpty {
-            for (source, _) in files
-            where source.link.use({ exchange(&$0.isRestarted, with: false) }) {
-                isDisputed = true
-            }
-            let comparison = try mirror.compare(files, remedy: isDisputed ? .none : .overwriteSome)
-            isDisputed = comparison.differing.count > 0
-            tell(
-                isDisputed
-                    ? .differing(comparison.differing)
-                    : .following(removedCount: comparison.removedCount))
+            let comparison = try mirror.compare(files, remedy: .overwriteSome)
             nextFileAt = .now + (.now - begin) * 4
+            if comparison.differing.count > 0 { tell(.differing(comparison.differing)) }
+            try copyLibraries(mirror)
+            if !mirror.isDisputed { tell(.following(removedCount: comparison.removedCount)) }
         }
-        if sources.contains(where: { $0.link.use { $0.haveLibrariesChanged } }) {
-            for source in sources { source.link.use { $0.haveLibrariesChanged = false } }
-            do throws(BackupFailure) {
-                try mirror.copyLibraries(of: sources, replaces: overwrites)
-            } catch {
-                sources[0].link.use { $0.haveLibrariesChanged = true }
-                throw error
-            }
-        }
+        try copyLibraries(mirror)
         var count = 0
         for source in sources where source.link.use({ $0.trouble == nil }) {
             let copied = try mirror.copyChanges(of: source, isFinal: isFinal)
@@ -269,12 +258,24 @@ package final class Follower {
         return count
     }
 
+    private func copyLibraries(_ mirror: Mirror) throws(BackupFailure) {
+        guard sources.contains(where: { $0.link.use { $0.haveLibrariesChanged } }) else { return }
+        for source in sources { source.link.use { $0.haveLibrariesChanged = false } }
+        do throws(BackupFailure) {
+            try mirror.copyLibraries(of: sources, replaces: overwrites)
+        } catch {
+            sources[0].link.use { $0.haveLibrariesChanged = true }
+            throw error
+        }
+        let names = mirror.disputedLibraries.map { quoted(key: $0) }.sorted()
+        if !names.isEmpty { tell(.differingLibraries(names)) }
+    }
+
     /// Has servers send all their data once more, over other connections.
     private func fetchFiles(of chosen: [Mirror.Source]) throws(BackupFailure) -> [(
         source: Mirror.Source, file: ImportedFile
     )] {
         var files: [(source: Mirror.Source, file: ImportedFile)] = []
-        let needs = chosen.map { source in source.link.use { $0.needsFile } }
         do throws(BackupFailure) {
             for source in chosen {
                 source.link.use { $0.needsFile = false }
@@ -288,8 +289,8 @@ package final class Follower {
                 if let file { files.append((source, file)) }
             }
         } catch {
-            for (source, need) in zip(chosen, needs) where need {
-                source.link.use { $0.needsFile = true }
+            for source in chosen {
+                source.link.use { $0.needsFile = $0.needsFile || !$0.unsettled.isEmpty }
             }
             throw error
         }
@@ -299,12 +300,10 @@ package final class Follower {
     private func wait(for source: Mirror.Source, toReach place: ReplicationPlace)
         throws(BackupFailure)
     {
-        let deadline = ContinuousClock.now + Self.linkPatience
-        while !source.link.use({ $0.place.id == place.id && $0.place.offset >= place.offset }) {
+        let deadline = ContinuousClock.now + ReplicaLink.patience
+        while !source.link.use({ $0.place.hasReached(place) }) {
             _ = try states()
-            guard .now < deadline else {
-                throw .sourceLost("the changes of \(source.server.access.address) don't arrive")
-            }
+            guard .now < deadline else { throw source.link.stalled }
             ClusterCaller.sleep(.milliseconds(2))
         }
     }
@@ -317,19 +316,18 @@ package final class Follower {
         for source in sources { try wait(for: source, toReach: try source.server.place()) }
         _ = try copyChanges(mirror, isFinal: false)
         let comparison = try mirror.compare(try fetchFiles(of: sources), remedy: .none)
+        if comparison.differing.count > 0 { tell(.differing(comparison.differing)) }
         try checkLinks()
-        (isDisputed, leftOut) = (
-            comparison.differing.count > 0, comparison.summaries.flatMap(\.leftOut)
-        )
-        if isDisputed { tell(.differing(comparison.differing)) }
+        leftOut = comparison.summaries.flatMap(\.leftOut)
+        try copyLibraries(mirror)
         // Until the rest takes no time, or doesn't get less.
         var count = Int.max
-        while !isDisputed {
+        while !mirror.isDisputed {
             let next = try copyChanges(mirror, isFinal: true)
             guard next > 1000, next < count / 10 * 9 else { break }
             count = next
         }
-        guard !isDisputed else { return nil }
+        guard !mirror.isDisputed else { return nil }
         let whyWritable = try withoutWrites { whyWritable throws(BackupFailure) in
             try finish(mirror, whyWritable: whyWritable)
         }
@@ -340,24 +338,41 @@ package final class Follower {
 
     /// Copies the last changes. Where writes can't be stopped, there must be none for a second.
     private func finish(_ mirror: Mirror, whyWritable: String?) throws(BackupFailure) {
-        func changeCount() throws(BackupFailure) -> Int {
+        func caughtUp() throws(BackupFailure) -> [Glance] {
             for source in sources { try wait(for: source, toReach: try source.server.place()) }
-            return try states().reduce(0) { $0 + $1.changeCount }
+            return try states()
         }
         for source in sources { try source.server.checkRole() }
-        let count = try changeCount()
-        if whyWritable != nil { ClusterCaller.sleep(.seconds(1)) }
-        // A key may have to be read again, and others expire all the time.
-        for _ in 0..<3 {
+        for _ in 0..<Self.quietAttemptLimit {
+            var counters: [SourceInfo] = []
+            for source in sources where whyWritable != nil {
+                counters.append(try source.server.info("default"))
+            }
+            let before = try caughtUp()
+            if whyWritable != nil { ClusterCaller.sleep(.seconds(1)) }
+            // A key may have to be read again, and others expire all the time.
+            for _ in 0..<3 {
+                try checkLinks()
+                guard try copyChanges(mirror, isFinal: true) > 0 else { break }
+            }
+            let after = try caughtUp()
             try checkLinks()
-            guard try copyChanges(mirror, isFinal: true) > 0 else { break }
+            guard before.map(\.changeCount) == after.map(\.changeCount), !mirror.isDisputed else {
+                break
+            }
+            var (isQuiet, hasSaved) = (true, false)
+            for (index, earlier) in counters.enumerated()
+            where before[index].removalCount != after[index].removalCount {
+                let present = try sources[index].server.info("default")
+                if !present.showsOnlyExpiry(since: earlier) { isQuiet = false }
+                if present.hasSaved(since: earlier) { hasSaved = true }
+            }
+            if isQuiet { return }
+            guard hasSaved else { break }
         }
-        try checkLinks()
-        guard try changeCount() == count, !isDisputed else {
-            throw .sourceLost(
-                "keys still change" + (whyWritable.map { ", and \($0)" } ?? "")
-                    + ". Stop the programs that write")
-        }
+        throw .sourceLost(
+            "keys still change" + (whyWritable.map { ", and \($0)" } ?? "")
+                + ". Stop the programs that write")
     }
 
     private func checkLinks() throws(BackupFailure) {

@@ -13,7 +13,7 @@ final class Mirror {
     /// What to do with keys that differ from those in a file.
     enum Remedy {
         case overwrite
-        /// The same, unless most keys of a server's database would be removed: it may have been emptied by mistake.
+        /// The same, unless there is a dispute, a server was flushed or restarted, or most keys of a database would be removed.
         case overwriteSome
         /// Nothing.
         case none
@@ -23,7 +23,7 @@ final class Mirror {
         var summaries: [ImportSummary] = []
         /// Keys that only the cluster had, and has no more.
         var removedCount = 0
-        /// Keys that are still different, though no server has changed them lately.
+        /// Keys that are still different, and are disputed from now on.
         var differing = ImportSummary.KeyGroup(
             reason: "not the same in the cluster and on the old server")
     }
@@ -48,6 +48,14 @@ final class Mirror {
     private(set) var refusedLibraries: [[UInt8]: String] = [:]
     /// How many changed keys were written.
     private(set) var copiedCount = 0
+    /// The cluster may have the last copy of these. They are neither written nor removed until a comparison finds them equal, or
+    /// the operator has them overwritten.
+    private var disputedKeys: Set<SourceKey> = []
+    private(set) var disputedLibraries: Set<[UInt8]> = []
+    /// Whether a server may have lost libraries since they were last read.
+    private var mayHaveLostLibraries = false
+
+    var isDisputed: Bool { !disputedKeys.isEmpty || !disputedLibraries.isEmpty }
 
     init(
         _ caller: ClusterCaller, writeByteLimit: Int, zero: DatabaseID,
@@ -75,6 +83,7 @@ final class Mirror {
         willBegin: (Source, ImportSummary) -> Void = { _, _ in }
     ) throws(BackupFailure) -> Comparison {
         let now = try caller.totals().time
+        var lost = files.map { entry in entry.source.link.use { $0.settle() } }
         var comparison = Comparison()
         var names: [UInt64] = []
         for (source, file) in files {
@@ -100,18 +109,29 @@ final class Mirror {
         } report: {
             report(.readingBack(byteCount: $0))
         }
+        for place in files.indices where remedy == .overwriteSome {
+            // A flush during a break of the link shows only in this way.
+            for (database, balance) in balances[place] where balance < 0 {
+                lost[place].formUnion(.only(database))
+            }
+        }
         let mends =
             remedy == .overwrite
-            || remedy == .overwriteSome && balances.flatMap(\.values).allSatisfy { $0 >= 0 }
+            || remedy == .overwriteSome && !isDisputed && lost.allSatisfy(\.isEmpty)
         if mends {
             try remove(Array(extras))
             comparison.removedCount = extras.count
         }
-        for key in extras where !mends && !files.contains(where: { isChanged(key, on: $0.source) })
-        {
-            comparison.differing.add(key.name, in: key.database)
-        }
-        for (source, file) in files {
+        var differing: Set<SourceKey> = []
+        for (place, (source, file)) in files.enumerated() {
+            let lostHere = lost[place]
+            // A pending change doesn't excuse such a key: copying it would destroy the cluster's value.
+            func isProtected(_ key: SourceKey) -> Bool {
+                lostHere.covers(key) || disputedKeys.contains(key)
+            }
+            for key in extras where !mends && source.server.has(key.name) {
+                if isProtected(key) || !isChanged(key, on: source) { differing.insert(key) }
+            }
             var writtenCount = 0
             _ = try file.read(zero: zero, now: now) { key, percent throws(BackupFailure) in
                 report(
@@ -121,11 +141,19 @@ final class Mirror {
                 guard !held.contains(key.fingerprint) else { return }
                 writtenCount += 1
                 guard !mends else { return try write(key) }
-                if !isExplained(key, held, on: source) {
-                    comparison.differing.add(key.name, in: key.number)
+                let named = SourceKey(database: key.number, name: key.name)
+                let isHeld = held.contains(Keyspace.fingerprint(ofName: key.name, in: key.database))
+                if isHeld && isProtected(named) || !isExplained(key, held, on: source) {
+                    differing.insert(named)
                 }
             }
+            source.link.use { $0.haveLibrariesChanged = true }
         }
+        for key in differing { comparison.differing.add(key.name, in: key.database) }
+        disputedKeys = differing.union(
+            disputedKeys.filter { key in !files.contains { $0.source.server.has(key.name) } })
+        if lost.contains(.all) { mayHaveLostLibraries = true }
+        if remedy == .overwrite { (disputedLibraries, mayHaveLostLibraries) = ([], false) }
         try caller.waitForAll()
         return comparison
     }
@@ -166,11 +194,13 @@ final class Mirror {
         let now = ContinuousClock.now
         pauses = pauses.filter { $0.value > now }
         let keys = source.link.use { state -> [SourceKey] in
-            guard state.file == nil else { return [] }
-            let resting = isFinal ? [] : pauses.keys.filter { state.changed.contains($0) }
+            let unsettled = state.unsettled
+            guard unsettled != .all else { return [] }
+            var resting = isFinal ? [] : pauses.keys.filter { state.changed.contains($0) }
+            if !unsettled.isEmpty { resting += Array(state.changed).filter(unsettled.covers) }
             defer { state.changed = Set(resting) }
             return Array(state.changed.subtracting(resting))
-        }.sorted { $0.database < $1.database }
+        }.filter { !disputedKeys.contains($0) }.sorted { $0.database < $1.database }
         var leftOut: [ImportSummary.KeyGroup] = []
         var rest = keys[...]
         while !rest.isEmpty {
@@ -196,7 +226,12 @@ final class Mirror {
     private func copy(_ keys: ArraySlice<SourceKey>, of source: Source) throws(BackupFailure)
         -> [ImportSummary.KeyGroup]
     {
-        let (values, again) = try source.server.dump(keys)
+        let (values, again, end) = try source.server.dump(keys)
+        let unsettled = try source.link.unsettled(at: end)
+        guard !keys.contains(where: unsettled.covers) else {
+            source.link.use { $0.changed.formUnion(keys) }
+            return []
+        }
         source.link.use { $0.changed.formUnion(again) }
         for key in keys where !sizes.isEmpty { sizes[key] = nil }
         for (key, byteCount) in values.sizes { noteSize(byteCount, of: key) }
@@ -236,15 +271,29 @@ final class Mirror {
     // MARK: Functions
 
     /// Loads the servers' libraries, and removes those that they have dropped. With `replaces` also in the place of others of
-    /// the same names.
+    /// the same names. After a restart and during a dispute, a library becomes disputed instead of being replaced or removed.
     func copyLibraries(of sources: [Source], replaces: Bool) throws(BackupFailure) {
         var present: [[UInt8]: [UInt8]] = [:]
-        for source in sources { present.merge(try source.server.libraries()) { first, _ in first } }
+        for source in sources {
+            let (texts, end) = try source.server.libraries()
+            // The comparison that is due has the libraries read again.
+            guard try source.link.unsettled(at: end) != .all else { return }
+            present.merge(texts) { first, _ in first }
+        }
+        if mayHaveLostLibraries || isDisputed {
+            disputedLibraries = Set(
+                libraries.keys.filter {
+                    present[$0] != libraries[$0] && refusedLibraries[$0] == nil
+                })
+            for name in disputedLibraries { present[name] = libraries[name] }
+            mayHaveLostLibraries = false
+        }
         for name in libraries.keys
         where present[name] == nil && refusedLibraries.removeValue(forKey: name) == nil {
             try caller.removeLibrary(named: name)
         }
-        for (name, text) in present where libraries[name] != text {
+        // A library that was refused may have clashed with one that is gone now.
+        for (name, text) in present where libraries[name] != text || refusedLibraries[name] != nil {
             let isOwn = libraries[name] != nil && refusedLibraries[name] == nil
             refusedLibraries[name] = try caller.load(text, replaces: replaces || isOwn)
         }

@@ -14,12 +14,16 @@ final class ReplicaLink: @unchecked Sendable {
         var changed: Set<SourceKey> = []
         /// How many commands have changed something, without removals: keys that expire are removed too.
         var changeCount = 0
+        /// How many commands have removed keys or fields, by a client's request or by expiry.
+        var removalCount = 0
         /// All changes up to here are noted.
         var place = ReplicationPlace()
         /// All data as of some place. It must be written before any of ``changed`` is copied.
         var file: ImportedFile?
-        /// Whether the server has begun another history, as after a restart. It may have lost writes that only the cluster has.
-        var isRestarted = false
+        /// Databases with changes that ``changed`` doesn't list. Their keys must not be copied before the next comparison.
+        var unsettled: DatabaseSet = []
+        /// Those of them that were flushed, or all after a restart: the cluster may have the last copy of their data.
+        var lost: DatabaseSet = []
         /// Of a file that is coming.
         var receivedByteCount: Int?
         /// Whether keys have changed that nobody has named.
@@ -30,7 +34,17 @@ final class ReplicaLink: @unchecked Sendable {
         /// Why there will be none any more.
         var failure: BackupFailure?
         var isEnded = false
+
+        /// Returns ``lost`` for a comparison, and lets copying resume unless yet another comparison is due.
+        mutating func settle() -> DatabaseSet {
+            let found = lost
+            if file == nil, !needsFile { (unsettled, lost) = ([], []) }
+            return found
+        }
     }
+
+    /// How long the link may take to catch up with its server.
+    static let patience = Duration.seconds(30)
 
     private let lock = Lock()
     private var state = State()
@@ -55,6 +69,27 @@ final class ReplicaLink: @unchecked Sendable {
 
     func use<Result>(_ body: (inout State) -> Result) -> Result { lock.withLock { body(&state) } }
 
+    /// Waits until the link has seen all that preceded a read of the server.
+    ///
+    /// - Parameter end: The server's place after the read, from the same connection.
+    /// - Returns: The databases for which the read must be discarded: a flush or a restart may have come before it.
+    /// - Throws: If the link is down, or doesn't catch up.
+    func unsettled(at end: ReplicationPlace) throws(BackupFailure) -> DatabaseSet {
+        let deadline = ContinuousClock.now + Self.patience
+        while .now < deadline {
+            if let found = use({ $0.place.hasReached(end) || $0.file != nil ? $0.unsettled : nil })
+            {
+                return found
+            }
+            if let failure = use({ $0.failure }) { throw failure }
+            if let trouble = use({ $0.trouble }) { throw .sourceLost(trouble) }
+            ClusterCaller.sleep(.milliseconds(1))
+        }
+        throw stalled
+    }
+
+    var stalled: BackupFailure { .sourceLost("the changes of \(access.address) don't arrive") }
+
     private func run() {
         while !use({ $0.isEnded }) {
             do throws(BackupFailure) {
@@ -78,7 +113,8 @@ final class ReplicaLink: @unchecked Sendable {
             (state.trouble, state.receivedByteCount, state.place) = (nil, nil, place)
             guard let file else { return }
             (state.file, state.needsFile, state.haveLibrariesChanged) = (file, false, true)
-            if before.offset >= 0, before.id != place.id { state.isRestarted = true }
+            state.unsettled = .all
+            if before.offset >= 0, before.id != place.id { state.lost = .all }
         }
         var partial = PartialRequest()
         var heardAt = ContinuousClock.now
@@ -117,6 +153,9 @@ final class ReplicaLink: @unchecked Sendable {
             use { state in
                 for key in keys { state.changed.insert(key) }
                 state.changeCount += news.changeCount
+                state.removalCount += news.removalCount
+                state.unsettled.formUnion(news.unsettled)
+                state.lost.formUnion(news.lost)
                 state.needsFile = state.needsFile || news.needsFile
                 state.haveLibrariesChanged = state.haveLibrariesChanged || news.haveLibrariesChanged
                 state.place = place
@@ -155,7 +194,11 @@ final class ReplicaLink: @unchecked Sendable {
         case .keys(let named): keys = named
         case .unknownKeys: keys = try askForKeys(of: request)
         case .libraries: news.haveLibrariesChanged = true
-        case .everything: news.needsFile = true
+        case .everything: (news.needsFile, news.unsettled) = (true, .all)
+        case .flushed(let databases):
+            news.needsFile = true
+            news.unsettled.formUnion(databases)
+            news.lost.formUnion(databases)
         case .slots: throw SourceConnection.slotsHaveMoved
         case .script:
             throw .badImport(
@@ -163,7 +206,9 @@ final class ReplicaLink: @unchecked Sendable {
             )
         }
         let name = request[0]
-        if !["del", "unlink", "hdel"].contains(where: { name.equalsIgnoringCase(text: $0) }) {
+        if ["del", "unlink", "hdel"].contains(where: { name.equalsIgnoringCase(text: $0) }) {
+            news.removalCount += 1
+        } else {
             news.changeCount += 1
         }
         return keys

@@ -6,17 +6,21 @@ package struct SourceAccess: Sendable {
     package var address: Address
     package var server = ServerAccess()
 
-    /// Reads `redis://[[user]:password@]host[:port]`, or the same with `rediss`; TLS is for the caller to add. No error shows the password.
-    package init(url: String) throws(BackupFailure) {
+    /// Reads `scheme://[[user]:password@]host[:port]`; TLS is for the caller to add. No error shows the password.
+    ///
+    /// A single word before `@` is the password, as for redis-cli, or the user if `password` is given.
+    package init(url: String, password: String? = nil) throws(BackupFailure) {
         var rest = url.drop { $0 != ":" }.dropFirst("://".count)
         if let at = rest.lastIndex(of: "@") {
             let parts = rest[..<at].split(
                 separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            // As for redis-cli, a single word is the password.
-            if parts.count == 2, !parts[0].isEmpty { server.user = Self.decode(parts[0]) }
+            if parts.count == 2 || password != nil, !parts[0].isEmpty {
+                server.user = Self.decode(parts[0])
+            }
             server.password = parts.last.flatMap { $0.isEmpty ? nil : Self.decode($0) }
             rest = rest[rest.index(after: at)...]
         }
+        if let password { server.password = password }
         if rest.hasSuffix("/") { rest.removeLast() }
         guard !rest.contains("/"), !rest.contains("?") else {
             throw .refused(

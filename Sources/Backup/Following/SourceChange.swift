@@ -9,8 +9,9 @@ enum SourceChange: Equatable {
     /// Keys that only the server itself can name.
     case unknownKeys
     case libraries
-    /// Any key, as by `FLUSHDB`.
+    /// Any key, as by `SWAPDB`.
     case everything
+    case flushed(DatabaseSet)
     /// Nothing; the following commands are for this database.
     case database(UInt64)
     /// Nothing; the server asks how far the replica is.
@@ -26,7 +27,9 @@ enum SourceChange: Equatable {
         case "replconf": self = .question
         case "select": self = Self.number(request, at: 1).map { .database($0) } ?? .everything
         case "function": self = .libraries
-        case "flushall", "flushdb", "swapdb": self = .everything
+        case "flushall": self = .flushed(.all)
+        case "flushdb": self = .flushed(.only(database))
+        case "swapdb": self = .everything
         case "eval", "evalsha": self = .script
         case "restore-asking", "trimslots", "cluster": self = .slots
         case "move" where request.count == 3:

@@ -10,6 +10,8 @@ struct ReplicationPlace: Equatable, Sendable {
     var id = "?"
     /// How many bytes of it have come.
     var offset: Int64 = -1
+
+    func hasReached(_ other: ReplicationPlace) -> Bool { id == other.id && offset >= other.offset }
 }
 
 /// How a replica begins (redis.io, "Redis replication").

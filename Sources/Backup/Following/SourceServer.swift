@@ -21,7 +21,7 @@ final class SourceServer {
     /// The server, or the primaries of its cluster.
     static func find(_ access: SourceAccess) throws(BackupFailure) -> [SourceServer] {
         let first = SourceServer(access, leaders: nil)
-        guard try first.info("cluster", "cluster_enabled") == "1" else {
+        guard try first.info("cluster")["cluster_enabled"] == "1" else {
             return [try first.checked()]
         }
         guard let leaders = try first.slotLeaders(), leaders.isComplete else {
@@ -62,7 +62,7 @@ final class SourceServer {
 
     /// Makes sure that the server takes the writes of its clients, and that it sees all slots where they were.
     func checkRole() throws(BackupFailure) {
-        guard try info("replication", "role") == "master" else {
+        guard try info("replication")["role"] == "master" else {
             guard leaders == nil else { throw SourceConnection.slotsHaveMoved }
             throw .refused("\(access.address) is a replica: name its primary")
         }
@@ -97,12 +97,10 @@ final class SourceServer {
         return result
     }
 
-    private func info(_ section: String, _ name: String) throws(BackupFailure) -> Substring? {
-        let reply = try use { connection throws(BackupFailure) in
-            try connection.demand("INFO \(section)")
+    func info(_ section: String) throws(BackupFailure) -> SourceInfo {
+        try use { connection throws(BackupFailure) in
+            SourceInfo(try connection.demand("INFO \(section)"))
         }
-        return reply.text?.split(separator: "\r\n").first { $0.hasPrefix(name + ":") }?.dropFirst(
-            name.count + 1)
     }
 
     private func slotLeaders() throws(BackupFailure) -> SlotLeaders? {
@@ -114,21 +112,23 @@ final class SourceServer {
 
     /// The end of what the server has sent its replicas, or is to send.
     func place() throws(BackupFailure) -> ReplicationPlace {
-        guard let id = try info("replication", "master_replid"),
-            let offset = try info("replication", "master_repl_offset").flatMap({ Int64($0) })
-        else {
+        try use { connection throws(BackupFailure) in try place(on: connection) }
+    }
+
+    private func place(on connection: SourceConnection) throws(BackupFailure) -> ReplicationPlace {
+        guard let place = SourceInfo(try connection.demand("INFO replication")).place else {
             throw .badImport("INFO of \(access.address) doesn't say how far its replicas must be")
         }
-        return ReplicationPlace(id: String(id), offset: offset)
+        return place
     }
 
     // MARK: Keys and functions
 
     /// Reads keys as they are now. One that changes meanwhile may be read wrongly, but then its link names it again.
     ///
-    /// - Returns: Their values, and the keys that must be read again.
+    /// - Returns: Their values, the keys that must be read again, and the server's place after the read.
     func dump(_ keys: ArraySlice<SourceKey>) throws(BackupFailure) -> (
-        values: DumpedKeys, again: [SourceKey]
+        values: DumpedKeys, again: [SourceKey], end: ReplicationPlace
     ) {
         try use { connection throws(BackupFailure) in
             var database: UInt64?
@@ -164,7 +164,7 @@ final class SourceServer {
                     throw .badImport("\(access.address) answers DUMP with what is no value")
                 }
             }
-            return (values, again)
+            return (values, again, try place(on: connection))
         }
     }
 
@@ -174,11 +174,11 @@ final class SourceServer {
         return parts.count == 2 ? parts[0] &* 1000 &+ parts[1] / 1000 : 0
     }
 
-    /// The texts of its libraries of functions, by name. Before Redis 7.0 there are none.
-    func libraries() throws(BackupFailure) -> [[UInt8]: [UInt8]] {
-        guard tellsDeadlines else { return [:] }
-        let reply = try use { connection throws(BackupFailure) in
-            try connection.demand("FUNCTION LIST WITHCODE")
+    /// The texts of its libraries of functions, by name, and its place after the read. Before Redis 7.0 there are none.
+    func libraries() throws(BackupFailure) -> (texts: [[UInt8]: [UInt8]], end: ReplicationPlace) {
+        guard tellsDeadlines else { return ([:], try place()) }
+        let (reply, end) = try use { connection throws(BackupFailure) in
+            (try connection.demand("FUNCTION LIST WITHCODE"), try place(on: connection))
         }
         var texts: [[UInt8]: [UInt8]] = [:]
         for fields in (reply.elements ?? []).compactMap(\.elements) {
@@ -191,7 +191,7 @@ final class SourceServer {
             }
             if let name = field("library_name") { texts[name] = field("library_code") }
         }
-        return texts
+        return (texts, end)
     }
 
     // MARK: Writes
