@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
-"""What the release d4810a9 has written: a data folder and a backup, in releases/d4810a9.tar.xz.
+"""The released programs, and what each has written: a data directory and a backup, in releases/COMMIT.tar.xz.
 
-usage: released.py PROGRAM ARCHIVE    makes such an archive, with the program of a release
+usage: released.py COMMIT    makes that archive
 """
+import atexit
 import contextlib
+import functools
 import json
-import os
+import lzma
 import pathlib
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -14,14 +17,38 @@ import tempfile
 
 import redis
 
-import harness
-from harness import ROOT, admin, end_process, free_base_port, wait_until
+from harness import LONG, ROOT, Skip, admin, end_process, free_base_port, wait_until
 
-ARCHIVE = ROOT / "Tests/System/releases/d4810a9.tar.xz"
-# Its program, for Linux x86-64.
-PROGRAM = ROOT.parent / "shared/releases/d4810a9/martlet.xz"
+# The apply level of each release, by its commit.
+RELEASES = {"d4810a9": 1, "55923c3": 9}
 # In 2100: nothing may expire before somebody looks at it.
 LATER = 4_102_444_800_000
+
+
+def archive_of(release):
+    return ROOT / f"Tests/System/releases/{release}.tar.xz"
+
+
+@functools.cache
+def program_of(release):
+    """A release's program: unpacked (Linux x86-64), or with --long built from its commit. Raises Skip otherwise."""
+    packed = ROOT.parent / f"shared/releases/{release}/martlet.xz"
+    if not packed.exists() and not LONG:
+        raise Skip(f"needs {packed}, or --long to build that release")
+    place = pathlib.Path(tempfile.mkdtemp(prefix="martlet-release-"))
+    atexit.register(shutil.rmtree, place)
+    program, source = place / "martlet", place / "source"
+    if packed.exists():
+        program.write_bytes(lzma.decompress(packed.read_bytes()))
+    else:
+        subprocess.run(["git", "worktree", "add", "--detach", source, release], cwd=ROOT, check=True)
+        try:
+            subprocess.run(["swift", "build", "-c", "release", "--product", "martlet"], cwd=source, check=True)
+            shutil.copy(source / ".build/release/martlet", program)
+        finally:
+            subprocess.run(["git", "worktree", "remove", "--force", source], cwd=ROOT, check=True)
+    program.chmod(0o755)
+    return program
 
 
 @contextlib.contextmanager
@@ -43,7 +70,7 @@ def server(program, data, *options):
         end_process(process)
 
 
-def fill(client):
+def fill(client, level):
     """Keys of every type and tool, long ones too, in two databases; and a log that has begun anew."""
     for database in (0, 7):
         client.execute_command("SELECT", database)
@@ -69,6 +96,14 @@ def fill(client):
             pipeline.execute_command("ONCE", "{pay}ment", "PX", 3_600_000)
             pipeline.incr("{pay}d")
             pipeline.execute()
+        if level >= 9:
+            for count in (3, 1000):
+                client.rpush(f"list:{count}", *range(count))
+                client.sadd(f"set:{count}", *(f"member {number}" for number in range(count)))
+                client.zadd(f"zset:{count}", {f"member {number}": number / 4 for number in range(count)})
+            client.blmove("list:1000", "moved", 1)
+            client.copy("zset:1000", "copied")
+            client.eval("return redis.call('SET', KEYS[1], redis.call('LPOP', KEYS[2]))", 2, "scripted", "list:1000")
         for number in range(6):
             client.set("often", f"{number}" * 300_000)
     client.execute_command("SELECT", 0)
@@ -84,6 +119,9 @@ def contents(client):
             kind = client.type(key)
             value = {
                 "string": lambda key: client.get(key),
+                "list": lambda key: client.lrange(key, 0, -1),
+                "set": lambda key: sorted(client.smembers(key)),
+                "zset": lambda key: client.zrange(key, 0, -1, withscores=True),
                 "hash": lambda key: [sorted(client.hgetall(key).items()),
                                      client.execute_command("HPEXPIRETIME", key, "FIELDS", 1, "field 7")],
                 "stream": lambda key: [
@@ -100,13 +138,14 @@ def contents(client):
     return json.loads(json.dumps(found))
 
 
-def make(program, archive):
+def make(release):
+    program, archive = program_of(release), archive_of(release)
     with tempfile.TemporaryDirectory() as place:
         place = pathlib.Path(place)
         data = place / "data"
         options = ("--journal.segment-size=1mb", "--journal.snapshot-after=1mb")
         with server(program, data, *options) as (client, address):
-            fill(client)
+            fill(client, RELEASES[release])
             subprocess.run([program, "backup", "--connect", address, "--out", place / "backup"], check=True)
             (place / "contents.json").write_text(json.dumps(contents(client)))
         archive.parent.mkdir(exist_ok=True)
@@ -116,7 +155,6 @@ def make(program, archive):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3 or not os.access(sys.argv[1], os.X_OK):
+    if len(sys.argv) < 2 or sys.argv[1] not in RELEASES:
         sys.exit(__doc__)
-    harness.MARTLET = pathlib.Path(sys.argv[1])
-    make(sys.argv[1], pathlib.Path(sys.argv[2]))
+    make(sys.argv[1])

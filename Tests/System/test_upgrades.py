@@ -1,11 +1,8 @@
 #!/usr/bin/env python3
-"""What the release d4810a9 has written opens whole, and a cluster of it is upgraded node by node, and back, under load."""
+"""What each release has written opens whole, and a cluster of it is upgraded node by node, and back, under load."""
 import json
-import lzma
-import pathlib
 import subprocess
 import tarfile
-import tempfile
 import threading
 import time
 
@@ -13,18 +10,17 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 
 import harness
-from harness import LONG, MARTLET, ROOT, Suite, admin, client_of, cluster, folder, wait_until
-from released import ARCHIVE, PROGRAM, contents, fill, server
+from harness import MARTLET, Suite, admin, client_of, cluster, folder, wait_until
+from released import RELEASES, archive_of, contents, fill, program_of, server
 
-COMMIT = "d4810a9"
 # The apply level of this release.
-LEVEL = 9
+LEVEL = 10
 
 suite = Suite("upgrades")
 
 
-def extract(place):
-    with tarfile.open(ARCHIVE) as file:
+def extract(release, place):
+    with tarfile.open(archive_of(release)) as file:
         file.extractall(place)
     return json.loads((place / "contents.json").read_text())
 
@@ -34,11 +30,11 @@ def difference(found, expected):
             for key in found.keys() | expected.keys() if found.get(key) != expected.get(key)}
 
 
-@suite.test
-def data_folder(_):
+@suite.test_each(*RELEASES)
+def data_folder(release):
     """its data folder opens whole, also after this release has written to it"""
     with folder() as place:
-        expected = extract(place)
+        expected = extract(release, place)
         with server(MARTLET, place / "data") as (client, _):
             assert not difference(contents(client), expected)
             client.set("string:0", "new")
@@ -47,11 +43,11 @@ def data_folder(_):
             assert not difference(contents(client), expected)
 
 
-@suite.test
-def backup(_):
+@suite.test_each(*RELEASES)
+def backup(release):
     """its backup is restored whole"""
     with folder() as place:
-        expected = extract(place)
+        expected = extract(release, place)
         with server(MARTLET, place / "new") as (client, address):
             subprocess.run([MARTLET, "restore", place / "backup", "--connect", address], check=True,
                            capture_output=True, timeout=120)
@@ -136,7 +132,7 @@ class Consumer(threading.Thread):
 
 
 def push(nodes):
-    """The reply to a command that the released program doesn't know."""
+    """The reply to a command that d4810a9 doesn't know."""
     with harness.RawClient("127.0.0.1", nodes.nodes[0]["plain_port"]) as client:
         client.run("SELECT", "9")
         return client.run("RPUSH", "list", "a")
@@ -154,14 +150,18 @@ def choose_eviction(nodes):
                 client.run("CONFIG", "SET", "maxmemory-databases", "2:allkeys-lru")]
 
 
-@suite.test
-def node_by_node(old):
+@suite.test_each(*RELEASES)
+def node_by_node(release):
     """a cluster of it is upgraded under load, back and again, and loses nothing; then its level rises"""
+    old, level = program_of(release), RELEASES[release]
     harness.MARTLET = old
     with cluster(3, ["raft.state-check=1s"]) as nodes:
         nodes.wait_ready()
+        # The first release reports no levels.
+        if level > 1:
+            wait_until(lambda: levels(nodes).get("shards") == {level}, 20, "the shards reach the release's level")
         with client_of(nodes, 1) as client:
-            fill(client)
+            fill(client, level)
             expected = contents(client)
             assert client.execute_command("LOCK.ACQUIRE", "held", "me", "PX", 3_600_000)
         with client_of(nodes, 2, db=3) as client:
@@ -187,13 +187,14 @@ def node_by_node(old):
             install(nodes, MARTLET, number)
         feed()
         time.sleep(3)
-        assert levels(nodes) == {"cluster": 1, "nodes": {LEVEL}, "shards": {1}}, levels(nodes)
+        assert levels(nodes) == {"cluster": level, "nodes": {LEVEL}, "shards": {level}}, levels(nodes)
         install(nodes, old, 2)
         feed()
-        assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
-        assert publish(nodes).startswith(b"-ERR level 5 is needed for 'publish'")
-        for reply in choose_eviction(nodes):
-            assert reply.startswith(b"-ERR") and b"level 6 is needed" in reply, reply
+        if level == 1:
+            assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
+            assert publish(nodes).startswith(b"-ERR level 5 is needed for 'publish'")
+            for reply in choose_eviction(nodes):
+                assert reply.startswith(b"-ERR") and b"level 6 is needed" in reply, reply
         install(nodes, MARTLET, 2)
         with client_of(nodes, 2) as client:
             client.config_set("hold-level", "no")
@@ -216,10 +217,10 @@ def node_by_node(old):
             assert "state differs" not in log and "had another state" not in log, log[-3000:]
 
 
-@suite.test
-def loop_ports(old):
+@suite.test_each(*RELEASES)
+def loop_ports(release):
     """nodes of it go on beside one that tells them of its loops' ports, and clients find their keys by each"""
-    harness.MARTLET = old
+    harness.MARTLET = program_of(release)
     with cluster(3, ["node.loops=2"]) as nodes:
         nodes.wait_ready()
         file = nodes.path / "local.json"
@@ -227,7 +228,6 @@ def loop_ports(old):
         state["flags"].append("--listen.loop-step=10")
         file.write_text(json.dumps(state))
         install(nodes, MARTLET, 1)
-        nodes.wait_leads(1)
         first = nodes.nodes[0]["cluster_port"]
         with nodes.connect(1) as client:
             wait_until(lambda: {first + 10, first + 20} & set(harness.slots_by_port(client)), 60, "a loop is named")
@@ -241,9 +241,11 @@ def loop_ports(old):
             assert log.count(" starts in ") == 1 and " error " not in log, log[-3000:]
 
 
-@suite.test
-def newer_backup(old):
+@suite.test_each("d4810a9")
+def newer_backup(release):
     """of a backup with a list nothing is restored into a cluster of it"""
+    old = program_of(release)
+
     def run(nodes, *words):
         return subprocess.run([MARTLET, *words, "--connect", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}"],
                               capture_output=True, text=True)
@@ -261,9 +263,10 @@ def newer_backup(old):
             assert done.returncode and "level 3" in done.stderr, done.stderr
 
 
-@suite.test
-def too_late(old):
+@suite.test_each(*RELEASES)
+def too_late(release):
     """a node that goes back after the level has risen is named as what keeps it out"""
+    old = program_of(release)
     harness.MARTLET = MARTLET
     with cluster(3) as nodes:
         nodes.wait_ready()
@@ -317,32 +320,6 @@ def check(nodes, loads, expected):
         assert int(client.get(f"cluster:{key}") or 0) == count, key
 
 
-def released_program(place):
-    """The program of that release; `None` where there is none."""
-    program = place / "martlet"
-    if PROGRAM.exists():
-        program.write_bytes(lzma.decompress(PROGRAM.read_bytes()))
-        program.chmod(0o755)
-        return program
-    if not LONG:
-        return None
-    source = place / "source"
-    subprocess.run(["git", "worktree", "add", "--detach", source, COMMIT], cwd=ROOT, check=True)
-    try:
-        subprocess.run(["swift", "build", "-c", "release", "--product", "martlet"], cwd=source, check=True)
-        program.write_bytes((source / ".build/release/martlet").read_bytes())
-        program.chmod(0o755)
-    finally:
-        subprocess.run(["git", "worktree", "remove", "--force", source], cwd=ROOT, check=True)
-    return program
-
-
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as folder_of_program:
-        found = released_program(pathlib.Path(folder_of_program))
-        if not found:
-            for test in (node_by_node, loop_ports, newer_backup, too_late):
-                print(f"not run: {test.__doc__}: there is no {PROGRAM}, and only --long builds it")
-                suite.tests.remove(test)
-        suite.check_all(found)
+    suite.check_all()
     suite.end()
