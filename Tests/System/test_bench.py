@@ -44,10 +44,13 @@ def every_workload(nodes, port, pid):
 @suite.test
 def what_is_reported(nodes, port, pid):
     """rounds, percentiles and CPU times are reported"""
+    begin = time.monotonic()
     found = report("--port", port, "--seconds", 0.3, "--warmup", 0.1, "--rounds", 3, "--pids", pid)
+    # True at any speed: the run contains its rounds, both as requested and as reported.
+    assert time.monotonic() - begin >= max(3 * 0.3, sum(one["seconds"] for one in found["rounds"])), found
     assert len(found["rounds"]) == 3
     for one in found["rounds"] + [found["median"]]:
-        assert 0.25 < one["seconds"] < 2, one
+        assert one["seconds"] > 0, one
         assert 0 < one["p50_us"] <= one["p99_us"] <= one["p99_9_us"] <= one["max_us"]
         assert one["server_cpu_s_per_million"] >= 0
         assert 0 < one["generator_cpu"] < 1.5

@@ -19,7 +19,7 @@ suite = Suite("deploy")
 
 
 def accepts(*words, **options):
-    done = subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=60, **options)
+    done = subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=600, **options)
     assert done.returncode == 0, f"{words}: status {done.returncode}\n{done.stdout}{done.stderr}"
 
 

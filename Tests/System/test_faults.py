@@ -6,6 +6,7 @@ acknowledged write is there, and each counter equals the acknowledged increments
 unknown ones.
 """
 import collections
+import contextlib
 import random
 import threading
 import time
@@ -15,13 +16,15 @@ from redis.backoff import NoBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
-from harness import LONG, Closed, RawClient, Suite, cluster
+from harness import LONG, Closed, RawClient, Suite, cluster, wait_until
 
 WRITERS = 4
 COUNTERS = 8
 PIPELINERS = 2
 PAUSE_SECONDS = 10
 CALM_SECONDS = 5 if LONG else 1
+# A writer that gets this many acknowledgements in a row has reached shards that the failed node led.
+STREAK = 50
 TURNS = 3 if LONG else 1
 
 suite = Suite("faults")
@@ -70,6 +73,7 @@ class Load:
         self.outcomes = collections.Counter()
         self.errors = collections.Counter()
         self.faults = []
+        self.stalls = []
         self.lock = threading.Lock()
 
     def count(self, outcome, error=None):
@@ -90,6 +94,8 @@ class Worker(threading.Thread):
         self.number = number
         self.random = random.Random(number)
         self.gap = Gap()
+        # Acknowledged requests: so far, and at the time of the last error.
+        self.done = self.done_at_error = 0
 
     def run(self):
         try:
@@ -104,9 +110,11 @@ class Worker(threading.Thread):
         except (redis.RedisError, redis.exceptions.RedisClusterException, OSError) as error:
             outcome = "not done" if was_not_done(error) else "unknown"
             self.load.count(outcome, error)
+            self.done_at_error = self.done
             time.sleep(0.01)
             return outcome, None
         self.load.count("done")
+        self.done += 1
         return "done", reply
 
 
@@ -249,7 +257,25 @@ def request_of(command):
         b"$%d\r\n%s\r\n" % (len(word), word.encode()) for word in command)
 
 
-def faults(nodes, number):
+@contextlib.contextmanager
+def expecting_progress(load, writers, fault):
+    """Ends only when every writer has had a streak of acknowledged writes within the block, or notes a stall."""
+    pending = {writer: writer.done for writer in writers}
+    yield
+
+    def all_progressed():
+        for writer, before in list(pending.items()):
+            if writer.done - max(before, writer.done_at_error) >= STREAK:
+                del pending[writer]
+        return not pending
+
+    try:
+        wait_until(all_progressed, 20, f"all writers make progress while {fault}")
+    except AssertionError as error:
+        load.stalls.append(str(error))
+
+
+def faults(nodes, number, load, writers):
     """Kills, stops and restarts one node, each time when it leads shards."""
     def settle():
         nodes.wait_ready()
@@ -258,14 +284,18 @@ def faults(nodes, number):
 
     settle()
     nodes.kill(number)
-    time.sleep(CALM_SECONDS)
+    with expecting_progress(load, writers, f"node {number} is down"):
+        time.sleep(CALM_SECONDS)
     nodes.restart(number)
     settle()
     nodes.pause(number)
-    time.sleep(PAUSE_SECONDS)
+    with expecting_progress(load, writers, f"node {number} is paused"):
+        time.sleep(PAUSE_SECONDS)
     nodes.resume(number)
     settle()
     nodes.restart(number)
+    with expecting_progress(load, writers, f"node {number} rejoins"):
+        nodes.wait_ready()
 
 
 def reader(load):
@@ -331,9 +361,7 @@ def pipelines_read_their_own_place(load, writers, pipeliners):
 @suite.test
 def writes_go_on(load, writers, pipeliners):
     """writes went on through every fault"""
-    longest = max(worker.gap.longest for worker in writers)
-    # A client without retries may wait for its own time-out; nothing else may take that long.
-    assert longest < 12, f"no write of a client was acknowledged for {longest:.1f} s"
+    assert not load.stalls, load.stalls
     assert load.outcomes["done"] > 10 * load.outcomes["unknown"], load.outcomes
 
 
@@ -348,7 +376,7 @@ def main():
         calm = max(worker.gap.longest for worker in writers)
         for _ in range(TURNS):
             for number in (1, 2, 3):
-                faults(nodes, number)
+                faults(nodes, number, load, writers)
         nodes.wait_ready()
         time.sleep(CALM_SECONDS)
         load.stop.set()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A cluster grows, shrinks and mends itself while clients go on."""
 import json
+import re
 import os
 import signal
 import subprocess
@@ -205,6 +206,9 @@ def recovery():
     with cluster(4, (*QUICK, "cluster.replace-after=2s")) as nodes:
         nodes.wait_ready()
         fill(nodes, 1)
+        report = topology(nodes)
+        stale = {str(shard["id"]) for shard in report["shards"] if report["node"] in [one["node"] for one in shard["replicas"]]}
+        assert len(stale) == 12, stale
         nodes.kill(1)
         wait_for(nodes, lambda found: found["node-1"] == (0, 0), number=4)
         wait_until(lambda: sorted(node["name"] for node in topology(nodes, 4)["nodes"] if node["role"] == "voter")
@@ -219,7 +223,14 @@ def recovery():
         words = command(nodes, "recover", "--yes", number=4)
         wait_until(lambda: sorted(node["state"] for node in topology(nodes, 4)["nodes"]) == ["alive", "alive", "dead", "dead"]
                    and subprocess.run(words, capture_output=True).returncode == 0, 30, "the shards go on")
-        wait_until(lambda: log(nodes, 1).count("has moved away") == 12, 30, "the old copies are dropped")
+
+        def stale_replicas_are_gone():
+            # A new replica of the same shard may arrive first, and replaces the stale one without a log line.
+            dropped = set(re.findall(r"of shard (\d+) has moved away", log(nodes, 1)))
+            replaced = set(re.findall(r"shard (\d+) moves from .* to \w+ \(node-1\)", log(nodes, 1) + log(nodes, 4)))
+            return dropped and stale <= dropped | replaced
+
+        wait_until(stale_replicas_are_gone, 30, "the stale replicas are dropped")
         for number in (1, 4):
             with redis.RedisCluster("127.0.0.1", nodes.nodes[number - 1]["cluster_port"]) as client:
                 assert client.mget_nonatomic([f"later:{number}" for number in range(200)]) == [b"%d" % number for number in range(200)]

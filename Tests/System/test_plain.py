@@ -2,6 +2,7 @@
 """Clients that know nothing of clusters, on the plain listeners of three nodes: each node is the one
 Redis with 16 databases that they expect, whoever leads what, and while leaders change."""
 import collections
+import json
 import subprocess
 import threading
 import time
@@ -11,7 +12,7 @@ from redis.backoff import NoBackoff
 from redis.exceptions import TryAgainError
 from redis.retry import Retry
 
-from harness import LONG, RawClient, Suite, wait_until
+from harness import LONG, RawClient, Suite, admin, wait_until
 
 suite = Suite("plain")
 
@@ -112,24 +113,22 @@ def leaves_at_once(nodes):
     names = [f"left{place}" for place in range(8)]
     for number in (1, 2, 3):
         with client_of(nodes, number) as client:
-            def all_arrive(number=number, client=client):
+            for _ in range(5):
+                before = terms(nodes)
                 clear(nodes)
                 for name in names:
                     with RawClient("127.0.0.1", nodes.nodes[number - 1]["plain_port"]) as sender:
                         sender.send("SET", name, "v" * 1_000_000)
-                return soon(lambda: client.exists(*names) == len(names))
-            # A leader that changes at this moment may cost one.
-            assert any(all_arrive() for _ in range(3)), client.exists(*names)
+                # Only an election may lose an unacknowledged write, so only an election earns another attempt.
+                wait_until(lambda: client.exists(*names) == len(names) or terms(nodes) != before, 10, "all writes arrive")
+                if client.exists(*names) == len(names):
+                    break
+                nodes.wait_balanced()
+            assert client.exists(*names) == len(names)
 
 
-def soon(condition):
-    """Whether a condition holds within some seconds."""
-    end = time.monotonic() + 10
-    while time.monotonic() < end:
-        if condition():
-            return True
-        time.sleep(0.1)
-    return False
+def terms(nodes):
+    return [shard.get("term") for shard in json.loads(admin(nodes.nodes[0], "/topology")[1])["shards"]]
 
 
 @suite.test

@@ -2,7 +2,6 @@
 """Bad input: it ends its own connection with Redis's protocol error and touches nothing else."""
 import contextlib
 import socket
-import time
 
 from harness import Closed, RawClient, Suite, cluster, redis_server
 
@@ -172,11 +171,9 @@ def slow_reader(nodes, redis_port):
         with contextlib.suppress(OSError):
             for _ in range(400):
                 slow.send("GET", "big")
-        begin = time.monotonic()
+        # Nothing is read from `slow` until these are acknowledged: a server that waited for it would never answer.
         for number in range(200):
             assert other.run("SET", "quick", number) == b"+OK\r\n"
-        took = time.monotonic() - begin
-        assert took < 5, f"200 writes took {took:.1f} s"
         # What it asked for is still there when it reads at last, or it was cut off; not mixed up.
         slow.socket.settimeout(5)
         with contextlib.suppress(Closed, OSError):

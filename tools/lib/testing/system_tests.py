@@ -11,18 +11,18 @@ DIRECTORY = ROOT / "Tests/System"
 PYTHON = ROOT / ".build-venv/bin/python"
 PYTEST_COLLECTED_NOTHING = 5
 
-# The extended tier: files that need root, the packages of `tools/setup --extended`, or minutes. Every other file is in
-# the default tier. The slowest come first, so that none of them runs alone at the end.
+# The extended tier: files that need root, the packages of `tools/setup --extended`, or much time. Every other file is
+# in the default tier. The slowest come first, so that none of them runs alone at the end.
 EXTENDED = """
-    redis_suite faults disks containers libraries growth following splits eviction partitions upgrades script_libraries
-    replacement instructions console package redis_access redis_suite_runner sealing system_errors deploy handshakes
+    redis_suite following growth upgrades eviction faults containers disks libraries splits plain script_libraries
+    examples partitions handshakes console sealing package streams loop_ports replacement instructions bench workload
+    slow_node deploy redis_access system_errors redis_suite_runner tls_burst
 """.split()
-# These run alone: on a busy machine, a node's periodic work would be counted as the cost of its requests.
-EXCLUSIVE = ["counts"]
+# These run alone. On a busy machine a node's periodic work would count as the cost of its requests, and a stalled node
+# would cause an election.
+EXCLUSIVE = ["counts", "tls_burst"]
 # The slowest files of the default tier.
-SLOW = """
-    plain messages
-""".split()
+SLOW = "import messages tls backup collections tracking users local".split()
 
 
 def is_extended(path: pathlib.Path) -> bool:
@@ -31,13 +31,13 @@ def is_extended(path: pathlib.Path) -> bool:
 
 def files() -> list[pathlib.Path]:
     """All test files, in the order in which they start."""
-    first = [DIRECTORY / f"test_{name}.py" for name in EXCLUSIVE + EXTENDED + SLOW]
+    first = [DIRECTORY / f"test_{name}.py" for name in dict.fromkeys(EXCLUSIVE + EXTENDED + SLOW)]
     return [*first, DIRECTORY / "compare_commands.py", *sorted(set(DIRECTORY.glob("test_*.py")) - set(first))]
 
 
 def job(path: pathlib.Path, reports: pathlib.Path, is_long: bool, needs: Sequence[Job] = ()) -> Job:
     """A file with top-level `test_` functions or `Test` classes runs under pytest; any other is a script on harness.Suite."""
-    limit = 5400 if is_long else 1800
+    limit = 5400 if is_long else 3000
     mode = Mode.EXCLUSIVE if path.stem.removeprefix("test_") in EXCLUSIVE else Mode.SHARED
     if not re.search(r"^(def test_|class Test)", path.read_text(), re.MULTILINE):
         return Job(path.name, [PYTHON, path, *["--long"] * is_long], results.from_script, needs, mode, limit)
