@@ -1,52 +1,123 @@
 // The memory of an engine: blocks are cut from the top of the heap, and free ones are kept in lists by size.
 #define _DEFAULT_SOURCE
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 
 #include "engine.h"
 
 // So much of the heap, and of the output, keeps its pages between runs.
 #define KEPT_BYTE_COUNT ((size_t)4 << 20)
+// So much of each is mapped at the start, and more in steps.
+#define FIRST_BYTE_COUNT ((size_t)MARTLET_LUA_OPEN_BYTE_COUNT / 2)
+#define STEP_BYTE_COUNT ((size_t)32 << 20)
+#define MAPPING_FLAGS (MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE)
+#define PLACEMENT_LIMIT 1024
 #define ALLOCATION_UNITS 5
 
 _Static_assert(sizeof(martlet_lua) <= HEAP_OFFSET, "the engine lies before its heap");
+_Static_assert((OUTPUT_OFFSET - FIRST_BYTE_COUNT) % STEP_BYTE_COUNT == 0, "the last step ends with the heap");
 
-martlet_lua *martlet_lua_map_arena(void) {
+// Maps exactly at `start`, and never over another mapping.
+static bool map_at(char *start, size_t count) {
+  char *mapped = mmap(start, count, PROT_READ | PROT_WRITE, MAPPING_FLAGS, -1, 0);
+  if (mapped != start && mapped != MAP_FAILED) munmap(mapped, count);
+  return mapped == start;
+}
+
+// Reserves the addresses of a whole arena, unless address space is limited (ulimit -v): then the data needs it more.
+static char *reserve_arena(void) {
+  struct rlimit limit;
+  if (getrlimit(RLIMIT_AS, &limit) != 0 || limit.rlim_cur != RLIM_INFINITY) return NULL;
   size_t count = ARENA_BYTE_COUNT + ARENA_ALIGNMENT;
-  char *start = mmap(NULL, count, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+  char *start = mmap(NULL, count, PROT_NONE, MAPPING_FLAGS, -1, 0);
   if (start == MAP_FAILED) return NULL;
   char *arena = (char *)engine_of(start + ARENA_ALIGNMENT - 1);
   char *end = arena + ARENA_BYTE_COUNT;
   if (arena > start) munmap(start, (size_t)(arena - start));
   munmap(end, (size_t)(start + count - end));
+  if (mprotect(arena, FIRST_BYTE_COUNT, PROT_READ | PROT_WRITE) == 0 &&
+      mprotect(arena + OUTPUT_OFFSET, FIRST_BYTE_COUNT, PROT_READ | PROT_WRITE) == 0) {
+    return arena;
+  }
+  munmap(arena, ARENA_BYTE_COUNT);
+  return NULL;
+}
+
+// Maps only the beginnings of heap and output, in the lowest quarter of the address space. The kernel places other
+// mappings far above that, so the rest of the arena stays free.
+static char *place_arena(void) {
+  uintptr_t address = (uintptr_t)__builtin_frame_address(0) / 4 & ~(ARENA_ALIGNMENT - 1);
+  for (int attempt = 0; attempt < PLACEMENT_LIMIT && address > 0; attempt++, address -= ARENA_ALIGNMENT) {
+    char *arena = (char *)address;
+    if (!map_at(arena, FIRST_BYTE_COUNT)) continue;
+    if (map_at(arena + OUTPUT_OFFSET, FIRST_BYTE_COUNT)) return arena;
+    munmap(arena, FIRST_BYTE_COUNT);
+  }
+  return NULL;
+}
+
+martlet_lua *martlet_lua_map_arena(void) {
+  char *reserved = reserve_arena();
+  char *arena = reserved ? reserved : place_arena();
+  if (!arena) return NULL;
   // Huge pages make fresh memory much cheaper. But where the pages are kept, an idle engine would hold several MiB.
-  madvise(arena, ARENA_BYTE_COUNT, MADV_HUGEPAGE);
-  madvise(arena, KEPT_BYTE_COUNT, MADV_NOHUGEPAGE);
-  madvise(arena + OUTPUT_OFFSET, KEPT_BYTE_COUNT, MADV_NOHUGEPAGE);
-  if (mprotect(arena, ARENA_BYTE_COUNT, PROT_READ | PROT_WRITE) != 0) {
-    munmap(arena, ARENA_BYTE_COUNT);
-    return NULL;
+  for (size_t offset = 0; offset < ARENA_BYTE_COUNT; offset += OUTPUT_OFFSET) {
+    madvise(arena + offset, FIRST_BYTE_COUNT, MADV_HUGEPAGE);
+    madvise(arena + offset, KEPT_BYTE_COUNT, MADV_NOHUGEPAGE);
   }
   martlet_lua *engine = (martlet_lua *)arena;
+  engine->is_reserved = reserved != NULL;
+  engine->heap_mapped_count = engine->output_mapped_count = FIRST_BYTE_COUNT;
   engine->frozen_end = engine->heap_top = engine->heap_peak = arena + HEAP_OFFSET;
   engine->heap_limit = engine->heap_top + MARTLET_LUA_MEMORY_LIMIT;
   return engine;
 }
 
 void martlet_lua_close(martlet_lua *engine) {
-  if (engine) munmap(engine, ARENA_BYTE_COUNT);
+  if (!engine) return;
+  munmap((char *)engine + OUTPUT_OFFSET, engine->is_reserved ? OUTPUT_OFFSET : engine->output_mapped_count);
+  munmap(engine, engine->is_reserved ? OUTPUT_OFFSET : engine->heap_mapped_count);
+}
+
+// Makes the first `count` bytes of the heap or the output usable. Only scripts with very large arguments need more than
+// is mapped at the start.
+static void map_through(martlet_lua *engine, size_t offset, size_t *mapped_count, size_t count) {
+  for (; *mapped_count < count; *mapped_count += STEP_BYTE_COUNT) {
+    char *start = (char *)engine + offset + *mapped_count;
+    if (engine->is_reserved ? mprotect(start, STEP_BYTE_COUNT, PROT_READ | PROT_WRITE) != 0
+                            : !map_at(start, STEP_BYTE_COUNT)) {
+      // As for any failed allocation: an error reply would make this replica differ from the others.
+      fputs("martlet: out of memory or address space (ulimit -v) for the arguments of a script\n", stderr);
+      abort();
+    }
+    madvise(start, STEP_BYTE_COUNT, MADV_HUGEPAGE);
+  }
+}
+
+__attribute__((cold, noinline)) static void raise_heap_peak(martlet_lua *engine) {
+  engine->heap_peak = engine->heap_top;
+  map_through(engine, 0, &engine->heap_mapped_count, (size_t)(engine->heap_peak - (char *)engine));
+}
+
+void martlet_lua_raise_output_peak(martlet_lua *engine) {
+  engine->output_peak = engine->output_count;
+  map_through(engine, OUTPUT_OFFSET, &engine->output_mapped_count, engine->output_peak);
 }
 
 void martlet_lua_trim_heap(martlet_lua *engine) {
   char *kept_end = (char *)engine + KEPT_BYTE_COUNT;
   if (engine->heap_peak <= kept_end) return;
-  madvise(kept_end, OUTPUT_OFFSET - KEPT_BYTE_COUNT, MADV_DONTNEED);
+  madvise(kept_end, engine->heap_mapped_count - KEPT_BYTE_COUNT, MADV_DONTNEED);
   engine->heap_peak = kept_end;
   engine->resident_program = 0;
 }
 
 void martlet_lua_trim_output(martlet_lua *engine) {
   if (engine->output_peak <= KEPT_BYTE_COUNT || engine->output_count > KEPT_BYTE_COUNT) return;
-  madvise((char *)engine + OUTPUT_OFFSET + KEPT_BYTE_COUNT, OUTPUT_OFFSET - KEPT_BYTE_COUNT, MADV_DONTNEED);
+  madvise((char *)engine + OUTPUT_OFFSET + KEPT_BYTE_COUNT, engine->output_mapped_count - KEPT_BYTE_COUNT,
+          MADV_DONTNEED);
   engine->output_peak = 0;
 }
 
@@ -56,7 +127,7 @@ void *martlet_lua_take(martlet_lua *engine, size_t count) {
   spend(engine, ALLOCATION_UNITS + (int64_t)(count / BYTES_PER_UNIT));
   // The limit is a multiple of 8 too.
   engine->heap_top += (count + 7) & ~(size_t)7;
-  if (engine->heap_top > engine->heap_peak) engine->heap_peak = engine->heap_top;
+  if (engine->heap_top > engine->heap_peak) raise_heap_peak(engine);
   return block;
 }
 

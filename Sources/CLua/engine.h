@@ -1,7 +1,7 @@
 // The engine's state, and what its files offer each other.
 //
-// An engine is one mapping, the arena, at a multiple of 4 GiB. So the lower 32 bits of an object's address are the same
-// on every replica, and the upper ones lead to its engine.
+// An engine is one range of addresses, the arena, at a multiple of 4 GiB. So the lower 32 bits of an object's address
+// are the same on every replica, and the upper ones lead to its engine.
 //
 //   | engine | base: libraries | program's code | library's data | what the run makes ...  | output ... |
 //            |<------------- frozen ----------->|
@@ -85,6 +85,10 @@ struct martlet_lua {
   // How far pages may have been touched.
   char *heap_peak;
   size_t output_peak;
+  // How much of each is usable, and whether the rest of the arena is reserved.
+  size_t heap_mapped_count;
+  size_t output_mapped_count;
+  bool is_reserved;
 
   jmp_buf stop_point;
   martlet_lua_ending ending;
@@ -139,6 +143,8 @@ martlet_lua *martlet_lua_map_arena(void);
 void *martlet_lua_take(martlet_lua *engine, size_t count);
 // A `lua_Alloc`. It ends the run instead of failing.
 void *martlet_lua_reallocate(void *engine, void *block, size_t old_count, size_t count);
+// Makes the output usable up to `output_count`.
+__attribute__((cold)) void martlet_lua_raise_output_peak(martlet_lua *engine);
 // Give pages back to the system if many were used.
 void martlet_lua_trim_heap(martlet_lua *engine);
 void martlet_lua_trim_output(martlet_lua *engine);

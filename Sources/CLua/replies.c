@@ -13,7 +13,7 @@ static char *extend(martlet_lua *engine, size_t count) {
   spend(engine, (int64_t)(count / BYTES_PER_UNIT));
   char *start = (char *)engine + OUTPUT_OFFSET + engine->output_count;
   engine->output_count += count;
-  if (engine->output_count > engine->output_peak) engine->output_peak = engine->output_count;
+  if (engine->output_count > engine->output_peak) martlet_lua_raise_output_peak(engine);
   return start;
 }
 

@@ -8,7 +8,7 @@ package import RESP
 ///
 /// Safe because no address that it gives to C, or gets from there, is used after the call.
 @safe package final class LuaEngine {
-    /// Why a text can't be compiled: an error reply.
+    /// Why a text can't be compiled, as an error reply; or why the engine can't be prepared.
     package struct Refusal: Error {
         package let text: String
     }
@@ -56,7 +56,7 @@ package import RESP
     /// Of `redis.log`, until they are taken.
     private static let messageLimits = (count: 16, byteCount: 1024)
 
-    /// Made with the first script.
+    /// Made by ``prepare()``, or else with the first script.
     private var state: OpaquePointer?
     private var programs = SortedMap<ScriptID, LuaProgram>()
     private var keptByteCount = 0
@@ -75,6 +75,18 @@ package import RESP
     }
 
     deinit { if let state = unsafe state { unsafe martlet_lua_close(state) } }
+
+    /// Acquires the memory in which scripts run, so that applying one can't fail for lack of it.
+    ///
+    /// - Throws: What the system has refused.
+    package func prepare() throws(Refusal) {
+        if unsafe state == nil { unsafe state = martlet_lua_open() }
+        guard unsafe state == nil else { return }
+        throw Refusal(
+            text:
+                "map \(MARTLET_LUA_OPEN_BYTE_COUNT >> 20) MiB of address space for the scripts of each loop "
+                + "(raise ulimit -v or LimitAS)")
+    }
 
     private func open() -> OpaquePointer {
         if let state = unsafe state { return unsafe state }

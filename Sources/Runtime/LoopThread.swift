@@ -169,6 +169,7 @@ struct LoopThread: Sendable {
         settings.drawSecret = { SystemRandom.bytes($0) }
         settings.serverVersion = configuration.serverVersion
         settings.host = context.host
+        settings.preparesScripts = true
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }
         let recovery: Journal.Recovery
         do throws(JournalError) {
@@ -195,6 +196,8 @@ struct LoopThread: Sendable {
             switch error {
             case .unreadableSnapshot(let group, let what):
                 throw .corrupt(path: path, "the snapshot of group \(group) can't be read: \(what)")
+            case .outOfMemory(let operation):
+                throw .system(SystemError(code: ENOMEM, operation: operation))
             case .newerSnapshot(let group, let file):
                 throw .newerFormat(path: path, "\(file), the snapshot of group \(group)")
             }

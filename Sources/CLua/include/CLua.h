@@ -18,6 +18,9 @@ typedef struct {
   size_t count;
 } martlet_lua_bytes;
 
+// How much address space an engine needs when it is opened.
+#define MARTLET_LUA_OPEN_BYTE_COUNT (192 << 20)
+
 // NULL when the system has no memory for it.
 martlet_lua *martlet_lua_open(void);
 void martlet_lua_close(martlet_lua *engine);

@@ -1,6 +1,7 @@
 package import Journal
 package import Primitives
 import Consensus
+import Lua
 
 /// What a loop does: it talks to clients, hosts the replicas pinned to it, and keeps their journal.
 ///
@@ -44,6 +45,11 @@ package struct LoopCore: ~Copyable {
         startedAt = now
         administration = LoopAdministration(users: UserTable(settings))
         var services = LoopServices(settings, seed: seed)
+        do throws(LuaEngine.Refusal) {
+            if settings.preparesScripts { try services.executor.lua.prepare() }
+        } catch {
+            throw .outOfMemory(operation: error.text)
+        }
         replicas = try Replicas(
             recovery, disk: disk, crashes: crashes, bootID: bootID, now: now, using: &services)
         self.services = services
@@ -206,4 +212,5 @@ package enum LoopStartFailure: Error, Equatable, Sendable {
     case unreadableSnapshot(GroupID, String)
     /// A later version of Martlet wrote the file.
     case newerSnapshot(GroupID, String)
+    case outOfMemory(operation: String)
 }

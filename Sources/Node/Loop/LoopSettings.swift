@@ -28,6 +28,8 @@ package struct LoopSettings: Sendable {
     package var forwardedByteCount = 4 << 20
     /// Requests wait once a shard has this much proposed and not yet applied.
     package var proposalByteCount = 32 << 20
+    /// Whether the memory for scripts is acquired at the start. Simulated loops wait for their first script.
+    package var preparesScripts = false
     /// Snapshot chunk size: how much is written at a time, and how much is sent.
     package var snapshotChunkByteCount = 256 << 10
     /// About how much one turn adds to a snapshot; each key counts a little more than its bytes.
