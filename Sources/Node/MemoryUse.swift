@@ -27,6 +27,9 @@ package struct MemoryUse: Equatable, Sendable {
     /// Whether somebody has to make room soon. A full cache that evicts makes it itself.
     package var isScarce: Bool { percent >= 90 && obtainableByteCount <= limitByteCount / 10 }
 
+    /// Whether at most a twentieth is free, whatever could be evicted.
+    var isAtLimit: Bool { percent >= 95 }
+
     /// Whether there is no room, and none can be made.
     package var isFull: Bool { percent >= 100 && obtainableByteCount == 0 }
 

@@ -20,6 +20,7 @@ package struct Balance {
         var zone: Int
         var weight: Double
         var roomByteCount: Int
+        var reserveByteCount: Int
         var departure: NodeDeparture?
         var cost = 0.0
         var shards: [Int] = []
@@ -84,6 +85,7 @@ package struct Balance {
                     id: record.id, presence: facts.nodes[record.id]?.presence ?? .away, zone: zone,
                     weight: Double(record.labels.weight),
                     roomByteCount: facts.nodes[record.id]?.roomByteCount ?? 0,
+                    reserveByteCount: facts.nodes[record.id]?.reserveByteCount ?? 0,
                     departure: directory.departures[record.id]))
         }
         let total = facts.shards.values.reduce(0.0) { $0 + Double($1.byteCount) }
@@ -111,7 +113,7 @@ package struct Balance {
     }
 
     private mutating func takeRoom(_ byteCount: Int, of node: Int) {
-        nodes[node].roomByteCount = max(0, nodes[node].roomByteCount) - byteCount
+        nodes[node].roomByteCount -= byteCount
     }
 
     // MARK: Copies that must move
@@ -147,11 +149,17 @@ package struct Balance {
                     facts.nodes[member.node]?.isStuck == true
                         || directory.departures[member.node] != nil
                         || facts.nodes[member.node]?.isShortOfMemory == true
-                            && shard.facts?.lagging == []
+                            && shard.facts?.lagging == [] && isOptional(moveOf: shard.record)
                 else { continue }
                 plan.cancelled.append((shard.record.id, member))
             }
         }
+    }
+
+    /// Whether the replica that a move replaces could stay. Any other move would only be planned again.
+    private func isOptional(moveOf record: ShardRecord) -> Bool {
+        places(of: record.replicas.filter { !record.target.contains($0) })
+            .contains { !mustBeEmptied($0) }
     }
 
     private func mustBeEmptied(_ node: Int) -> Bool {
@@ -176,7 +184,7 @@ package struct Balance {
         }
         for (_, shard, node) in misplaced.sorted(by: <) where plan.moves.count < Self.moveLimit {
             let id = shards[shard].record.id
-            if shards[shard].facts != nil, let best = best(for: shard, without: node) {
+            if shards[shard].facts != nil, let best = bestForRepair(of: shard, without: node) {
                 move(
                     shard, from: node, to: best,
                     nodes[node].departure == nil ? .absence : .departure)
@@ -222,12 +230,22 @@ package struct Balance {
             let count = shards[shard].holders.count
             if count < min(factor, 3) { areEnough = false }
             guard shards[shard].facts != nil else { continue }
-            var wanted = min(factor, count + nodes.indices.count { mayTake(shard, $0) })
+            var wanted = min(
+                factor, count + nodes.indices.count { mayTake(shard, $0, usesReserve: true) })
             if wanted < factor, wanted % 2 == 0 { wanted -= 1 }
             while shards[shard].holders.count < wanted, plan.moves.count < Self.moveLimit,
-                let best = best(for: shard, without: nil)
+                let best = bestForRepair(of: shard, without: nil)
             {
                 move(shard, from: nil, to: best, .lack)
+            }
+            guard shards[shard].holders.count < factor else { continue }
+            for node in nodes.indices
+            where nodes[node].canTake && !shards[shard].barred.contains(node) {
+                guard !mayTake(shard, node, usesReserve: true),
+                    plan.obstacles[nodes[node].id] == nil
+                else { continue }
+                plan.obstacles[nodes[node].id] = .noRoom(
+                    shards[shard].record.id, byteCount: shards[shard].byteCount)
             }
         }
         return areEnough
@@ -319,9 +337,10 @@ package struct Balance {
         return record.replicas.contains(member) && !facts.resting.contains(member.replica)
     }
 
-    private func mayTake(_ shard: Int, _ node: Int) -> Bool {
+    private func mayTake(_ shard: Int, _ node: Int, usesReserve: Bool = false) -> Bool {
         nodes[node].canTake && !shards[shard].barred.contains(node)
-            && shards[shard].byteCount <= nodes[node].roomByteCount
+            && shards[shard].byteCount - (usesReserve ? nodes[node].reserveByteCount : 0)
+                <= nodes[node].roomByteCount
     }
 
     /// How many copies of the shard lie in the zone of `node`, besides the one that leaves.
@@ -331,7 +350,7 @@ package struct Balance {
 
     /// The emptiest node that can take a copy, in a zone with as few of the shard's others as can be; a spare only if no other
     /// can.
-    private func best(for shard: Int, without leaving: Int?) -> Int? {
+    private func best(for shard: Int, without leaving: Int?, usesReserve: Bool = false) -> Int? {
         func rank(_ node: Int) -> (Int, Int, Int, Double) {
             (
                 nodes[node].weight == 0 ? 1 : 0,
@@ -340,7 +359,13 @@ package struct Balance {
                 nodes[node].fullness(with: shards[shard].cost / 2)
             )
         }
-        return nodes.indices.filter { mayTake(shard, $0) }.min { rank($0) < rank($1) }
+        return nodes.indices.filter { mayTake(shard, $0, usesReserve: usesReserve) }
+            .min { rank($0) < rank($1) }
+    }
+
+    /// The same for a replica that is missing or must move: as a last resort it uses a node's reserve.
+    private func bestForRepair(of shard: Int, without leaving: Int?) -> Int? {
+        best(for: shard, without: leaving) ?? best(for: shard, without: leaving, usesReserve: true)
     }
 
     private mutating func move(_ shard: Int, from: Int?, to: Int, _ reason: ReplicaMove.Reason) {

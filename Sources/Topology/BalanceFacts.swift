@@ -22,18 +22,22 @@ package struct BalanceFacts: Sendable {
         package var presence: Presence
         /// How many bytes of copies it can take.
         package var roomByteCount: Int
+        /// How many more it can take of replicas that are missing or must move, if they fit nowhere else.
+        package var reserveByteCount: Int
         /// Whether a copy that is on its way there should be given up.
         package var isStuck: Bool
         /// The same, if the shard can do without it.
         package var isShortOfMemory: Bool
 
         package init(
-            _ presence: Presence, roomByteCount: Int = .max, isStuck: Bool = false,
+            _ presence: Presence, roomByteCount: Int = .max, reserveByteCount: Int = 0,
+            isStuck: Bool = false,
             isShortOfMemory: Bool = false
         ) {
             self.isShortOfMemory = isShortOfMemory
             self.presence = presence
             self.roomByteCount = roomByteCount
+            self.reserveByteCount = reserveByteCount
             self.isStuck = isStuck
         }
     }

@@ -272,7 +272,7 @@ def no_room():
         nodes.wait_ready()
         fill(nodes, 8)
         client = redis.Redis(port=nodes.nodes[0]["plain_port"])
-        client.config_set("maxmemory", "10mb")
+        client.config_set("maxmemory", "6mb")
         nodes.local("add")
         # Only one of two can go, and only one command says so.
         both = {name: subprocess.Popen(command(nodes, "remove", name, "--detach"), stderr=subprocess.DEVNULL) for name in ("node-2", "node-3")}

@@ -160,6 +160,31 @@ import Topology
         #expect(cluster.plan.obstacles[Self.node(1)] == .noRoom(GroupID(1), byteCount: 100))
     }
 
+    @Test("uses a node's reserve for a replica that must move, and not for balance")
+    func reserve() throws {
+        var cluster = GrowingCluster(3)
+        for shard in 1...16 { cluster.byteCounts[UInt32(shard)] = 100 }
+        let new = cluster.add(roomByteCount: 50)
+        cluster.facts.nodes[new]?.reserveByteCount = 200
+        #expect(cluster.plan.moves.isEmpty)
+        cluster.apply(.leaveNode(Self.node(1), successor: nil))
+        #expect(cluster.plan.moves.map(\.to) == [new, new])
+        let move = try #require(cluster.plan.starting.first)
+        cluster.apply(move.command)
+        cluster.facts.nodes[new]?.isShortOfMemory = true
+        #expect(cluster.plan.cancelled.isEmpty)
+    }
+
+    @Test("says why a shard lacks replicas, and adds them from the reserve")
+    func lackWithoutRoom() {
+        var cluster = GrowingCluster(1, shardCount: 1)
+        cluster.byteCounts[1] = 100
+        let added = [cluster.add(roomByteCount: 80), cluster.add(roomByteCount: 80)]
+        #expect(cluster.plan.obstacles[added[0]] == .noRoom(GroupID(1), byteCount: 100))
+        for node in added { cluster.facts.nodes[node]?.reserveByteCount = 20 }
+        #expect(cluster.plan.moves.count == 2 && cluster.plan.obstacles.isEmpty)
+    }
+
     @Test("sees no obstacle in a node that is still giving its own copy away")
     func passingObstacle() throws {
         var cluster = GrowingCluster(3, shardCount: 1)

@@ -86,12 +86,17 @@ extension HomeCore {
         }
         if settings.fault == .plannerForgetsMoves { facts.fault = .forgetsMoves }
         if settings.fault == .zoneIgnored { facts.fault = .ignoresZones }
+        let isAnyFull = directory.nodes.keys.contains {
+            memory(of: $0, now: now)?.isAtLimit == true
+        }
         for node in directory.nodes.keys {
             let trouble = growth.nodes[node]?.troubleMilliseconds ?? 0
-            let (presence, room) = (presence(of: node, growthSettings), room(of: node, now: now))
+            let presence = presence(of: node, growthSettings)
+            let room = room(of: node, isAnyFull: isAnyFull, now: now)
             facts.nodes[node] = BalanceFacts.Node(
                 [.fit, .slow].contains(presence) && room == nil ? .new : presence,
-                roomByteCount: room ?? .max,
+                roomByteCount: room?.balancing ?? .max,
+                reserveByteCount: room.map { $0.repair - $0.balancing } ?? 0,
                 isStuck: trouble
                     >= max(growthSettings.joinMilliseconds, settings.reportMilliseconds),
                 isShortOfMemory: memory(of: node, now: now)?.isScarce == true)
@@ -129,21 +134,25 @@ extension HomeCore {
         return slowNodes.contains(node) ? .slow : .fit
     }
 
-    /// How many bytes of copies a node can take, and still have a fifth of its memory and of its disk; `nil` until it has told.
-    private func room(of node: NodeID, now: Instant) -> Int? {
+    /// How many bytes of replicas a node can take; `nil` until it has reported its memory.
+    ///
+    /// Balancing leaves a fifth of the memory free, and repair a twentieth, so that it doesn't stop writes. Once a node is at its
+    /// limit (`isAnyFull`), another of equal size must be able to take all of its data, which may be slightly above the limit.
+    private func room(of node: NodeID, isAnyFull: Bool, now: Instant) -> (
+        balancing: Int, repair: Int
+    )? {
         guard let use = memory(of: node, now: now) else { return nil }
-        var room = Int.max
-        if use.limitByteCount > 0 {
-            // A cache evicts to make room, but only once the copy is there.
-            let fifth = use.limitByteCount / 5
-            room = min(
-                use.obtainableByteCount - fifth, use.limitByteCount + fifth - use.usedByteCount)
-        }
+        var most = Int.max
         if let disk = activity(of: node, now: now), disk.diskByteCount > 0 {
             // Data is there twice and a quarter (docs/operating.md).
-            room = min(room, (disk.freeByteCount - min(disk.diskByteCount / 5, 4 << 30)) / 9 * 4)
+            most = (disk.freeByteCount - min(disk.diskByteCount / 5, 4 << 30)) / 9 * 4
         }
-        return room
+        let (limit, obtainable) = (use.limitByteCount, use.obtainableByteCount)
+        guard limit > 0 else { return (most, most) }
+        // A cache evicts to make room, but only once the replica is there.
+        most = min(most, limit + limit / 5 - use.usedByteCount)
+        let repair = isAnyFull && obtainable > 0 ? obtainable + limit / 16 : obtainable - limit / 20
+        return (min(most, obtainable - limit / 5), min(most, repair))
     }
 
     // MARK: The leader of group 0

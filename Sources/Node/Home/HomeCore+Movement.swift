@@ -115,8 +115,8 @@ extension HomeCore {
                     : "; these don't answer, or their disks don't work: "
                         + unable.map { label($0) }.joined(separator: ", "))
         case .noRoom(let shard, let byteCount):
-            "there is no room for the \((byteCount + (1 << 20) - 1) >> 20) MB of shard \(shard), since a node keeps a "
-                + "fifth of its memory and disk free"
+            "there is no room for the \((byteCount + (1 << 20) - 1) >> 20) MB of shard \(shard), since too little "
+                + "memory (maxmemory) or disk space would stay free"
         case .away(let node): "node \(label(node)) doesn't answer"
         }
     }

@@ -42,7 +42,7 @@ extension StatusReport {
     var moveProblems: [Problem] {
         let stuck = nodes.compactMap { node in
             node.obstacle.map {
-                hasReplica(node.id)
+                hasReplica(node.id) && node.lostIn != nil
                     ? Problem(
                         severity: .note,
                         what: "The copies of \(node.shownName) can't be made elsewhere: \($0)")
