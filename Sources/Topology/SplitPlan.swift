@@ -56,7 +56,7 @@ package struct SplitPlan: Equatable, Sendable {
             $0.labels.weight > 0 && directory.departures[$0.id] == nil && answers($0.id, facts)
         }
         return nodeCount > directory.replicationFactor
-            ? min(ShardSplit.shardLimit, nodeCount * facts.shardsPerNode) : 0
+            ? min(ShardSplit.shardLimit, nodeCount * Int(UInt16(clamping: facts.shardsPerNode))) : 0
     }
 
     /// The large and the hot ones first. For the count only the widest split: slots are what keys and requests spread over.

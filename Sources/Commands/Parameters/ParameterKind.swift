@@ -47,6 +47,16 @@ package enum ParameterKind: Sendable {
         }
     }
 
+    /// The number that a stored value stands for, clamped to the kind's range: the directory accepts any text.
+    package func clampedNumber(of text: String) -> Int? {
+        guard let number = UInt64(text).map({ Int(clamping: $0) }) ?? Int(text) else { return nil }
+        if case .integer(let range) = self {
+            return min(max(number, Int(range.lowerBound)), Int(range.upperBound))
+        }
+        guard case .memory(let range) = self else { return nil }
+        return min(max(number, Int(range.lowerBound)), Int(clamping: range.upperBound))
+    }
+
     // MARK: Kinds of values
 
     private func yesNo(_ text: String) throws(ParameterError) -> String {

@@ -11,10 +11,8 @@ extension GroupStatus {
     }
 
     mutating func readLoad(_ reader: inout ByteReader) throws(DecodingFailure) {
-        // So that sums can't overflow.
-        let most: UInt64 = 1 << 48
-        byteCount = Int(min(most, try reader.read(UInt64.self, "bytes of a shard")))
-        requestCount = Int(min(most, try reader.read(UInt64.self, "requests of a shard")))
+        byteCount = try reader.readQuantity("bytes of a shard")
+        requestCount = try reader.readQuantity("requests of a shard")
         copiedPercent = Int(min(100, try reader.read(UInt8.self, "part that is copied")))
     }
 
@@ -67,7 +65,7 @@ extension GroupStatus {
         commitIndex = try reader.readIndex("commit index")
         appliedIndex = try reader.readIndex("applied index")
         lastIndex = try reader.readIndex("last index")
-        keyCount = Int(clamping: try reader.read(UInt64.self, "key count"))
+        keyCount = try reader.readQuantity("key count")
         configuration = try Configuration(reading: &reader)
         isSettled = try reader.read(UInt8.self, "settled") != 0
         hindrance = try Hindrance(reading: &reader)

@@ -25,8 +25,7 @@ extension HomeCore {
             plainDatabaseZero: directory.isCreated
                 ? directory.plainDatabaseZero : settings.plainDatabaseZero,
             isBalancing: growthSettings.isBalancing,
-            maxMemory: directory.parameters["maxmemory"].flatMap { UInt64($0) }
-                .map { Int(clamping: $0) },
+            maxMemory: directory.number(ofParameter: "maxmemory"),
             warnings: [foundingWarning, databaseZeroWarning, directoryWarning].compactMap { $0 }
                 + seedWarnings + refusalTexts(now: now.boot) + slowNodes.warnings
                 + memoryWarnings(now: now.boot) + splitWarnings(now: now.boot)

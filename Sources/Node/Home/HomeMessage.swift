@@ -206,8 +206,7 @@ package enum HomeMessage: Equatable, Sendable {
             }
             var memory = Self.takeMemory(from: &delays)
             if memory != nil, !reader.isAtEnd {
-                let byteCount = try reader.read(UInt64.self, "obtainable memory")
-                memory?.obtainableByteCount = Int(clamping: byteCount)
+                memory?.obtainableByteCount = try reader.readQuantity("obtainable memory")
             }
             self = .condition(delays, isSlow: isSlow, memory: memory)
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))

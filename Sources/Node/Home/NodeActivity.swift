@@ -114,13 +114,13 @@ extension NodeActivity {
         failureRate = Int(try reader.read(UInt32.self, "failures"))
         typicalMicroseconds = Int(try reader.read(UInt32.self, "typical time"))
         longMicroseconds = Int(try reader.read(UInt32.self, "long time"))
-        freeByteCount = Int(clamping: try reader.read(UInt64.self, "free bytes"))
-        diskByteCount = Int(clamping: try reader.read(UInt64.self, "size of the disk"))
+        freeByteCount = try reader.readQuantity("free bytes")
+        diskByteCount = try reader.readQuantity("size of the disk")
         for _ in 0..<(try reader.read(UInt32.self, "slow commands")) {
             slowCommands.append(
                 SlowCommand(
-                    seconds: Int64(clamping: try reader.read(UInt64.self, "time")),
-                    microseconds: Int64(clamping: try reader.read(UInt64.self, "duration")),
+                    seconds: Int64(try reader.readQuantity("time")),
+                    microseconds: Int64(try reader.readQuantity("duration")),
                     name: try reader.readText("command"), key: try reader.readSized("key"),
                     client: try reader.readText("client")))
         }

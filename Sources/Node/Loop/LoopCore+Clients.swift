@@ -151,7 +151,7 @@ extension LoopCore {
 
     /// What the operator has set (Redis: `maxclients`).
     private var wantedClientCount: Int {
-        services.cluster.directory.parameters["maxclients"].flatMap { Int($0) }
+        services.cluster.directory.number(ofParameter: "maxclients")
             ?? services.settings.limits.clientCount
     }
 

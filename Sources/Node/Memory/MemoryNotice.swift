@@ -50,8 +50,7 @@ struct MemoryNotice: Equatable, Sendable {
         var reader = ByteReader(bytes)
         group = GroupID(try reader.read(UInt32.self, "group"))
         let kind = try reader.read(UInt8.self, "kind of notice")
-        // So that sums of them can't overflow.
-        let number = Int(min(try reader.read(UInt64.self, "number of a notice"), 1 << 48))
+        let number = try reader.readQuantity("number of a notice")
         switch kind {
         case 1:
             content = .ask(

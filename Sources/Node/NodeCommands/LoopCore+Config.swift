@@ -282,11 +282,13 @@ extension LoopCore {
     mutating func adoptParameters(now: Moment) {
         adoptNodeNumber()
         func number(_ name: String) -> Int {
-            UInt64(value(ofParameter: name)).map { Int(clamping: $0) }
+            services.cluster.directory.number(ofParameter: name)
                 ?? Int(value(ofParameter: name)) ?? 0
         }
-        services.connections.requestLimits.bulkByteCount = number("proto-max-bulk-len")
-        services.connections.queryBufferByteCount = number("client-query-buffer-limit")
+        services.connections.requestLimits.bulkByteCount = min(
+            number("proto-max-bulk-len"), requestByteLimit)
+        services.connections.queryBufferByteCount = min(
+            number("client-query-buffer-limit"), requestByteLimit)
         services.connections.closesOnFailover = value(ofParameter: "failover-errors") == "close"
         var limits = CompactLimits(
             fieldCount: number("hash-max-listpack-entries"),
@@ -331,6 +333,8 @@ extension LoopCore {
     }
 }
 
+/// Offsets into a request have 32 bits.
+private let requestByteLimit = 1 << 31
 /// Entries that the slow log of a node keeps at most.
 private let slowLogLimit = 100_000
 private let accessLogLimit = 10_000

@@ -1,0 +1,11 @@
+import Primitives
+
+/// The bound on sizes and counts from parameters and peers. No machine reaches it, and sums of such numbers can't overflow.
+let largestQuantity = 1 << 48
+
+extension ByteReader {
+    /// Reads a `UInt64` size or count that a peer reports, clamped to ``largestQuantity``.
+    mutating func readQuantity(_ what: String) throws(DecodingFailure) -> Int {
+        min(Int(clamping: try read(UInt64.self, what)), largestQuantity)
+    }
+}
