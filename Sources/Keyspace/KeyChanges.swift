@@ -34,7 +34,7 @@ package struct KeyChanges: Sendable {
     package var areHeard = false
     /// Whether all keys went at once, which are not listed.
     package private(set) var haveRemovedAll = false
-    /// Why ``Keyspace/expireStep(now:limit:)`` or an eviction has made its changes.
+    /// Why ``Keyspace/expireStep(now:limit:isMemoryFull:)`` or an eviction has made its changes.
     package internal(set) var dues: [(due: Due, key: [UInt8])] = []
     private var changes: [Change] = []
     private var keys: [UInt8] = []

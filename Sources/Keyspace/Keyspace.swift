@@ -177,10 +177,10 @@ package struct Keyspace: ~Copyable {
     /// No deadline of a key or field is earlier; `nil` when there is none.
     package var earliestDeadlineBound: Int64? { expiries.earliestDeadline }
 
-    /// How often ``expireStep(now:limit:)`` has come to a key whose deadline had moved later. No part of the state: it
+    /// How often ``expireStep(now:limit:isMemoryFull:)`` has come to a key whose deadline had moved later. No part of the state: it
     /// depends on what was restored from a snapshot.
     package var postponedCount: Int { expiries.postponedCount }
-    /// How many keys, fields and holders of locks ``expireStep(now:limit:)`` has removed. No part of the state either.
+    /// How many keys, fields and holders of locks ``expireStep(now:limit:isMemoryFull:)`` has removed. No part of the state either.
     package private(set) var expiredCount = 0
 
     /// Does what is due at `now`, the earliest first: removes keys, fields and holders of locks whose deadline isn't later, and lets
@@ -191,16 +191,17 @@ package struct Keyspace: ~Copyable {
     /// - Parameters:
     ///   - now: The time.
     ///   - limit: About how much may be done.
+    ///   - isMemoryFull: Whether recurring stream entries are postponed.
     /// - Returns: How much was done: 1 for each key, field or small entry.
     @discardableResult
-    package mutating func expireStep(now: Int64, limit: Int) -> Int {
+    package mutating func expireStep(now: Int64, limit: Int, isMemoryFull: Bool = false) -> Int {
         var done = 0
         while done < limit, let entry = expiries.firstExpired(now: now) {
             // The key ends, unless the time of an element comes first.
             var isLast = true
             if entry.deadline > entry.due {
                 let addedCount = entry.type == .stream ? entry.stream.addedCount : 0
-                switch takeEarliestElement(of: entry, now: now) {
+                switch takeEarliestElement(of: entry, now: now, isMemoryFull: isMemoryFull) {
                 case .removed(let isLastElement):
                     isLast = isLastElement
                     if entry.type == .hash { note(.fieldEnded, dueOf: entry) }

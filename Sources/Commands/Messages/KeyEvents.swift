@@ -82,7 +82,7 @@ package struct KeyEvents {
         return events
     }
 
-    /// The events of ``Keyspace/expireStep(now:limit:)``.
+    /// The events of ``Keyspace/expireStep(now:limit:isMemoryFull:)``.
     package static func events(ofExpiry changes: borrowing KeyChanges) -> [Event] {
         var events: [Event] = []
         for (due, key) in changes.dues where !PartitionKey.isOne(key.span) {

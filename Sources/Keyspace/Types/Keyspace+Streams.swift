@@ -40,14 +40,15 @@ extension Keyspace {
     }
 
     /// Does a part of what is due in the stream of `entry` at `now`.
-    mutating func advanceStream(of entry: Entry, now: Int64) -> DueElement {
+    mutating func advanceStream(of entry: Entry, now: Int64, isMemoryFull: Bool) -> DueElement {
         if entry.stream.findDue() { return .notDue }
         let place = StreamPlace(entry: entry, generation: generation)
         var failed: [StreamID] = []
         var group = 0
         // Every group was asked whether it has something to do.
         var cost = entry.stream.groupCount / 8
-        cost += self[place].advance(now: now, failed: &failed, group: &group)
+        cost += self[place].advance(
+            now: now, isMemoryFull: isMemoryFull, failed: &failed, group: &group)
         guard !failed.isEmpty else { return .entered(cost: cost) }
         var letters: [FailedEntry] = []
         var byteCount = 0

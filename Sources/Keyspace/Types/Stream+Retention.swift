@@ -126,11 +126,14 @@ extension Stream {
     ///
     /// - Parameters:
     ///   - now: The time, not before ``due``.
+    ///   - isMemoryFull: Whether recurring entries are postponed.
     ///   - failed: Gets the entries that a work queue gives up.
     ///   - group: Gets the number of that queue.
     /// - Returns: What that has cost, where 1 is a small entry.
-    mutating func advance(now: Int64, failed: inout [StreamID], group: inout Int) -> Int {
-        if scheduledTime <= now { return takeDue(now: now) }
+    mutating func advance(
+        now: Int64, isMemoryFull: Bool, failed: inout [StreamID], group: inout Int
+    ) -> Int {
+        if scheduledTime <= now { return takeDue(now: now, isMemoryFull: isMemoryFull) }
         if let start = parts.value.sweepStart { return sweep(from: start, now: now) }
         if endOfFirst <= now {
             let last = UInt64(max(now - parts.value.retention.longestAge, 0))

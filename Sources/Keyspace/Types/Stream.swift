@@ -293,10 +293,10 @@ package struct Stream: ~Copyable {
     /// Has the entries enter the stream that are due first, at ``scheduledTime``.
     ///
     /// - Returns: What that has cost, where 1 is a small entry.
-    mutating func takeDue(now: Int64) -> Int {
+    mutating func takeDue(now: Int64, isMemoryFull: Bool) -> Int {
         var schedule = Box<StreamSchedule>()
         swap(&schedule, &parts.value.schedule)
-        let cost = schedule.value.takeDue(now: now) { id, payload in
+        let cost = schedule.value.takeDue(now: now, isMemoryFull: isMemoryFull) { id, payload in
             precondition(id > lastID, "a scheduled entry \(id) after \(lastID)")
             entries.set(BlockTreeKey(id), to: payload)
             lastID = id

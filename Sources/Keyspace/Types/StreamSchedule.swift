@@ -21,6 +21,8 @@ struct StreamSchedule: ~Copyable {
     private static let loadOfEntry = 1 << 10
     /// Of what comes again and again, all that is later than this is missed, but for the first.
     private static let latestRecurrence: Int64 = 1000
+    /// How long full memory postpones a recurring entry at most before it is tried again.
+    private static let retryMilliseconds: Int64 = 2000
     /// What would come again later than this doesn't: no argument can say as much.
     private static let latestTime: Int64 = 1 << 55
     /// How many blocks are freed at once of what has entered the stream.
@@ -133,21 +135,32 @@ struct StreamSchedule: ~Copyable {
         if next < Self.latestTime { _ = add(entry.payload, at: next, recurrence) }
     }
 
+    /// Retries a recurring entry soon, so that a daily job isn't lost to a moment of full memory.
+    private mutating func postpone(_ bytes: [UInt8], now: Int64) {
+        let entry = ScheduledEntry(trusted: bytes.span)
+        guard let recurrence = entry.recurrence else { return }
+        let time = min(recurrence.time(after: now), now + Self.retryMilliseconds)
+        _ = add(entry.payload, at: time, recurrence)
+    }
+
     // MARK: Enter the stream
 
     /// Takes out all entries of the first millisecond in which some are due.
     ///
     /// - Parameters:
     ///   - now: The time, not before ``due``.
+    ///   - isMemoryFull: Whether recurring entries are postponed.
     ///   - enter: Adds an entry to the stream.
     /// - Returns: What that has cost, where 1 is a small entry.
-    mutating func takeDue(now: Int64, _ enter: (StreamID, Span<UInt8>) -> Void) -> Int {
+    mutating func takeDue(now: Int64, isMemoryFull: Bool, _ enter: (StreamID, Span<UInt8>) -> Void)
+        -> Int
+    {
         let time = UInt64(due)
         var (count, byteCount) = (0, 0)
         var again: [(id: StreamID, bytes: [UInt8])] = []
         entries.forEach(in: BlockTreeKey(time, 0)...BlockTreeKey(time, .max)) { key, bytes in
             let entry = ScheduledEntry(trusted: bytes)
-            enter(StreamID(key), entry.payload)
+            if !isMemoryFull || !entry.isRecurring { enter(StreamID(key), entry.payload) }
             if entry.isRecurring { again.append((StreamID(key), [UInt8](copying: bytes))) }
             count += 1
             byteCount += bytes.count
@@ -160,7 +173,13 @@ struct StreamSchedule: ~Copyable {
         }
         entries.removeFirst(count)
         _ = entries.freeCutOff(limit: Self.blocksFreedAtOnce)
-        for (id, bytes) in again { addNext(after: id, bytes, now: now) }
+        for (id, bytes) in again {
+            if isMemoryFull {
+                postpone(bytes, now: now)
+            } else {
+                addNext(after: id, bytes, now: now)
+            }
+        }
         findDue()
         return count + byteCount / Self.loadOfEntry
     }

@@ -250,13 +250,14 @@ enum DueElement {
 
 extension Keyspace {
     /// Does what is due with the element of `entry` whose time comes first.
-    mutating func takeEarliestElement(of entry: Entry, now: Int64) -> DueElement {
+    mutating func takeEarliestElement(of entry: Entry, now: Int64, isMemoryFull: Bool) -> DueElement
+    {
         switch entry.type {
         case .string, .rate, .once, .sharding, .list, .set, .sortedSet:
             preconditionFailure("a \(entry.type) has no elements that end")
         case .hash: .removed(isLast: removeEarliestField(of: entry))
         case .lock: .removed(isLast: removeEarliestHolder(of: entry))
-        case .stream: advanceStream(of: entry, now: now)
+        case .stream: advanceStream(of: entry, now: now, isMemoryFull: isMemoryFull)
         }
     }
 }

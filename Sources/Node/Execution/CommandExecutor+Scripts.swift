@@ -78,10 +78,15 @@ extension CommandExecutor {
         // A replica of an earlier release knows no command of a later level.
         lua.level = max(machine.level, ApplyLevel.scripts)
         (context.mayWait, context.isInScript) = (false, true)
+        let grownBefore = grownByteCount(context)
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
             self.call(bytes, from: &script, on: machine, &context, into: &answer)
         }
         (context.mayWait, context.isInScript) = (mayWait, false)
+        if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
+            let byteCount = grownByteCount(context) - grownBefore
+            scriptForecast.record(byteCount, of: request[1], now: present.boot)
+        }
         if reply.isDiscarding { lua.messages.removeAll() }
         (context.report.hits, context.report.misses) = (script.hits, script.misses)
         context.report.work = min(work, limit) * ScriptTerms.workOfUnit
@@ -91,6 +96,11 @@ extension CommandExecutor {
         case .outOfWork: throw ended("done \(limit) units of work (script-work-limit)", script)
         case .outOfMemory: throw ended("taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
+    }
+
+    /// A counter whose increase during a write is what an ``EntryBudget`` is charged.
+    func grownByteCount(_ context: borrowing ExecutionContext) -> Int {
+        context.madeByteCount + scriptStoredByteCount
     }
 
     /// The ``ScriptRights`` in the first word of a request.
@@ -228,6 +238,7 @@ extension CommandExecutor {
         case .write:
             if table.heard[row].message == nil { script.lacksMemory = false }
             script.hasWritten = true
+            if table.rows[row].needsMemory { scriptStoredByteCount += request.bytes.count }
             write(row, request, on: machine, &context, into: &reply)
         case .read:
             if let walk = table.bodies[row].scriptWalk {

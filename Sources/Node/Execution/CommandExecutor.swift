@@ -36,6 +36,9 @@ struct CommandExecutor: ~Copyable {
     let lua = LuaEngine { name, level in
         CommandTable.standard.find(name).map { CommandTable.standard[$0].level <= level } ?? false
     }
+    var scriptForecast = ScriptForecast()
+    /// Bytes of all requests by which scripts have stored something. Each script adds the same on all replicas.
+    var scriptStoredByteCount = 0
     /// For scripts that this node has run as their leader.
     private(set) var scriptWorkLimit = ScriptTerms.usualWorkLimit
 
@@ -253,39 +256,6 @@ struct CommandExecutor: ~Copyable {
         if isFinal { machine.readCount &+= 1 }
         if isFinal, machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         return isFinal && !context.report.sawUncertainDeadline
-    }
-
-    /// About how many bytes a write will add beyond those of its request; of a transaction, all of its writes. Other
-    /// writes may be applied before it and change that.
-    func estimateGrowth(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
-        at location: KeyLocation,
-        appliedStamp: Int64, present: Int64
-    ) -> Int {
-        guard table.rows[row].mayGrow else { return 0 }
-        guard let body = table.bodies[row].growthEstimate else {
-            guard let queued = TransactionRequest.queued(in: request) else { return 0 }
-            var sum = 0
-            var frame = RequestFrame()
-            for position in queued {
-                let word = request[position]
-                guard case .command? = TransactionRequest.Queued(word),
-                    case let bytes = word.extracting(1..<word.count),
-                    let row = parseKept(bytes, into: &frame), !table.isTransaction(row)
-                else { continue }
-                sum += estimateGrowth(
-                    row, Request(bytes: bytes, frame: frame), on: machine, at: location,
-                    appliedStamp: appliedStamp, present: present)
-            }
-            return sum
-        }
-        var context = ExecutionContext(
-            now: appliedStamp, present: present, level: machine.level,
-            database: location.database,
-            slot: location.slot)
-        // The write itself will count.
-        context.touchesKeys = false
-        return machine.estimateGrowth(body, request, &context)
     }
 
     /// Why a write can't be done while there is no memory for it; `nil` if it needs none to speak of, like `DEL`. A

@@ -71,6 +71,8 @@ struct DispatchTable: Sendable {
 
         /// Whether a shard reads or writes its one key, the first argument, and that is all that routing must know.
         var isSimple = false
+        /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
+        var isBudgeted = false
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         var onlyLoggedCount: Int16 = 0
 
@@ -200,6 +202,7 @@ struct DispatchTable: Sendable {
         row.kind = name.isWrite ? .write : .read
         row.arity = -2
         row.mayGrow = name == .growing
+        row.isBudgeted = true
         row.isBrief = false
         row.dryRunCount = name.isWrite ? 0 : .max
         row.mayRunScript = name.isWrite
@@ -266,12 +269,14 @@ struct DispatchTable: Sendable {
                 handsOut: command.flags.contains(.handsOut),
                 isOfStreams: command.documentation.group == .stream, isOnce: command.name == "once",
                 isCondition: command.flags.contains(.condition), dryRunCount: Int16(peekCount),
-                mayGrow: bodies.growthEstimate != nil,
+                mayGrow: bodies.growthEstimate != nil || runsScript && !isRead,
                 needsMemory: command.flags.contains(.denyOOM),
                 splitting: Splitting(command), shardedUse: ShardedUse(of: command), script: script,
                 mayRunScript: runsScript,
                 runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
                 differsByReplica: repliesOfOneReplica.contains(command.fullName)))
+        rows[rows.count - 1].isBudgeted =
+            runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)
         rows[rows.count - 1].isSimple =
             kind.concernsShard && shardKind == nil && script == nil && message == nil
             && command.keys.positions.isFirstArgument && abs(command.arity) > 1

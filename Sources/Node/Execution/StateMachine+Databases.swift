@@ -49,7 +49,7 @@ extension StateMachine {
         return earliest
     }
 
-    /// What ``expireStep(now:index:limit:)`` has done.
+    /// What ``expireStep(now:index:limit:full:)`` has done.
     struct ExpiryStep {
         /// How much of its limit it took.
         var doneCount = 0
@@ -63,9 +63,11 @@ extension StateMachine {
     }
 
     /// Does up to about `limit` things that are due at `now`, database by database; the entry `index` of the log says
-    /// so. See ``Keyspace/expireStep(now:limit:)``.
+    /// so. See ``Keyspace/expireStep(now:limit:isMemoryFull:)``.
     @discardableResult
-    func expireStep(now: Int64, index: LogIndex, limit: Int) -> ExpiryStep {
+    func expireStep(now: Int64, index: LogIndex, limit: Int, full: DatabaseMask = DatabaseMask())
+        -> ExpiryStep
+    {
         mayHaveGarbage = true
         let version = UInt32(truncatingIfNeeded: index.rawValue)
         var step = ExpiryStep()
@@ -74,7 +76,8 @@ extension StateMachine {
             keyspace.version = version
             keyspace.changes.areHeard = isHeard
             let (postponedCount, expiredCount) = (keyspace.postponedCount, keyspace.expiredCount)
-            step.doneCount += keyspace.expireStep(now: now, limit: limit - step.doneCount)
+            step.doneCount += keyspace.expireStep(
+                now: now, limit: limit - step.doneCount, isMemoryFull: full.contains(database))
             step.postponedCount += keyspace.postponedCount - postponedCount
             step.removedCount += keyspace.expiredCount - expiredCount
             guard keyspace.changes.areHeard else { return }

@@ -52,6 +52,8 @@ final class StateMachine {
     var requestInParts = RequestInParts()
     /// Part of the replicated state.
     var scripts = ScriptStore()
+    /// The same on all replicas while an entry is applied.
+    var budget = EntryBudget()
     /// Memory for what that request will store; no part of the state.
     var spare = SpareBlock()
     /// Reads that wait here, on the leader; no part of the state.
@@ -169,6 +171,7 @@ final class StateMachine {
     func install(_ reader: SnapshotFileReader) {
         dropHeir()
         reader.finish(into: self)
+        budget = EntryBudget()
         mayHaveGarbage = true
         unread = nil
         isReady = true
@@ -186,6 +189,7 @@ final class StateMachine {
         requestInParts = RequestInParts()
         scripts = ScriptStore()
         memory = ShardMemory()
+        budget = EntryBudget()
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }

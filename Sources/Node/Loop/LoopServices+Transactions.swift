@@ -33,12 +33,38 @@ extension LoopServices {
     ) {
         beginCall(row)
         context.touchesKeys = touchesKeys(session)
+        guard executor.table.rows[row].isBudgeted else {
+            return executor.write(row, request, on: machine, &context, into: &connections.writer)
+        }
+        writeWithinBudget(row, request, on: machine, &context, for: session)
+    }
+
+    /// Once the ``EntryBudget`` is spent, a write is treated as if memory had been full at its admission. That is decided before
+    /// it starts, so a script or transaction is never cut off.
+    @inline(never)
+    private mutating func writeWithinBudget(
+        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext, for session: SessionIndex?
+    ) {
+        let (database, terms) = (context.database, context.scriptTerms)
+        let grownBefore = executor.grownByteCount(context)
+        var refusal: CommandError?
+        if machine.budget.isSpent(for: database, in: context.index) {
+            refusal = executor.memoryError(row, request)
+            context.scriptTerms.isMemoryFull = true
+        }
+        defer {
+            context.scriptTerms = terms
+            machine.budget.charge(
+                executor.grownByteCount(context) - grownBefore, to: database, in: context.index)
+        }
         guard executor.table.isTransaction(row) else {
+            if let refusal { return connections.writer.error(refusal.text) }
             return executor.write(row, request, on: machine, &context, into: &connections.writer)
         }
         runTransaction(
             request, on: machine, &context, for: session,
-            comparesWatched: settings.fault != .watchedKeysComparedEarly)
+            comparesWatched: settings.fault != .watchedKeysComparedEarly, refusal: refusal)
         statistics.keyspaceHits += context.report.hits
         statistics.keyspaceMisses += context.report.misses
     }
@@ -56,7 +82,7 @@ extension LoopServices {
     /// others run.
     private mutating func runTransaction(
         _ request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext,
-        for session: SessionIndex?, comparesWatched: Bool = true
+        for session: SessionIndex?, comparesWatched: Bool = true, refusal: CommandError? = nil
     ) {
         context.mayWait = false
         do throws(CommandError) {
@@ -71,6 +97,8 @@ extension LoopServices {
             {
                 return
             }
+            // A repeated `ONCE` has got its replies by now.
+            if let refusal { throw refusal }
             try checkConditions(queued, of: request, on: machine, &context)
             guard let once = try OnceCommand(of: request) else {
                 return run(queued, of: request, on: machine, &context, for: session)

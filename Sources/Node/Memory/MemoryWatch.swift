@@ -60,6 +60,7 @@ struct MemoryWatch: Sendable {
     var told = LoopMemory()
     /// About how much the writes will take that came since memory was last counted.
     var awaitedGrowth = 0
+    var reservations = GrowthReservations()
     var bursts = WriteBursts()
     /// By how much the node's data has grown since followers may have counted theirs. Theirs is taken to have grown as much.
     private(set) var rise = 0

@@ -134,6 +134,14 @@ extension DatabaseMemory {
 }
 
 extension StateMachine {
+    /// This shard's part of a database's quota, and what is left of it without and with eviction; `nil` without a quota.
+    func quota(of database: DatabaseID) -> (limit: Int, free: Int, obtainable: Int)? {
+        guard memory.hasQuota, let state = memory.databases[database], state.allowance.limit > 0
+        else { return nil }
+        let free = state.allowance.limit - memoryByteCount(of: database)
+        return (state.allowance.limit, max(0, free), max(0, free + state.evictableByteCount))
+    }
+
     /// How much of a database's quota this shard has: of the sharded keyspace, as much as it has of the slots.
     fileprivate func part(ofQuota quota: Int, of database: DatabaseID) -> Int {
         guard quota > 0 else { return 0 }

@@ -22,7 +22,9 @@ extension Replicas {
 
     /// Goes on between two ticks, after an eviction was applied or asked for, or much was written.
     mutating func continueMakingRoom(now: Moment, using services: inout LoopServices) {
-        if memory.isHalfSpent { return makeRoom(now: now, using: &services) }
+        if memory.isHalfSpent || memory.reservations.isCountDue {
+            return makeRoom(now: now, using: &services)
+        }
         if memory.hasFreed, memory.isPressing || services.connections.isMemoryAwaited {
             watchMemory(now: now, using: &services)
             if memory.shortage > 0 { askForRoom(ofOtherNodes: false, now: now, using: &services) }

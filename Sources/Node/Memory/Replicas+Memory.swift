@@ -37,6 +37,7 @@ extension Replicas {
     mutating func watchMemory(now: Moment, using services: inout LoopServices) {
         let hasPresentRules = memory.own.hasPresentRules || isDirectoryPresent(services.cluster)
         memory.own = LoopMemory(hasPresentRules: hasPresentRules, spread: memory.own.spread)
+        memory.reservations = GrowthReservations()
         var coming = 0
         for index in shards.indices where shards[index].machine.kind == .shard {
             coming += count(index, now: now)
@@ -99,6 +100,12 @@ extension Replicas {
             + machine.requestInParts.byteCount
         memory.own.used += machine.memoryByteCount + garbage + coming
         memory.own.garbage += garbage
+        if machine.memory.reservations.byteCount > 0 {
+            machine.memory.reservations.release(
+                through: shards[index].isLeader ? shards[index].resolvedOperation : .max,
+                last: shards[index].lastOperation)
+            memory.reservations.add(machine.memory.reservations.byteCount)
+        }
         guard memory.rules.evicts || memory.rules.hasQuota, !shards[index].isRetired else {
             return coming
         }
@@ -189,17 +196,19 @@ extension Replicas {
         }
         // The writes since the last count may have replaced as much as they have brought.
         if byteCount < left, growth == 0 || memory.rules.evicts { return .coming }
-        var obtainable = memory.obtainable
-        if let told = machine.memory.obtainable,
-            now.boot.milliseconds(since: told.at) < 4 * noticeMilliseconds
-        {
-            obtainable = min(obtainable, told.byteCount)
-        }
+        let obtainable = obtainableOnNodes(of: machine, now: now)
         let evicts = memory.rules.evicts && machine.level >= ApplyLevel.eviction
         guard evicts || memory.node.garbage > 0, byteCount < obtainable else { return .lacking }
         machine.memory.wanted.note(byteCount, now: now.boot)
         return machine.memory.wanted.waitedMilliseconds(now: now.boot) < patience
             ? .coming : .lacking
+    }
+
+    private func obtainableOnNodes(of machine: StateMachine, now: Moment) -> Int {
+        guard let told = machine.memory.obtainable,
+            now.boot.milliseconds(since: told.at) < 4 * noticeMilliseconds
+        else { return memory.obtainable }
+        return min(memory.obtainable, told.byteCount)
     }
 
     /// Has a write tried again when memory is counted next.
@@ -227,6 +236,90 @@ extension Replicas {
             return .max
         }
         return memory.obtainable
+    }
+
+    // MARK: Growth that is unknown at admission
+
+    /// Whether a script or a copying write must wait, because ``GrowthReservations`` fill the window of the nodes or of its quota.
+    @inline(never)
+    mutating func mustAwaitReservations(
+        _ session: SessionIndex, in database: DatabaseID, of index: ShardIndex, now: Moment,
+        using services: borrowing LoopServices
+    ) -> Bool {
+        let machine = shards[index].machine
+        var isFilled =
+            memory.reservations.byteCount
+            >= GrowthReservations.window(free: shards[index].view.memoryLeft, limit: memory.limit)
+        if !isFilled, let quota = machine.quota(of: database) {
+            isFilled =
+                machine.memory.reservations.byteCount
+                >= GrowthReservations.window(free: quota.free, limit: quota.limit)
+        }
+        guard isFilled else { return false }
+        if isBehindOwnWrite(session, index, services) { return true }
+        let waited = services.connections.waitedMilliseconds(session, for: .memory, now: now)
+        return !memory.reservations.admitOverdue(waitedMilliseconds: waited)
+    }
+
+    /// Reserves memory for the write that is appended next, and logs an ``EntryBudget`` in case that is too little.
+    @inline(never)
+    mutating func reserve(
+        for estimate: GrowthEstimate, in database: DatabaseID, of index: ShardIndex, now: Moment,
+        using services: inout LoopServices
+    ) {
+        let machine = shards[index].machine
+        guard shards[index].view.memoryLeft < .max || machine.memory.hasQuota else { return }
+        let pending = estimate.copyCount > 0 ? pendingByteCount(of: index) : 0
+        memory.reservations.add(
+            machine.memory.reservations.reserve(for: estimate, pendingByteCount: pending))
+        // A budget never stops the write that exhausts it, so an entry with only one needs none.
+        guard shards[index].open.hasEstimate else { return shards[index].open.hasEstimate = true }
+        guard machine.level >= ApplyLevel.budgets, !shards[index].open.budgeted.contains(database)
+        else { return }
+        shards[index].open.budgeted.insert(database)
+        // A cache evicts the excess afterwards.
+        let policy = memory.rules[database].policy
+        let isCache =
+            policy.needsDeadline
+            ? machine.memory.databases[database]?.evictableByteCount ?? 0 > 0 : policy != .none
+        guard !isCache else { return }
+        let limit = machine.quota(of: database)?.limit ?? memory.limit
+        let byteCount =
+            obtainable(for: database, of: index, now: now)
+            + GrowthReservations.window(free: 0, limit: limit)
+        let bytes = EntryBudget.encode(byteCount: byteCount)
+        appendCommand(
+            bytes.span, at: KeyLocation(slot: SlotID(0), database: database), kind: .budget,
+            to: index, using: &services)
+    }
+
+    /// The databases in which recurring stream entries must be postponed.
+    mutating func fullDatabases(of index: ShardIndex, now: Moment) -> DatabaseMask {
+        var full = DatabaseMask()
+        guard shards[index].machine.level >= ApplyLevel.budgets else { return full }
+        for database in DatabaseID.all where obtainable(for: database, of: index, now: now) <= 0 {
+            full.insert(database)
+        }
+        return full
+    }
+
+    /// What the shard's admitted writes bring that are not applied yet.
+    private func pendingByteCount(of index: ShardIndex) -> Int {
+        let applying = partlyApplied.first { $0.shard == index }?.batch?.byteCount ?? 0
+        return applying + shards[index].proposedByteCount + shards[index].openByteCount
+            + shards[index].machine.requestInParts.byteCount
+    }
+
+    /// How much a database can grow on all replicas of the shard, counting what can be evicted or is about to be freed.
+    private mutating func obtainable(for database: DatabaseID, of index: ShardIndex, now: Moment)
+        -> Int
+    {
+        let machine = shards[index].machine
+        let left = min(view(of: index, now: now).memoryLeft, largestQuantity)
+        let onNodes = min(
+            obtainableOnNodes(of: machine, now: now),
+            memory.rules.evicts ? largestQuantity : left + memory.node.garbage)
+        return min(onNodes, machine.quota(of: database)?.obtainable ?? .max)
     }
 
     // MARK: Operators

@@ -12,6 +12,7 @@ struct ShardMemory {
 
     /// The databases that have keys and a policy that evicts, or a quota.
     var databases = SortedMap<DatabaseID, DatabaseMemory>()
+    var reservations = ShardReservations()
     var pace = RequestPace()
     /// Writes that wait for room on a node: here, or on the leader.
     var wanted = WantedRoom()

@@ -8,7 +8,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case request = 0
     /// Remove every key of the database; there are no request bytes.
     case flushDatabase = 1
-    /// Remove keys whose deadline has passed; there are no request bytes.
+    /// Remove keys whose deadline has passed. From ``ApplyLevel/budgets`` on, a ``DatabaseMask`` of those whose memory is full
+    /// takes the place of the request.
     case expire = 2
     /// Compare the replicas' states as they are at this entry; there are no request bytes.
     case checkState = 4
@@ -27,6 +28,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case evict = 130
     /// Give slots to a new shard; a ``ShardSplit`` takes the place of the request. It is its entry's only command.
     case split = 132
+    /// Limit what the rest of the entry may add to the database; an ``EntryBudget`` takes the place of the request.
+    case budget = 134
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

@@ -197,6 +197,10 @@ extension Replicas {
         if var batch = applying.batch.take() {
             shards[index].resolvedOperation = batch.lastOperation
             shards[index].resolvedIndex = entry.index
+            if batch.hasEstimate {
+                memory.reservations.noteApplied()
+                if memory.reservations.isCountDue { memory.hasNews = true }
+            }
             keepForReuse(&batch.operations)
         }
         if entry.kind == .command, shards[index].machine.kind == .directory {

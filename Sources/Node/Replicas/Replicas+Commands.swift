@@ -158,7 +158,14 @@ extension Replicas {
         let machine = shards[applying.shard].machine
         if kind != .request { machine.mayHaveGarbage = true }
         switch kind {
-        case .expire: expireStep(in: &applying, now: now, using: &services)
+        case .expire:
+            guard let full = DatabaseMask(decoding: bytes) else {
+                return applying.stopBeforeUnreadable()
+            }
+            expireStep(in: &applying, full: full, now: now, using: &services)
+        case .budget:
+            guard machine.budget.grant(bytes, to: location.database, in: applying.context.index)
+            else { return applying.stopBeforeUnreadable() }
         case .evict:
             guard applyEviction(bytes, in: &applying, now: now, using: &services) else {
                 return applying.stopBeforeUnreadable()
@@ -218,10 +225,12 @@ extension Replicas {
 
     /// Removes keys whose time is over, or does what else is due.
     private mutating func expireStep(
-        in applying: inout PartlyAppliedEntry, now: Moment, using services: inout LoopServices
+        in applying: inout PartlyAppliedEntry, full: DatabaseMask, now: Moment,
+        using services: inout LoopServices
     ) {
         let step = shards[applying.shard].machine.expireStep(
-            now: applying.entry.stamp, index: applying.entry.index, limit: expiryStepCount)
+            now: applying.entry.stamp, index: applying.entry.index, limit: expiryStepCount,
+            full: full)
         services.executor.workInTurn +=
             step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
         // There may be more to do: the next tick goes on.

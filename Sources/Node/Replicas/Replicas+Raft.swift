@@ -333,7 +333,8 @@ extension Replicas {
                 let deadline = shards[index].machine.earliestDeadlineBound,
                 deadline <= shards[index].stamp(now: now)
             else { continue }
-            appendCommand(Span<UInt8>(), at: .none, kind: .expire, to: index, using: &services)
+            let full = fullDatabases(of: index, now: now).encode()
+            appendCommand(full.span, at: .none, kind: .expire, to: index, using: &services)
             shards[index].open.isExpiring = true
             shards[index].open.lastOperation = shards[index].lastOperation
         }

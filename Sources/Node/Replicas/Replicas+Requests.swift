@@ -136,9 +136,10 @@ extension Replicas {
         {
             return .wait(.backlog(group))
         }
-        let growth = services.executor.estimateGrowth(
+        let estimate = services.executor.estimateGrowth(
             row, request, on: shards[shard].machine, at: location,
             appliedStamp: shards[shard].appliedStamp, present: view.present)
+        let growth = estimate.byteCount
         guard
             view.lacksRoom
                 || hasRoom(
@@ -158,6 +159,12 @@ extension Replicas {
         {
             services.statistics.dryRuns += 1
             return .executed
+        }
+        if estimate.scriptByteCount > 0 || estimate.copyCount > 0, !view.lacksRoom,
+            mustAwaitReservations(
+                requester.session, in: location.database, of: shard, now: now, using: services)
+        {
+            return waitForMemory(requester, now: now, using: &services)
         }
         let byteCount = request.bytes.count + growth
         var isMemoryFull = false
@@ -197,6 +204,11 @@ extension Replicas {
                     bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
                     operation: operation, growth: growth, isMemoryFull: isMemoryFull), on: shard)
             return .accepted
+        }
+        if services.executor.table.rows[row].mayGrow, services.executor.table.rows[row].isBudgeted,
+            !isMemoryFull
+        {
+            reserve(for: estimate, in: location.database, of: shard, now: now, using: &services)
         }
         if services.executor.table.rows[row].mayRunScript {
             appendScriptTerms(isMemoryFull: isMemoryFull, to: shard, using: &services)

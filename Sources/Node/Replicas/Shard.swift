@@ -44,6 +44,9 @@ struct Batch: Sendable {
     var isEvicting = false
     /// Whether one of the commands is a part of a long request, or has it run.
     var hasPart = false
+    /// Whether the growth of one of the writes is only estimated, and which databases have an ``EntryBudget``.
+    var hasEstimate = false
+    var budgeted = DatabaseMask()
     /// What a script goes by that is added now.
     var scriptTerms = ScriptTerms()
 

@@ -12,6 +12,8 @@ package struct ExpiryBound: Equatable, Sendable {
     /// boot clocks while wall clocks were wrong: a deadline that such a stretch touches may pass
     /// at any time after it began.
     package var unboundAfter: [UInt64] = []
+    /// Whether memory may have been full, which postpones recurring stream entries.
+    package var mayPostponeRecurrences = false
 
     package init(partsPerMillion: Int, slackMilliseconds: Int) {
         self.partsPerMillion = partsPerMillion

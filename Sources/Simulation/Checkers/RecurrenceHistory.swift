@@ -143,7 +143,8 @@ struct RecurrenceHistory {
         for reading in readings {
             for (one, next) in zip(reading.shown, reading.shown.dropFirst()) {
                 if one.time == next.time { return "\(text(one)) came twice" }
-                guard one.period == next.period, next.time > one.time + one.period,
+                guard !bound.mayPostponeRecurrences, one.period == next.period,
+                    next.time > one.time + one.period,
                     let seenOne = seen[one.id], let seenNext = seen[next.id]
                 else { continue }
                 // Only if the first one came so late is what lies between them left out.
@@ -161,7 +162,7 @@ struct RecurrenceHistory {
 
     /// What was answered to come next does so before any later entry.
     private var lostEntry: String? {
-        for declaration in declarations {
+        for declaration in declarations where !bound.mayPostponeRecurrences {
             guard let next = declaration.next else { continue }
             for reading in readings where reading.isWhole {
                 guard let last = reading.last, last > next,

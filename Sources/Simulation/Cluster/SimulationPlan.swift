@@ -307,7 +307,9 @@ package struct SimulationPlan: Sendable {
     /// How much sooner than asked a key may be gone in this run.
     package var expiryBound: ExpiryBound {
         let drift = driftPartsPerMillion.map(abs).max() ?? 0
-        return ExpiryBound(partsPerMillion: 5_000 + 2 * drift, slackMilliseconds: 10)
+        var bound = ExpiryBound(partsPerMillion: 5_000 + 2 * drift, slackMilliseconds: 10)
+        bound.mayPostponeRecurrences = memory != nil
+        return bound
     }
 }
 
