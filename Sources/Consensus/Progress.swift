@@ -19,6 +19,8 @@ struct Progress: Sendable {
     var memoryLeft = Int.max
     /// The latest heartbeat round that the member answered.
     var answeredRound: UInt64 = 0
+    /// For how long after that round the member refuses to vote.
+    var promiseMilliseconds = 0
     /// A probe is under way, sent when this was the latest heartbeat round: the next waits for its
     /// answer, or that of a later heartbeat.
     var probeRound: UInt64?

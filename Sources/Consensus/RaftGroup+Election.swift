@@ -159,8 +159,11 @@ extension RaftGroup {
         _ request: RaftMessage.VoteRequest, from message: RaftMessage, now: Moment,
         into effects: inout [RaftEffect]
     ) {
+        // The promise also holds in a term that this replica has learned of from a late response.
+        let isUndecided =
+            message.term > term || message.term == term && vote == nil && leader == nil
+        if isUndecided, refusesElections(now: now), !request.isTransfer { return }
         if message.term > term {
-            if refusesElections(now: now), !request.isTransfer { return }
             becomeFollower(message.term, leader: nil, now: now, into: &effects)
         }
         let candidate = message.from.replica

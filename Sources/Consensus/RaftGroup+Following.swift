@@ -42,7 +42,10 @@ extension RaftGroup {
             let body = RaftMessage.Body.heartbeatResponse(
                 round: heartbeat.round, matched: matchedIndex, hindrance: hindrance,
                 memoryLeft: memoryLeft)
-            durability.send(self.message(body, to: message.from, term: term), into: &effects)
+            var response = self.message(body, to: message.from, term: term)
+            response.promiseMilliseconds = UInt16(
+                clamping: min(settings.electionMilliseconds, settings.promiseLimitMilliseconds))
+            durability.send(response, into: &effects)
         case .preVote, .preVoteResponse, .vote, .voteResponse, .appendAccepted, .appendRejected,
             .heartbeatResponse, .timeoutNow:
             preconditionFailure("not from a leader: \(message.body)")
@@ -77,7 +80,8 @@ extension RaftGroup {
                 followers[position].memoryLeft = memoryLeft
             }
             receiveHeartbeatResponse(
-                round, matched: matched, from: sender, now: now, into: &effects)
+                round, matched: matched, promise: Int(message.promiseMilliseconds), from: sender,
+                now: now, into: &effects)
         case .preVote, .preVoteResponse, .vote, .append, .heartbeat:
             preconditionFailure("counts in other terms: \(message.body)")
         }

@@ -168,13 +168,19 @@ extension RaftGroup {
     }
 
     mutating func receiveHeartbeatResponse(
-        _ round: UInt64, matched: LogIndex, from sender: ReplicaID, now: Moment,
+        _ round: UInt64, matched: LogIndex, promise: Int, from sender: ReplicaID, now: Moment,
         into effects: inout [RaftEffect]
     ) {
         guard role == .leader, let position = followerPosition(sender) else { return }
         followers[position].lastHeard = now.boot
         if round <= reads.latest, round > followers[position].answeredRound {
             followers[position].answeredRound = round
+            followers[position].promiseMilliseconds =
+                promise > 0 ? promise : RaftSettings.shortestPromiseMilliseconds
+            // A follower with a shorter election timeout than this leader's needs its heartbeats sooner.
+            if promise > 0 {
+                heartbeatDue = min(heartbeatDue, now.boot.advanced(milliseconds: promise / 3))
+            }
             confirmRounds(now: now, into: &effects)
         }
         let isStuck = followers[position].match == followers[position].matchAtHeartbeat

@@ -44,6 +44,7 @@ extension RaftGroup {
                 Progress(member: member, next: log.lastIndex.next, now: now.boot))
         }
         if let transfer, !configuration.hasVote(transfer.target) { self.transfer = nil }
+        updateLease()
         effects.append(.configurationChanged(configuration))
         var payload: [UInt8] = []
         configuration.encode(into: &payload)

@@ -19,7 +19,7 @@ extension RaftGroup {
     /// Whether no other leader can have been elected at `now`.
     ///
     /// It counts from when the newest confirmed round was sent: each voter that answered it refuses
-    /// its vote for an election timeout from when it came.
+    /// its vote for as long as it has promised, from when the round came.
     package func hasLease(now: Moment) -> Bool { now.boot < leaseEnd }
 
     /// Until when no other leader can be elected, as far as is known now; zero without a lease.
@@ -29,7 +29,7 @@ extension RaftGroup {
         guard hasCommittedOwnTerm else { return .zero }
         if isSoleVoter { return .distantFuture }
         if isLeaseForfeited, settings.fault != .leaseKeptAfterTransfer { return .zero }
-        return reads.confirmedSent?.advanced(milliseconds: settings.leaseMilliseconds) ?? .zero
+        return reads.confirmedSent?.advanced(milliseconds: leaseMilliseconds) ?? .zero
     }
 
     /// Sends a heartbeat to every follower, which begins a round.
@@ -52,9 +52,24 @@ extension RaftGroup {
             return followerPosition(voter).map { followers[$0].answeredRound } ?? 0
         }
         if reads.confirm(confirmed) { effects.append(.readsConfirmed(through: confirmed)) }
+        updateLease()
         if reads.isNextAwaited, reads.awaited.isEmpty {
             broadcastHeartbeat(now: now, into: &effects)
         }
+    }
+
+    /// Sets the lease to nine tenths of what a quorum of the present configuration has promised; clocks may differ in rate.
+    mutating func updateLease() {
+        leaseMilliseconds = settings.leaseMilliseconds
+        if settings.fault == .leaseIgnoresPromises { return }
+        let promised = quorum.highestReached(from: 0) { voter in
+            if voter == replica { return Int(UInt16.max) }
+            guard let position = followerPosition(voter),
+                followers[position].answeredRound >= reads.confirmed
+            else { return 0 }
+            return followers[position].promiseMilliseconds
+        }
+        leaseMilliseconds = min(leaseMilliseconds, promised * 9 / 10)
     }
 }
 

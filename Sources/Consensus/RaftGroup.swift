@@ -83,6 +83,8 @@ package struct RaftGroup: Sendable {
     package internal(set) var readFloor = LogIndex.zero
     package internal(set) var uncommittedByteCount = 0
     var reads = ReadRounds()
+    /// The length of the lease, from when the newest confirmed round was sent.
+    var leaseMilliseconds = 0
     var transfer: Transfer?
     /// TimeoutNow was sent in this term: another may lead at any time, without waiting.
     var isLeaseForfeited = false

@@ -3,6 +3,9 @@ import Primitives
 /// What one replica of a group tells another.
 package struct RaftMessage: Equatable, Sendable {
     package var group: GroupID
+    /// In a heartbeat response, for how long after the heartbeat the sender refuses to vote. 0 if the sender doesn't
+    /// state it: it follows the body, and only in messages that are sent with their length.
+    package var promiseMilliseconds: UInt16 = 0
     package var from: Member
     package var to: Member
     /// The sender's term; in a pre-vote request and its grant the term that the election would have.

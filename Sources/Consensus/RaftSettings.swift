@@ -3,10 +3,11 @@ package struct RaftSettings: Sendable {
     package var heartbeatMilliseconds = 50
     /// The least time without a leader before an election; the real one is drawn up to twice as long.
     package var electionMilliseconds = 300
-    /// How long a confirmed round keeps the lease, counted from when the round was sent. It must stay
-    /// below ``electionMilliseconds`` by the margin within which boot clocks may differ in rate. With 0 there is no lease: each
-    /// read is confirmed by a round.
+    /// The longest lease, counted from when a confirmed round was sent; the followers' promises may shorten it. With 0 there is no
+    /// lease: each read is confirmed by a round.
     package var leaseMilliseconds = 270
+    /// The longest promise not to vote that the host can keep across a restart with other settings.
+    package var promiseLimitMilliseconds = Int.max
     /// Entries sent to one follower and not yet acknowledged.
     package var maxInflightByteCount = 8 << 20
     package var maxInflightMessageCount = 256
@@ -19,6 +20,9 @@ package struct RaftSettings: Sendable {
     package var postponedElectionLimit = 4
     /// A planted bug, for tests that must find it.
     package var fault: RaftFault?
+
+    /// The shortest election timeout that any release accepts. A follower that states no promise refuses votes at least this long.
+    package static let shortestPromiseMilliseconds = 50
 
     package init() {}
 }
@@ -39,4 +43,6 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
     case committedNotCompared = 6
     /// A snapshot of a newer term is taken, and that term is not saved.
     case snapshotTermNotSaved = 7
+    /// The lease follows the leader's own election timeout, whatever its followers have promised.
+    case leaseIgnoresPromises = 8
 }

@@ -35,7 +35,10 @@ package struct RaftMessageReader: Sendable {
                 end = offset + Int(byteCount)
             }
             var reader = ByteReader(body, in: offset..<end)
-            let message = try? RaftMessage(reading: &reader, keep: keep)
+            var message = try? RaftMessage(reading: &reader, keep: keep)
+            if isSized, !reader.isAtEnd, case .heartbeatResponse? = message?.body {
+                message?.promiseMilliseconds = (try? reader.read(UInt16.self, "promise")) ?? 0
+            }
             offset = isSized || message == nil ? end : reader.offset
             if let message { return message }
             unreadableCount += 1
@@ -50,6 +53,7 @@ extension RaftMessage {
         let start = bytes.count
         bytes.append(littleEndian: UInt32(0))
         encode(into: &bytes)
+        if promiseMilliseconds > 0 { bytes.append(littleEndian: promiseMilliseconds) }
         bytes.store(littleEndian: UInt32(bytes.count - start - 4), at: start)
     }
 }

@@ -49,7 +49,11 @@ package final class NodeRuntime: Sendable {
             configuration.log(
                 .warning, "listen.loop-step does nothing, since this node has one loop")
         }
+        let promise = PromiseFile(directory: folder.path).renew(
+            milliseconds: configuration.raft.electionMilliseconds
+        ) { [log = configuration.log] in log(.warning, $0) }
         var configuration = configuration
+        configuration.raft.promiseLimitMilliseconds = promise
         limitMemory(&configuration, loopCount: folder.journalCount)
         let secrets = configuration.credentials.secrets
         let bootID: UInt64

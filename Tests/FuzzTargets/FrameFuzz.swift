@@ -59,7 +59,12 @@ enum FrameFuzz {
         switch frame.type {
         case .consensus, .sizedConsensus, .datagram:
             var reader = RaftMessageReader(frame)
-            while let message = reader.next() {
+            while var message = reader.next() {
+                var sized: [UInt8] = []
+                message.encodeSized(into: &sized)
+                var sizedReader = RaftMessageReader(PeerFrame(type: .sizedConsensus, body: sized))
+                try expect(sizedReader.next() == message, "\(message) differs behind its length")
+                message.promiseMilliseconds = 0
                 var bytes: [UInt8] = []
                 message.encode(into: &bytes)
                 var again = ByteReader(bytes)
