@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// The commands about deadlines.
@@ -90,7 +91,10 @@ extension KeyCommands {
     }
 
     static let expiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        answer(keyspace, request, &context, &reply) { deadline, _ in (deadline &+ 500) / 1000 }
+        let wraps = context.level < ApplyLevel.largestExpireTime
+        answer(keyspace, request, &context, &reply) { deadline, _ in
+            wraps ? (deadline &+ 500) / 1000 : deadline / 1000 + (deadline % 1000 + 500) / 1000
+        }
     }
 
     static let pexpiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in

@@ -9,6 +9,7 @@ import RESP
 package struct OnceCommand: Sendable {
     /// Longer replies are not kept.
     private static let replyByteLimit = 64 << 10
+    private static let headerByteCount = 9
 
     private let key: [UInt8]
     /// For how long the replies are kept.
@@ -62,16 +63,19 @@ package struct OnceCommand: Sendable {
         let place = try context.locate(key.span, of: .once, in: keyspace)
         guard place.isPresent else { return false }
         let kept = keyspace.bytes(at: place)
-        let header = header(of: transaction)
-        guard kept.extracting(1..<header.count).equals(header.span.extracting(1...))
+        let keptHash = kept.littleEndian(UInt64.self, at: 1)
+        // The key may be older than the shard's level.
+        guard
+            keptHash == hash(of: transaction, level: context.level)
+                || keptHash == hash(of: transaction, level: ApplyLevel.first)
         else {
             throw CommandError("ONCEMISMATCH another transaction was done under this key")
         }
-        guard kept.count > header.count, kept[0] == header[0] else {
+        guard kept.count > Self.headerByteCount, kept[0] == version.rawValue else {
             throw CommandError(
                 "ONCEDONE the transaction was done; its replies are not kept in this form")
         }
-        reply.raw(kept.extracting(header.count..<kept.count))
+        reply.raw(kept.extracting(Self.headerByteCount..<kept.count))
         return true
     }
 
@@ -80,24 +84,40 @@ package struct OnceCommand: Sendable {
         _ reply: Span<UInt8>, to transaction: borrowing Request, in keyspace: inout Keyspace,
         _ context: inout ExecutionContext
     ) {
-        var value = header(of: transaction)
+        var value = [version.rawValue]
+        value.append(littleEndian: hash(of: transaction, level: context.level))
         if reply.count <= Self.replyByteLimit { value.append(copying: reply) }
         var place = context.locate(key.span, in: keyspace)
         keyspace.setBytes(
             value.span, .once, of: key.span, at: &place, deadline: context.now + milliseconds)
     }
 
-    private func header(of transaction: borrowing Request) -> [UInt8] {
+    private func hash(of transaction: borrowing Request, level: UInt16) -> UInt64 {
+        let ignoresRights = level >= ApplyLevel.onceWithoutRights
         var hash: UInt64 = 0
         for position in others {
             let word = transaction[position]
+            let part: UInt64
+            switch TransactionRequest.Queued(word) {
+            case .command?: part = ignoresRights ? Self.hash(asSent: word) : Keyspace.hash(of: word)
+            case .denied? where ignoresRights: part = word.littleEndian(UInt64.self, at: 1)
             // What the node has answered may be another time of day.
-            guard case .command? = TransactionRequest.Queued(word) else { continue }
-            hash = SplitMix64.mix(hash ^ Keyspace.hash(of: word))
+            default: continue
+            }
+            hash = SplitMix64.mix(hash ^ part)
         }
-        var bytes = [version.rawValue]
-        bytes.append(littleEndian: hash)
-        return bytes
+        return hash
+    }
+
+    /// The hash of a queued command without the ``ScriptRights`` that the client's node has added.
+    private static func hash(asSent word: Span<UInt8>) -> UInt64 {
+        let bytes = word.extracting(1...)
+        var frame = RequestFrame()
+        guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),
+            let sent = ScriptRights.removing(from: Request(bytes: bytes, frame: frame))
+        else { return Keyspace.hash(of: word) }
+        let original = [word[0]] + sent
+        return Keyspace.hash(of: original.span)
     }
 }
 

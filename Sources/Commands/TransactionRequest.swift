@@ -13,7 +13,8 @@ import RESP
 ///                         UInt16 slot, UInt32 count of watched keys
 ///                         · each watched key behind UInt64 index, UInt8 whether it was there
 ///                         · each queued command behind a 1, or its reply behind a 2; behind a 3 one that must not
-///                           fail; the first may be a `ONCE` behind a 4 if the client speaks RESP2, else behind a 5
+///                           fail; the first may be a `ONCE` behind a 4 if the client speaks RESP2, else behind a 5;
+///                           behind a 6, from level 10 on, UInt64 hash and reply of a command that the ACL has denied
 /// ```
 package enum TransactionRequest {
     package enum Name: String, CaseIterable, Sendable {
@@ -46,6 +47,7 @@ package enum TransactionRequest {
     }
 
     private static let watchedHeaderByteCount = 9
+    package static let deniedHeaderByteCount = 9
 
     /// The slot of the keys; `nil` if there is none.
     package static func slot(of request: borrowing Request) -> SlotID? {
@@ -125,6 +127,8 @@ package enum TransactionRequest {
         case once(RESPVersion)
         /// A command without which the others don't run; it is run again in its place.
         case condition
+        /// The hash of a command that the user may no longer run, and the error that answers it.
+        case denied
 
         /// What a word holds behind its first byte.
         package init?(_ word: Span<UInt8>) {
@@ -135,6 +139,7 @@ package enum TransactionRequest {
             case 4: self = .once(.two)
             case 5: self = .once(.three)
             case 3: self = .condition
+            case 6 where word.count > deniedHeaderByteCount: self = .denied
             default: return nil
             }
         }
@@ -146,6 +151,7 @@ package enum TransactionRequest {
             case .once(.two): 4
             case .once(.three): 5
             case .condition: 3
+            case .denied: 6
             }
         }
     }
@@ -169,6 +175,14 @@ extension [UInt8] {
         append(kind.mark)
         append(copying: bytes)
         appendLineEnd()
+    }
+
+    /// Appends a word that takes the place of a queued command's `word`. `ONCE` still recognizes the command.
+    package mutating func append(denied word: Span<UInt8>, reply: [UInt8]) {
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: Keyspace.hash(of: word))
+        bytes += reply
+        append(.denied, bytes.span)
     }
 
     /// Appends a word that holds a watched key.

@@ -29,8 +29,12 @@ package enum ApplyLevel {
     package static let users: UInt16 = 9
     /// Growth that is unknown at admission is bounded by a memory budget in the log.
     package static let budgets: UInt16 = 10
-    /// Followers state how long they refuse to vote, and the leader's lease rests on that.
-    package static let promises: UInt16 = 10
+    /// A node sends keepalives for its blocked clients, and a leader answers a cancelled wait with a refusal.
+    package static let keepalives: UInt16 = 10
+    /// `ONCE` recognizes a transaction by the client's own commands, whatever its user's permissions are.
+    package static let onceWithoutRights: UInt16 = 10
+    /// `EXPIRETIME` rounds the largest deadlines without overflow. Scripts can store its reply.
+    package static let largestExpireTime: UInt16 = 10
     /// The highest that this build knows.
     package static let newest: UInt16 = 10
 }

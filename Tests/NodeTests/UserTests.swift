@@ -15,9 +15,12 @@ import Testing
         private var record: UserRecord?
         private var number: UInt64 = 0
 
-        init(_ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }) throws {
+        init(
+            level: UInt16 = ApplyLevel.newest,
+            _ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }
+        ) throws {
             rig = try ClusterRig(adjust: adjust)
-            rig.link()
+            rig.link(applyLevel: level)
             rig.propose(
                 .setLevels(
                     (0..<3).map { NodeLevel(node: ClusterRig.nodeID($0), level: ApplyLevel.users) })
@@ -46,6 +49,20 @@ import Testing
             #expect(rig.run([["AUTH", "app", password]], on: client) == "+OK\r\n")
             return client
         }
+    }
+
+    @Test("ONCE recognizes a restricted user's script that ran before the upgrade")
+    func onceOfLevelNine() throws {
+        let users = try Operator(level: ApplyLevel.users)
+        try users.set("on >pw ~a* +@all")
+        let client = users.login(0)
+        let requests = [
+            ["MULTI"], ["ONCE", "a-once", "PX", "60000"],
+            ["EVAL", "return redis.call('INCR', 'a')", "0"], ["EXEC"],
+        ]
+        let first = users.rig.run(requests, on: client)
+        users.rig.link()
+        #expect(first.hasSuffix(":1\r\n") && users.rig.run(requests, on: client) == first)
     }
 
     @Test(

@@ -106,7 +106,10 @@ struct PartitionCommand: Sendable {
         let requests =
             stream.forEachKey { _ in words } + [stream.request(0, getTime, keyIndex: 1)]
         return stream.ask(requests) { [stream] replies, _ in
-            if let error = PartitionMerge.error(in: replies, ofWrite: true) {
+            // The last request only reads: its success doesn't make a refused write uncertain.
+            if let error = PartitionMerge.error(in: Array(replies.dropLast()), ofWrite: true)
+                ?? PartitionMerge.error(in: replies, ofWrite: true)
+            {
                 return .answer(error)
             }
             guard replies[0] == .integer(1), let deadline = replies.last?.number else {

@@ -72,6 +72,16 @@ package enum ScriptRights {
         return bytes
     }
 
+    /// The request as its client sent it; `nil` if it carries no rights.
+    static func removing(from request: borrowing Request) -> [UInt8]? {
+        guard let count = nameByteCount(in: request[0]) else { return nil }
+        var words = request.words
+        words[0].removeSubrange(count...)
+        var bytes: [UInt8] = []
+        bytes.append(request: words)
+        return bytes
+    }
+
     /// How many bytes the command's name has, in a first word that has rights.
     package static func nameByteCount(in word: Span<UInt8>) -> Int? {
         for index in 0..<min(word.count, nameByteLimit + 1) where word[index] == 0 { return index }

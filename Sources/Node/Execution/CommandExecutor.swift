@@ -271,7 +271,7 @@ struct CommandExecutor: ~Copyable {
             let word = request[position]
             switch TransactionRequest.Queued(word) {
             case .command?, .once?: break
-            case .condition?, .reply?, nil: continue
+            case .condition?, .reply?, .denied?, nil: continue
             }
             if let row = parseKept(word.extracting(1..<word.count), into: &frame),
                 table.rows[row].needsMemory

@@ -169,6 +169,8 @@ extension LoopServices {
             let start = connections.writer.beginElement()
             switch TransactionRequest.Queued(word) {
             case .reply?: connections.writer.raw(word.extracting(1..<word.count))
+            case .denied?:
+                connections.writer.raw(word.extracting(TransactionRequest.deniedHeaderByteCount...))
             case .once?: connections.writer.ok()
             case .command?, .condition?:
                 context.begin(
