@@ -61,7 +61,7 @@ extension TCPConnection {
         if !plain.isEmpty { onReceive?(self, plain.span) }
         plain.removeAll(keepingCapacity: true)
         swap(&plain, &loop.plainBytes)
-        if session.isAtEnd { end(failure) }
+        if session.isAtEnd { endInput(failure) }
     }
 
     private func open(
@@ -159,6 +159,6 @@ extension TCPConnection {
             if isAlive { onWritable?(self) }
         }
         if isAlive, !plain.isEmpty { onReceive?(self, plain.span) }
-        if session.isAtEnd { end(failure) }
+        if session.isAtEnd { endInput(failure) }
     }
 }

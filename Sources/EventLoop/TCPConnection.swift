@@ -20,6 +20,9 @@ package import Primitives
     package var onWritable: ((TCPConnection) -> Void)?
     /// The peer closed it, or it failed; not called when the owner closed it.
     package var onEnd: ((TCPConnection, SystemError?) -> Void)?
+    /// Nothing more will be received. If this is set, the peer's half-close leaves the connection open for sending; after a read
+    /// error ``onEnd`` follows.
+    package var onEndOfInput: (() -> Void)?
 
     /// A client's handshake of TLS is over.
     package var onEstablished: (() -> Void)?
@@ -34,6 +37,7 @@ package import Primitives
     private let shutdown = UnsafeMutablePointer<uv_shutdown_t>.allocate(capacity: 1)
     private var held: UnsafeMutableRawBufferPointer?
     private var isReading = false
+    private var hasInputEnded = false
     private var endedByItself = false
     private var failure: SystemError?
 
@@ -196,7 +200,7 @@ package import Primitives
     }
 
     func updateReading() {
-        let reads = !endedByItself && tls?.reads(forOwner: isWanted) ?? isWanted
+        let reads = !endedByItself && !hasInputEnded && tls?.reads(forOwner: isWanted) ?? isWanted
         guard isOpen, reads != isReading else { return }
         isReading = reads
         guard reads else {
@@ -225,7 +229,7 @@ package import Primitives
     private func didRead(_ byteCount: Int) {
         guard byteCount >= 0 else {
             let isEnd = Int32(byteCount) == UV_EOF.rawValue
-            end(isEnd ? nil : SystemError(code: Int32(-byteCount), operation: "read"))
+            endInput(isEnd ? nil : SystemError(code: Int32(-byteCount), operation: "read"))
             return
         }
         guard byteCount > 0, isOpen, !endedByItself else { return }
@@ -300,6 +304,8 @@ package import Primitives
     /// away; ``onEnd`` follows when it closes its end too.
     package func finish() {
         guard isOpen else { return }
+        if hasInputEnded { return closeSoon() }
+        onEndOfInput = nil
         onReceive = nil
         onWritable = nil
         finishTLS()
@@ -312,6 +318,21 @@ package import Primitives
         if isAlive { finishTLS() }
         endedByItself = false
         super.close()
+    }
+
+    /// Closes it together with other connections that have ended; ``onEnd`` follows.
+    package func closeSoon() {
+        if isAlive { finishTLS() }
+        end(nil)
+    }
+
+    /// The peer has closed its sending side, or reading has failed.
+    func endInput(_ error: SystemError?) {
+        guard isAlive, !hasInputEnded else { return }
+        hasInputEnded = true
+        updateReading()
+        if error != nil || onEndOfInput == nil { end(error) }
+        onEndOfInput?()
     }
 
     private func finishTLS() {
@@ -342,6 +363,7 @@ package import Primitives
         onReceive = nil
         onWritable = nil
         onEnd = nil
+        onEndOfInput = nil
         onConnect = nil
     }
 }

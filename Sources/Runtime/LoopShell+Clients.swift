@@ -9,6 +9,7 @@ final class Client {
     private let place: ConnectionPlaces.Place
     /// Close it once all its output has left.
     var isClosing = false
+    var isHalfClosed = false
     /// When the client was told that nothing more will come.
     var finishedAt: Instant?
 
@@ -59,6 +60,11 @@ extension LoopShell {
             }
             clientEnded(id)
         }
+        connection.onEndOfInput = { [unowned self] in
+            needsEndOfTurn = true
+            self.client(id)?.isHalfClosed = true
+            core.clientHalfClosed(id, now: eventTime())
+        }
         connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
         connection.offerTLS { [unowned self] in tlsOffer }
         connection.resume()
@@ -77,6 +83,8 @@ extension LoopShell {
             }
         }
         if client.isClosing, !core.hasOutput(id), !connection.isFlushing {
+            // Thousands of clients may leave at once.
+            if client.isHalfClosed { return connection.closeSoon() }
             connection.close()
             clientEnded(id)
         }

@@ -409,7 +409,10 @@ final class LoopShell {
     private func disconnectClients(now: Moment) {
         guard disconnectingSince == nil else { return }
         disconnectingSince = now.boot
-        for case let client? in clients { client.connection.pause() }
+        for case let client? in clients {
+            client.connection.pause()
+            core.stopReading(from: client.id, now: now)
+        }
         continueDisconnecting(now: now)
     }
 

@@ -26,7 +26,8 @@ extension Setting {
             "TLS for clients, on the listeners that they use anyway. Read again on SIGHUP; see docs/security.md."
         case "limits":
             "Limits for clients. The defaults are those of Redis, where it has the same limit."
-        case "raft": "Consensus among a shard's replicas. The same on every node."
+        case "raft":
+            "Consensus among a shard's replicas. Nodes may differ, so these can be changed by a rolling restart."
         case "journal": "The log of writes, on disk."
         case "log": "Messages of the process."
         default: "Of the whole node."

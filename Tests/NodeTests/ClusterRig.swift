@@ -354,6 +354,16 @@ final class ClusterRig {
         machines[client.node].closed[client.loop]?.contains(client.id) ?? false
     }
 
+    /// Closes the client's sending side, or resets its connection, and ends no turn.
+    func end(_ client: Client, isReset: Bool = false) {
+        let box = core(client.node, loop: client.loop)
+        if isReset {
+            box.core.clientClosed(client.id, now: now)
+        } else {
+            box.core.clientHalfClosed(client.id, now: now)
+        }
+    }
+
     func disconnect(_ client: Client) {
         core(client.node, loop: client.loop).core.clientClosed(client.id, now: now)
         settle()

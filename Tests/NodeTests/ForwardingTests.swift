@@ -141,7 +141,7 @@ import Testing
     ) -> SessionIndex? {
         let key = ChannelKey(connection: ConnectionID(index: 1, generation: 0), group: group)
         let origin = ForwardOrigin.Key(node: leader, loop: 0)
-        incoming.dropChannelsOfOldProcess(origin, incarnation: 5, using: &services)
+        incoming.hear(from: origin, incarnation: 5, using: &services)
         var session: SessionIndex?
         for number in numbers {
             let request = ForwardedRequest(

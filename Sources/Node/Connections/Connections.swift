@@ -38,8 +38,7 @@ struct Connections: ~Copyable {
     var queryBufferByteCount: Int
     /// `failover-errors close`.
     var closesOnFailover = false
-    /// Where requests wait for whose replies nobody waits any more.
-    private var abandonedWaits: [WaitingPlace] = []
+    private var cancelledWaits: [CancelledWait] = []
     private var lastOutputCheckAt = Instant.zero
     /// Requests of clients that were answered `-UNCERTAIN`.
     var unknownOutcomeCount = 0
@@ -92,23 +91,35 @@ struct Connections: ~Copyable {
         sessions[index].begin(subrequestsAt: [])
         sessions[index].waitReason = nil
         sessions[index].replies = ReplyQueue()
-        abandonWait(of: index)
+        cancelWait(of: index, before: .max)
+        sessions[index].blocking.end()
         sessions[index].transaction = Transaction()
         freeSessions.append(index)
     }
 
-    /// Nobody waits any more for the reply to the session's request, if that waits to be served.
-    mutating func abandonWait(of index: SessionIndex) {
-        guard let place = sessions[index].waitingPlace else { return }
-        abandonedWaits.append(place)
-        sessions[index].waitingPlace = nil
+    /// Cancels the session's blocking request, if its reply has a lower number than `sequence`.
+    mutating func cancelWait(of index: SessionIndex, before sequence: UInt64, denial: String? = nil)
+    {
+        sessions[index].blocking.cancel(before: sequence, denial: denial)
+        if let place = sessions[index].waitingPlace.take() {
+            cancelledWaits.append(.queued(place))
+        } else if let write = sessions[index].blocking.lastWrite {
+            cancelledWaits.append(.logged(write.shard, operation: write.operation))
+        }
     }
 
-    /// Hands out where requests wait for whose replies nobody waits any more.
-    mutating func takeAbandonedWaits() -> [WaitingPlace] {
-        var taken: [WaitingPlace] = []
-        swap(&taken, &abandonedWaits)
+    var hasCancelledWaits: Bool { !cancelledWaits.isEmpty }
+
+    mutating func takeCancelledWaits() -> [CancelledWait] {
+        var taken: [CancelledWait] = []
+        swap(&taken, &cancelledWaits)
         return taken
+    }
+
+    /// Whether a request must not block: it is cancelled, or its session is gone.
+    func isCancelled(_ ticket: ReplyTicket) -> Bool {
+        guard let index = session(ticket.session) else { return true }
+        return sessions[index].blocking.isCancelled(ticket.sequence)
     }
 
     func session(_ id: ConnectionID) -> SessionIndex? {
@@ -179,7 +190,9 @@ struct Connections: ~Copyable {
 
     /// Whether a client may wait for ever, so that nothing may be kept for it once it is gone.
     private func mustSeeEnd(of index: SessionIndex) -> Bool {
-        sessions[index].waitsToBeServed && sessions[index].input.count < waitingInputByteCount
+        let byteCount = sessions[index].input.count
+        if sessions[index].waitsToBeServed { return byteCount < heldInputByteCount }
+        return !sessions[index].blocking.request.isEmpty && byteCount < blockingInputByteCount
     }
 
     /// Whether a client may send on while its unread replies hold its requests back: many read only when they have sent all.
@@ -297,7 +310,8 @@ struct Connections: ~Copyable {
 
     /// Reads again from a client whose requests don't wait any more, or wait only until it reads their replies.
     mutating func resumeInput(of index: SessionIndex, into outbox: inout Outbox) {
-        guard sessions[index].isOpen, sessions[index].waitReason == nil || mayStillSend(index)
+        guard sessions[index].isOpen,
+            sessions[index].waitReason == nil || mayStillSend(index) || mustSeeEnd(of: index)
         else { return }
         if sessions[index].waitReason == nil { sessions[index].lastWaitReason = nil }
         guard sessions[index].isPaused else { return }
@@ -456,7 +470,7 @@ struct Connections: ~Copyable {
 
 /// Shorter input grows as arrays do.
 private let longInputByteCount = 1 << 20
-/// How much is kept of what a client sends while its request waits to be served.
-private let waitingInputByteCount = 16 << 10
-/// How much is taken of what a client sends while it reads nothing.
+/// How much is read behind a blocking request that is not known to block yet.
+private let blockingInputByteCount = 16 << 10
+/// How much is taken of what a client sends while it is blocked or reads nothing.
 private let heldInputByteCount = 64 << 20

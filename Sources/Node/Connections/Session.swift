@@ -72,6 +72,8 @@ struct Session: ~Copyable, Sendable {
     var clientID: UInt64
     var isOpen = true
     var isClosing = false
+    /// Whether nothing more is read from its socket.
+    var hasInputEnded = false
     var isAuthenticated: Bool
     var version = RESPVersion.two
     /// Whether its requests count as uses of their keys (`CLIENT NO-TOUCH`). It changes only while no reply is pending.
@@ -115,6 +117,7 @@ struct Session: ~Copyable, Sendable {
     var waitingPlace: WaitingPlace?
     /// The number of the reply to the last request that had to wait to be served, here or elsewhere.
     var waitingSequence: UInt64?
+    var blocking = BlockingState()
     /// Bytes of requests sent on to other loops and nodes since no reply was pending.
     var forwardedByteCount = 0
     /// Whether requests were refused by the shards' leaders and not sent again yet: nothing new is taken meanwhile.
@@ -179,6 +182,12 @@ struct Session: ~Copyable, Sendable {
 
     /// Whether every reply has been written.
     var hasNoPendingReplies: Bool { replies.head == replies.next }
+
+    /// Whether the requests received so far have all the replies that they will get.
+    var isAnswered: Bool {
+        blocking.isWithdrawn
+            ? pendingReplyCount <= 1 : hasNoPendingReplies && waitReason == nil && !hasArrived
+    }
 
     /// Whether a request of the session waits to be served.
     var waitsToBeServed: Bool { waitingSequence.map { replies.isWaiting($0) } ?? false }

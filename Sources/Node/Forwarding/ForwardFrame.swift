@@ -58,9 +58,10 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 11 replica  as 1: another loop of the node is to do it with its replica, be that the leader or not
 /// 12 wishes  UInt32 attempt · UInt64 offset · UInt32 byte count · bytes: a ``FeedChunk`` for a leader; the connection is 0
 /// 13 news    the same from a leader
+/// 14 keepalive  UInt8 1 in the first frame of a link, else 0; connection and group are 0 (from apply level 10 on)
 /// ```
 ///
-/// Numbers have their lowest byte first. Requests, `closed`, `unblock` and `wishes` go to a leader, the others come from one.
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes` and `keepalive` go to a leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
     /// In the byte of a request's RESP version: the request is no use of its keys.
@@ -80,6 +81,7 @@ package enum ForwardFrame {
         case replica = 11
         case wishes = 12
         case news = 13
+        case keepalive = 14
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -186,6 +188,12 @@ package enum ForwardFrame {
         bytes.append(sized: chunk.bytes)
     }
 
+    package static func appendKeepalive(isNewLink: Bool, to bytes: inout [UInt8]) {
+        let nobody = ConnectionID(index: 0, generation: 0)
+        append(.keepalive, ChannelKey(connection: nobody, group: .directory), to: &bytes)
+        bytes.append(isNewLink ? 1 : 0)
+    }
+
     /// Hands on a part as it has come.
     package static func append(
         part: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
@@ -237,6 +245,7 @@ package struct ForwardReader {
         case part(ChannelKey, bytes: Range<Int>)
         case wishes(ChunkPlace)
         case news(ChunkPlace)
+        case keepalive(isNewLink: Bool)
     }
 
     /// A ``FeedChunk`` within its frame. An item that held it would be slower to read, whatever its kind.
@@ -271,6 +280,7 @@ package struct ForwardReader {
             group: GroupID(try reader.read(UInt32.self, "group")))
         switch kind {
         case .closed: return .closed(channel.connection)
+        case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
         case .request, .subrequest, .again, .replica:
             let occasion: ForwardOccasion =
                 switch kind {
@@ -351,7 +361,7 @@ enum ForwardItem {
         touchesKeys: Bool)
     /// The connection is gone.
     case closed(ConnectionID)
-    /// `CLIENT UNBLOCK`.
+    /// `CLIENT UNBLOCK`, or a cancellation.
     case unblock(ChannelKey, WaitEnding)
 
     /// The channel that it belongs to; that of a connection which is gone has no group.

@@ -15,8 +15,18 @@ struct ForwardOrigin: Sendable {
     let incarnation: UInt64
     /// The sessions of each connection's channels, by the connection's index.
     private var sessions: [[SessionIndex]] = []
+    private var silentMilliseconds = 0
 
     init(incarnation: UInt64) { self.incarnation = incarnation }
+
+    mutating func noteHeard() { silentMilliseconds = 0 }
+
+    /// - Returns: Whether the silence has reached `limit` with this call.
+    mutating func addSilence(milliseconds: Int, limit: Int) -> Bool {
+        guard silentMilliseconds < limit else { return false }
+        silentMilliseconds += milliseconds
+        return silentMilliseconds >= limit
+    }
 
     func sessions(of connection: ConnectionID) -> [SessionIndex] {
         let index = Int(connection.index)

@@ -3,11 +3,12 @@ import Primitives
 
 /// Requests that were sent, and whose fate can't be learned.
 extension Forwarding {
-    /// Gives up requests that were sent and whose answers take too long.
+    /// Gives up requests that were sent and whose answers take too long, and sends keepalives for the others.
     mutating func failOverdue(now: Moment, using services: inout LoopServices) {
         // It looks at every client.
         guard now.boot.milliseconds(since: lastOverdueCheckAt) >= 100 else { return }
         lastOverdueCheckAt = now.boot
+        var leaders: [NodeID] = []
         for session in services.connections.indices
         where services.connections[session].isStandaloneClient
             && services.connections[session].isOpen
@@ -15,10 +16,30 @@ extension Forwarding {
         {
             clients[session].requests.forget(
                 before: services.connections[session].replies.head)
-            for channel in clients[session].channels.indices
-            where isOverdue(channel, of: session, now: now, services) {
+            for channel in clients[session].channels.indices {
+                guard case .node(let node) = clients[session].channels[channel].target else {
+                    continue
+                }
+                if !leaders.contains(node) { leaders.append(node) }
+                guard isOverdue(channel, of: session, now: now, services) else { continue }
+                cancelWait(in: channel, of: session, using: &services)
                 giveUp(channel, of: session, now: now, using: &services)
             }
+        }
+        for node in leaders where services.cluster.knows(ApplyLevel.keepalives, node) {
+            services.outbox.sendKeepalive(to: node)
+        }
+    }
+
+    /// A node has reconnected. It has cancelled the waits of this loop's clients, and what it said of them may be lost.
+    mutating func doubtWaits(at node: NodeID, now: Moment) {
+        for session in clients.indices {
+            guard let last = clients[session].requests.indices.last,
+                clients[session].requests[last].waits,
+                let channel = clients[session].channel(to: clients[session].requests[last].group),
+                clients[session].channels[channel].target == .node(node)
+            else { continue }
+            clients[session].channels[channel].doubtedSince = now.boot
         }
     }
 
@@ -41,14 +62,16 @@ extension Forwarding {
                 continue
             }
             // One that waits to be served may take as long as it likes, but not with a leader of the past.
-            guard let since = clients[session].requests[record].waits ? deposedSince : since
+            let doubtedSince = deposedSince ?? clients[session].channels[channel].doubtedSince
+            guard let since = clients[session].requests[record].waits ? doubtedSince : since
             else { continue }
             // A long reply to an earlier request may take its time.
             let lastSign = max(since, clients[session].channels[channel].lastReplyAt)
             let silence = now.boot.milliseconds(since: lastSign)
             let patience =
                 clients[session].requests[record].byteCount / slowLinkBytesPerMillisecond
-            let limit = isDeposed ? deposedMilliseconds : services.settings.unknownMilliseconds
+            let limit =
+                doubtedSince != nil ? deposedMilliseconds : services.settings.unknownMilliseconds
             guard silence >= limit + patience else { return false }
             // A leader that takes long over a large reply may have lost its place by that alone. What it has taken away is
             // nowhere but in this reply.

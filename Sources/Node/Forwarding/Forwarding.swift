@@ -207,7 +207,8 @@ struct Forwarding: ~Copyable {
                 {
                     clients[session].channels[channel].goesOnAtOnce = true
                 }
-            case .request, .part, .closed, .unblock, .wishes: services.statistics.badFrames += 1
+            case .request, .part, .closed, .unblock, .wishes, .keepalive:
+                services.statistics.badFrames += 1
             }
         }
         return news
@@ -493,6 +494,40 @@ struct Forwarding: ~Copyable {
             return true
         }
         return false
+    }
+
+    /// Cancels a client's blocking request at the loop or node that has it. A reply or a refusal follows.
+    func cancelWait(of session: SessionIndex, using services: inout LoopServices) {
+        guard let record = clients[session].requests.indices.last,
+            isUnanswered(record, of: session, services),
+            case .sent = clients[session].requests[record].state,
+            let channel = clients[session].channel(to: clients[session].requests[record].group)
+        else { return }
+        cancelWait(in: channel, of: session, using: &services)
+    }
+
+    func cancelWait(in channel: Int, of session: SessionIndex, using services: inout LoopServices) {
+        let target = clients[session].channels[channel].target
+        if case .here = target { return }
+        let key = ChannelKey(
+            connection: services.connections.id(of: session),
+            group: clients[session].channels[channel].group)
+        services.outbox.forward(.unblock(key, .gone), Span<UInt8>(), to: target)
+    }
+
+    /// Concludes a cancelled blocking request instead of sending it again.
+    func withdraw(
+        _ record: UnansweredRequests.Record, of session: SessionIndex,
+        using services: inout LoopServices
+    ) {
+        let ticket = ReplyTicket(
+            session: services.connections.reference(to: session), sequence: record.sequence,
+            version: record.version)
+        // A leader that was lost may have served it.
+        guard record.formerWait == nil else {
+            return services.fail(ticket, CommandError.unknownFate.text)
+        }
+        services.withdraw(ticket)
     }
 
     /// Takes note of whether the client still has refused requests.

@@ -1,3 +1,4 @@
+import Consensus
 import Primitives
 import RESP
 
@@ -78,16 +79,20 @@ struct IncomingChannels: ~Copyable {
     /// Who forwards requests to this loop.
     private var origins = SortedMap<ForwardOrigin.Key, ForwardOrigin>()
     private var lastSweepAt = Instant.zero
+    private var lastTickAt = Instant.zero
 
     // MARK: Requests
 
-    /// Drops the channels of an earlier process of the node.
-    mutating func dropChannelsOfOldProcess(
-        _ origin: ForwardOrigin.Key, incarnation: UInt64, using services: inout LoopServices
+    /// Takes note of a frame from a loop, and drops the channels of an earlier process of its node.
+    mutating func hear(
+        from origin: ForwardOrigin.Key, incarnation: UInt64, using services: inout LoopServices
     ) {
-        if let known = origins[origin] {
-            guard known.incarnation != incarnation else { return }
-            for session in known.allSessions { close(session, using: &services) }
+        if let position = origins.index(of: origin) {
+            origins[valueAt: position].noteHeard()
+            guard origins[valueAt: position].incarnation != incarnation else { return }
+            for session in origins[valueAt: position].allSessions {
+                close(session, using: &services)
+            }
         }
         origins[origin] = ForwardOrigin(incarnation: incarnation)
     }
@@ -124,7 +129,8 @@ struct IncomingChannels: ~Copyable {
         if attempt > channel.address.attempt {
             // Requests of the attempt before that were not begun are dropped, and one that waits to be served: they
             // were given up or refused.
-            services.connections.abandonWait(of: session)
+            services.connections.cancelWait(
+                of: session, before: ForwardNumber(attempt: attempt, number: 0).sequence)
             channel.requests = []
             channel.next = 0
             channel.refusedFrom = nil
@@ -221,10 +227,51 @@ struct IncomingChannels: ~Copyable {
 
     // MARK: Ends
 
-    /// The link to a node is lost: its clients were told so, and nothing may be served to them any more.
-    mutating func linkLost(to node: NodeID, using services: inout LoopServices) {
-        for session in channels.indices where channels[session]?.address.origin.node == node {
-            services.connections.abandonWait(of: session)
+    /// Cancels a blocking request that the channel has received. Unless it is served first, the client's node gets a refusal.
+    mutating func cancelWait(
+        of session: SessionIndex, now: Moment, using services: inout LoopServices
+    ) {
+        // The channel must outlive the wait, to carry the refusal.
+        if services.connections[session].waitingPlace != nil {
+            channels[session]?.lastUsedAt = now.boot
+        }
+        guard let channel = channels[session] else { return }
+        let next = ForwardNumber(attempt: channel.address.attempt, number: channel.next)
+        services.connections.cancelWait(of: session, before: next.sequence)
+    }
+
+    /// The same for all clients of a loop, oldest wait first: they block again in that order.
+    mutating func cancelWaits(
+        of origin: ForwardOrigin.Key, now: Moment, using services: inout LoopServices
+    ) {
+        let waits = (origins[origin]?.allSessions ?? []).map { session in
+            (number: services.connections[session].waitingPlace?.number ?? .max, session: session)
+        }
+        for wait in waits.sorted(by: { $0.number < $1.number }) {
+            cancelWait(of: wait.session, now: now, using: &services)
+        }
+    }
+
+    /// The link to a node is lost, so an element given to one of its clients might never arrive.
+    mutating func linkLost(to node: NodeID, now: Moment, using services: inout LoopServices) {
+        for origin in origins.keys where origin.node == node {
+            cancelWaits(of: origin, now: now, using: &services)
+        }
+    }
+
+    /// Cancels the waits of nodes that send no keepalives: they hang or are cut off. Called with each tick.
+    mutating func cancelWaitsOfSilentNodes(now: Moment, using services: inout LoopServices) {
+        // A stall of this loop is not the others' silence.
+        let elapsed = min(now.boot.milliseconds(since: lastTickAt), longestTickMilliseconds)
+        lastTickAt = now.boot
+        let limit = max(services.settings.raft.electionMilliseconds, shortestSilenceMilliseconds)
+        for (position, origin) in origins.keys.enumerated() {
+            guard origins[valueAt: position].addSilence(milliseconds: elapsed, limit: limit),
+                origin.node != services.settings.nodeID,
+                services.cluster.knows(ApplyLevel.keepalives, origin.node),
+                services.settings.fault != .hungNodeServed
+            else { continue }
+            cancelWaits(of: origin, now: now, using: &services)
         }
     }
 
@@ -246,6 +293,7 @@ struct IncomingChannels: ~Copyable {
             close(session, using: &services)
         } else {
             channels[session]?.isAbandoned = true
+            services.connections.cancelWait(of: session, before: .max)
         }
     }
 
@@ -277,3 +325,6 @@ struct IncomingChannels: ~Copyable {
 
 /// How long a channel stays without being used; much longer than a request may take.
 private let idleMilliseconds = 60_000
+/// Five keepalives: one retransmission by TCP must not cost a client its place in the queue.
+private let shortestSilenceMilliseconds = 500
+private let longestTickMilliseconds = 100

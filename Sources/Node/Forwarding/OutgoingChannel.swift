@@ -12,6 +12,8 @@ struct OutgoingChannel {
     var hasWrittenElsewhere = false
     /// Since when another node than ``target`` is known to lead.
     var deposedSince: Instant?
+    /// Since when the end of a blocked request may have been lost with a link of the leader.
+    var doubtedSince: Instant?
     /// Whether the attempt is over: what is not answered must be sent in another one.
     var isOver = false
     /// A target that has refused is not tried again before then.
@@ -38,6 +40,7 @@ struct OutgoingChannel {
     }
 
     mutating func nextNumber() -> ForwardNumber {
+        doubtedSince = nil
         next += 1
         return ForwardNumber(attempt: attempt, number: next - 1)
     }

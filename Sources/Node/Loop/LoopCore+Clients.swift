@@ -1,4 +1,5 @@
 package import Primitives
+import RESP
 
 /// Clients that come and go, and what they are sent.
 extension LoopCore {
@@ -52,7 +53,7 @@ extension LoopCore {
     /// The connection is gone; what it asked for may still be done.
     package mutating func clientClosed(_ id: ConnectionID, now: Moment) {
         guard let index = services.connections.session(id) else { return }
-        useArrivals(now: now)
+        endInput(of: index, now: now)
         endParts(of: key(of: index))
         dropSplits(of: index)
         subscribers.forget(index, using: &services)
@@ -60,7 +61,31 @@ extension LoopCore {
             forwarding.close(index, using: &services)
         }
         services.connections.remove(index)
+        replicas.endCancelledWaits(now: now, using: &services)
         services.outbox.postToOtherLoops(.closed(id))
+    }
+
+    /// The client has closed its sending side. It gets the replies that it is owed, and is then closed.
+    package mutating func clientHalfClosed(_ id: ConnectionID, now: Moment) {
+        guard let index = services.connections.session(id) else { return }
+        halfClosed.add(services.connections.reference(to: index), now: now.boot)
+        endInput(of: index, now: now)
+    }
+
+    /// The node is about to stop, and reads nothing more from the client.
+    package mutating func stopReading(from id: ConnectionID, now: Moment) {
+        if let index = services.connections.session(id) { endInput(of: index, now: now) }
+    }
+
+    /// Executes the client's last request, and cancels it if it blocks: ahead of what other clients have sent in this turn.
+    private mutating func endInput(of index: SessionIndex, now: Moment) {
+        guard !services.connections[index].hasInputEnded else { return }
+        if services.connections[index].hasArrived {
+            services.connections[index].hasArrived = false
+            if services.connections[index].waitReason == nil { useInput(of: index, now: now) }
+        }
+        services.connections[index].hasInputEnded = true
+        cancelBlockingRequest(of: index, now: now)
     }
 
     /// Forgets what was to be done for a connection that is gone.
@@ -78,6 +103,64 @@ extension LoopCore {
         clientClosed(id, now: now)
     }
 
+    // MARK: Browsers
+
+    /// Closes a connection that speaks HTTP, without an answer, as Redis does.
+    mutating func closeBrowser(_ index: SessionIndex, now: Moment) -> Disposition {
+        // At most once a minute: a client that connects again and again must not fill the log.
+        if administration.lastBrowserWarningAt.map({ now.boot.milliseconds(since: $0) >= 60_000 })
+            ?? true
+        {
+            administration.lastBrowserWarningAt = now.boot
+            services.outbox.log(
+                .warning,
+                "closed a connection of \(services.connections.address(of: index)) that sent HTTP (POST or Host:): maybe a web page that "
+                    + "tries to have a browser send commands")
+        }
+        services.connections.close(index, into: &services.outbox)
+        return .close
+    }
+
+    // MARK: Blocking requests
+
+    /// Dispatches a client's request that may block, and remembers it until it is answered.
+    @inline(never)
+    mutating func routeBlocking(
+        _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
+        slot hint: SlotID?, row: inout Int, now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        if services.connections[index].hasInputEnded {
+            // A half-closed client looks like a dead one, and an element given to that would be lost.
+            _ = services.connections.reserveReply(for: requester)
+            services.connections[index].blocking.noteWithdrawn()
+            return .acceptedThenWait
+        }
+        let disposition = screen(request, kind, for: requester, slot: hint, row: &row, now: now)
+        let isStarted: Bool
+        switch disposition {
+        case .acceptedThenWait: isStarted = true
+        case .wait: isStarted = false
+        case .executed, .executedThenWait, .refused, .accepted, .close: return disposition
+        }
+        services.connections[index].blocking.begin(
+            [UInt8](copying: request.bytes), isStarted: isStarted)
+        return disposition
+    }
+
+    /// Cancels a client's blocking request wherever it is. Unless a write has served it first, it is answered with `denial`.
+    mutating func cancelBlockingRequest(of index: SessionIndex, denial: String? = nil, now: Moment)
+    {
+        guard services.connections[index].blocking.isStarted else { return }
+        services.connections.cancelWait(
+            of: index, before: services.connections[index].replies.next, denial: denial)
+        if services.connections[index].usesForwarding {
+            forwarding.cancelWait(of: index, using: &services)
+        }
+        endSplits(of: index, .gone, now: now)
+        replicas.endCancelledWaits(now: now, using: &services)
+    }
+
     // MARK: Output
 
     /// Whether the connection has bytes to send.
@@ -89,9 +172,7 @@ extension LoopCore {
     /// Whether all that the connection has asked for is answered, and the answers have left.
     package func owesNothing(_ id: ConnectionID) -> Bool {
         guard let index = services.connections.session(id) else { return true }
-        return services.connections[index].hasNoPendingReplies
-            && services.connections[index].waitReason == nil
-            && !services.connections[index].hasArrived
+        return services.connections[index].isAnswered
             && services.connections[index].unsentByteCount == 0
     }
 

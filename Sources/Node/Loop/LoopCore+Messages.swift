@@ -45,6 +45,7 @@ extension LoopCore {
         var elsewhere = SortedMap<Int, [UInt8]>()
         services.executor.calls.pause()
         defer {
+            replicas.endCancelledWaits(now: now, using: &services)
             services.executor.calls.pause()
             for (loop, body) in elsewhere {
                 services.outbox.post(
@@ -54,7 +55,7 @@ extension LoopCore {
         var reader = try ForwardReader(frame.body)
         let origin = ForwardOrigin.Key(node: node, loop: reader.loop)
         let header = ForwardFrame.begin(loop: reader.loop, incarnation: reader.incarnation)
-        incoming.dropChannelsOfOldProcess(origin, incarnation: reader.incarnation, using: &services)
+        incoming.hear(from: origin, incarnation: reader.incarnation, using: &services)
         while let item = try reader.next() {
             switch item {
             case .request(
@@ -99,8 +100,21 @@ extension LoopCore {
                     ForwardFrame.append(unblock: ending, key, to: &elsewhere[loop, default: header])
                     continue
                 }
-                if let session = incoming.session(key, of: origin) {
+                guard let session = incoming.session(key, of: origin) else { continue }
+                if ending == .gone {
+                    incoming.cancelWait(of: session, now: now, using: &services)
+                } else {
                     endWait(of: session, ending, now: now)
+                }
+            case .keepalive(let isNewLink):
+                if isNewLink {
+                    incoming.cancelWaits(of: origin, now: now, using: &services)
+                    forwarding.doubtWaits(at: node, now: now)
+                }
+                for loop in 0..<services.settings.loopCount
+                where loop != services.settings.loopIndex && !isRelayed {
+                    ForwardFrame.appendKeepalive(
+                        isNewLink: isNewLink, to: &elsewhere[loop, default: header])
                 }
             case .wishes(let place):
                 let chunk = place.chunk(in: frame.body)
@@ -173,6 +187,7 @@ extension LoopCore {
     private mutating func use(
         _ request: ForwardedRequest, _ bytes: Span<UInt8>, of index: SessionIndex, now: Moment
     ) -> ForwardOutcome {
+        replicas.endCancelledWaits(now: now, using: &services)
         if services.isTurnSpent || isSendingReply(to: index) {
             services.connections.suspend(
                 index, until: services.isTurnSpent ? .turn : .longReply, now: now)
@@ -197,6 +212,12 @@ extension LoopCore {
             services.executor.table.rows[row].isDoneByShard
         else {
             services.statistics.badFrames += 1
+            incoming.refuse(index, from: number, using: &services)
+            return .refused
+        }
+        if services.connections[index].blocking.isCancelled(number.sequence),
+            services.executor.table.mayWait(Request(bytes: bytes, frame: frame), row)
+        {
             incoming.refuse(index, from: number, using: &services)
             return .refused
         }
@@ -238,9 +259,13 @@ extension LoopCore {
         services.outbox.linkChanged(
             node, kind, isUp: isUp,
             takesSizes: services.cluster.knows(ApplyLevel.negotiated, node), now: now)
+        if kind == .bulk, isUp, services.cluster.knows(ApplyLevel.keepalives, node) {
+            services.outbox.sendKeepalive(to: node, isNewLink: true)
+        }
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)
-            incoming.linkLost(to: node, using: &services)
+            incoming.linkLost(to: node, now: now, using: &services)
+            replicas.endCancelledWaits(now: now, using: &services)
             subscribers.linkLost(to: node, now: now.boot, using: &services)
             replicas.forgetListeners(on: node)
         }

@@ -121,6 +121,8 @@ extension LoopCore {
         guard let index = services.connections.session(ticket.session) else { return }
         if case .channel = services.connections[index].origin {
             incoming.refuse(index, from: ForwardNumber(sequence: ticket.sequence), using: &services)
+        } else if services.connections[index].blocking.isCancelledRequest(ticket.sequence) {
+            services.withdraw(ticket)
         } else if !forwarding.notDone(ticket, now: now, using: &services) {
             services.fail(ticket, "TRYAGAIN the shard changed its leader; nothing was done")
         }
@@ -426,7 +428,13 @@ extension LoopCore {
 
     /// Does the next step of a command on a sharded stream.
     private mutating func take(_ work: PartitionWork, of split: Split, now: Moment) {
+        let isCancelled =
+            services.executor.table.rows[split.row].isBlocking
+            && services.connections.isCancelled(split.ticket)
         switch work.step {
+        // A cancelled read must take no further entries.
+        case .ask where isCancelled, .awaitOne where isCancelled, .startAgain where isCancelled:
+            services.withdraw(split.ticket)
         case .ask(let requests, let then):
             guard !requests.isEmpty else {
                 var work = work
@@ -458,8 +466,6 @@ extension LoopCore {
             let request = Request(bytes: work.request.span, frame: frame)
             let mayWait = services.executor.table.mayWait(request, row)
             services.cluster.shardedStreams.forget(request[work.keyIndex])
-            // Who is gone must not wait, and get what others need.
-            if services.connections.session(split.ticket.session) == nil, mayWait { return }
             if mayWait { noteWaiting(split.ticket) }
             let words = (0..<request.count).map { request.copy($0) }
             ask(
@@ -502,6 +508,11 @@ extension LoopCore {
         let client = services.connections.reference(to: index)
         for split in gathers.takeWaitingSplits(of: client) {
             close(split.sessions)
+            replicas.endCancelledWaits(now: now, using: &services)
+            guard ending != .gone else {
+                services.withdraw(split.ticket)
+                continue
+            }
             endSplit(split, 0) { writer in
                 if ending == .error {
                     writer.error(CommandError.unblockedByClient.text)

@@ -524,6 +524,7 @@ extension LoopCore {
                 continue
             }
             services.connections[index].waitReason = nil
+            services.connections[index].blocking.end()
             switch services.connections[index].origin {
             case .client, .split: useInput(of: index, now: now)
             case .channel: useForwarded(of: index, now: now)
@@ -544,7 +545,8 @@ extension LoopCore {
         case .backlog(let group):
             replicas.shardIndexes[group].map {
                 !replicas.shards[$0].isLeader
-                    || replicas.hasRoom($0, for: 0, limit: services.settings.proposalByteCount)
+                    || !replicas.shards[$0].holdsWrites
+                        && replicas.hasRoom($0, for: 0, limit: services.settings.proposalByteCount)
             } ?? true
         case .longRequest(let group):
             replicas.shardIndexes[group].map { replicas.shards[$0].longRequest == nil } ?? true

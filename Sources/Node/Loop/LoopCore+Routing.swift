@@ -60,6 +60,11 @@ extension LoopCore {
         let database = services.connections[index].database
         let shardSlot = services.connections[index].shardSlot
         let kind = command.kind(onOneShard: !database.isSharded || shardSlot != nil)
+        if command.isBlocking, services.connections[index].isOrdinary,
+            services.executor.table.mayWait(request, found)
+        {
+            return routeBlocking(request, kind, for: requester, slot: hint, row: &row, now: now)
+        }
         if services.connections.needsScreening {
             return screen(request, kind, for: requester, slot: hint, row: &row, now: now)
         }
@@ -214,6 +219,12 @@ extension LoopCore {
                 request, row, at: location, on: shard, for: requester, now: now, using: &services)
             : replicas.read(
                 request, row, at: location, on: shard, for: requester, now: now, using: &services)
+        if isWrite, services.executor.table.rows[row].isBlocking, case .accepted? = disposition,
+            services.executor.table.mayWait(request, row)
+        {
+            services.connections[requester.session].blocking.noteWrite(
+                replicas.shards[shard].lastOperation, to: shard)
+        }
         return disposition
             ?? waitForLeader(replicas.shards[shard].group, for: requester, now: now)
     }
@@ -522,6 +533,10 @@ extension LoopCore {
     private mutating func resend(
         _ record: UnansweredRequests.Record, of index: SessionIndex, now: Moment
     ) -> Bool {
+        if services.connections[index].blocking.isCancelledRequest(record.sequence) {
+            forwarding.withdraw(record, of: index, using: &services)
+            return false
+        }
         let bytes = forwarding.request(record, of: index, now: now, services)
         var frame = RequestFrame()
         guard let row = services.executor.parseKept(bytes.span, into: &frame) else {
@@ -558,23 +573,5 @@ extension LoopCore {
         }
         return perform(
             request, row, isWrite: record.isWrite, at: record.location, for: requester, now: now)
-    }
-
-    // MARK: Browsers
-
-    /// Closes a connection that speaks HTTP, without an answer, as Redis does.
-    private mutating func closeBrowser(_ index: SessionIndex, now: Moment) -> Disposition {
-        // At most once a minute: a client that connects again and again must not fill the log.
-        if administration.lastBrowserWarningAt.map({ now.boot.milliseconds(since: $0) >= 60_000 })
-            ?? true
-        {
-            administration.lastBrowserWarningAt = now.boot
-            services.outbox.log(
-                .warning,
-                "closed a connection of \(services.connections.address(of: index)) that sent HTTP (POST or Host:): maybe a web page that "
-                    + "tries to have a browser send commands")
-        }
-        services.connections.close(index, into: &services.outbox)
-        return .close
     }
 }

@@ -20,6 +20,7 @@ package struct LoopCore: ~Copyable {
     var gathers = Gathers()
     var subscribers = Subscribers()
     var announcements = Announcements()
+    var halfClosed = HalfClosedClients()
     /// Requests that came one by one in this turn.
     var arrivals: [Arrival] = []
     /// Whether requests had to wait for this turn.
@@ -75,6 +76,8 @@ package struct LoopCore: ~Copyable {
         takeReplicaEvents(now: now)
         forwarding.failOverdue(now: now, using: &services)
         incoming.closeIdle(now: now, using: &services)
+        incoming.cancelWaitsOfSilentNodes(now: now, using: &services)
+        replicas.endCancelledWaits(now: now, using: &services)
         replicas.proposeOwnEntries(now: now, using: &services)
         takeReplicaEvents(now: now)
         if subscribers.isActive {
@@ -121,6 +124,10 @@ package struct LoopCore: ~Copyable {
         }
         let hasExchanged = exchangeMessages(now: now)
         while let index = services.connections.takeDoomed() { drop(index, now: now) }
+        if !halfClosed.isEmpty {
+            halfClosed.closeAnswered(
+                now: now.boot, in: &services.connections, into: &services.outbox)
+        }
         services.outbox.endTurn(now: now.boot)
         hasWaitedForTurn = services.isTurnSpent || hasExchanged
         services.endTurn()

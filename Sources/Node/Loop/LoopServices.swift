@@ -87,6 +87,15 @@ struct LoopServices: ~Copyable {
         endReply(reply)
     }
 
+    /// Concludes a client's cancelled blocking request that nothing has served.
+    mutating func withdraw(_ ticket: ReplyTicket) {
+        guard let index = connections.session(ticket.session) else { return }
+        guard let denial = connections[index].blocking.denial else {
+            return connections[index].blocking.noteWithdrawn()
+        }
+        fail(ticket, denial)
+    }
+
     func wrongArgumentCount(of row: Int) -> CommandError {
         let name = executor.table.commands[row].fullName
         guard case .session(.exec) = executor.table.rows[row].kind else {

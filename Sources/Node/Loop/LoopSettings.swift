@@ -188,4 +188,10 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case childHeardLate
     /// Requests go on waiting in a shard whose child has their keys.
     case waitersStayWithParent
+    /// The wait of a closed connection ends with the next tick, behind later writes.
+    case closedWaiterServed
+    /// Writes are not held for a cancelled blocking request that isn't applied yet.
+    case unappliedWaiterServed
+    /// The blocked clients of a silent node keep their waits.
+    case hungNodeServed
 }

@@ -145,6 +145,12 @@ struct Outbox: Sendable {
         }
     }
 
+    /// Tells a node that this loop runs, so that it keeps serving this loop's blocked clients.
+    mutating func sendKeepalive(to node: NodeID, isNewLink: Bool = false) {
+        let header = header
+        ForwardFrame.appendKeepalive(isNewLink: isNewLink, to: &requests[node, default: header])
+    }
+
     /// Sends a long request as fast as the link takes it. What the same client asks of the node goes behind it.
     mutating func forwardInParts(_ item: ForwardItem, _ request: [UInt8], to node: NodeID) {
         longItems[node, default: LongItems()].add(.request(item), request)

@@ -141,7 +141,12 @@ extension LoopCore {
                 guard kind == .command else {
                     throw CommandError("EXECABORT Transaction discarded because of: \(error.text)")
                 }
-                made.append(.reply, Array("-\(error.text)\r\n".utf8).span)
+                let reply = Array("-\(error.text)\r\n".utf8)
+                if services.cluster.directory.level < ApplyLevel.onceWithoutRights {
+                    made.append(.reply, reply.span)
+                } else {
+                    made.append(denied: word, reply: reply)
+                }
             } else if services.executor.table.rows[row].mayRunScript {
                 made.append(.command, ScriptRights.adding(rights, to: request).span)
             } else {
@@ -160,7 +165,7 @@ extension LoopCore {
         let newer = former.flatMap { $0.epoch > directory.epoch ? $0.users : nil }
         if administration.users.follow(newer ?? directory.users) {
             noteRestrictions()
-            for index in socketSessions { adoptUser(of: index) }
+            for index in socketSessions { adoptUser(of: index, now: now) }
         }
         guard administration.userKnowledge == .none, directory.isCreated || former != nil else {
             return
@@ -199,13 +204,14 @@ extension LoopCore {
         services.connections.hasRestrictions = isWaiting || administration.users.hasRestrictions
     }
 
-    private mutating func adoptUser(of index: SessionIndex) {
+    private mutating func adoptUser(of index: SessionIndex, now: Moment) {
         guard services.connections[index].isAuthenticated,
             let login = services.connections[index].client?.login
         else { return logOut(index) }
         guard let entry = administration.users.entries[login.user],
             entry.createdEpoch == login.createdEpoch
         else {
+            cancelBlockingRequest(of: index, now: now)
             // Who has removed its own user is answered first.
             let isAsking = administration.changes.values.contains {
                 $0.ticket.session.index == index
@@ -216,9 +222,35 @@ extension LoopCore {
         }
         guard entry.rights !== login.rights else { return }
         services.connections[index].changeClient { $0.login.rights = entry.rights }
-        if let rights = entry.rights, !subscribers.mayGoOn(index, by: rights) {
+        guard let rights = entry.rights else { return }
+        let isMonitor = subscribers.listens(index) && subscribers.clients[index].isMonitor
+        if !subscribers.mayGoOn(index, by: rights)
+            || isMonitor && refusal(ofKept: monitorRequest, by: rights, index, now: now) != nil
+        {
+            cancelBlockingRequest(of: index, now: now)
             services.connections.doom(index)
+        } else if services.connections[index].blocking.isStarted,
+            let error = refusal(
+                ofKept: services.connections[index].blocking.request, by: rights, index, now: now)
+        {
+            cancelBlockingRequest(of: index, denial: error.text, now: now)
+            // A leader of an earlier release doesn't confirm the cancellation.
+            if services.cluster.directory.level < ApplyLevel.keepalives {
+                services.connections.doom(index)
+            }
         }
+    }
+
+    /// Why a request that is still in progress is no longer allowed.
+    private mutating func refusal(
+        ofKept bytes: [UInt8], by rights: Rights, _ index: SessionIndex, now: Moment
+    ) -> CommandError? {
+        var frame = RequestFrame()
+        guard let row = services.executor.parseKept(bytes.span, into: &frame) else {
+            preconditionFailure("a request that was kept can't be read")
+        }
+        return refusal(
+            of: Request(bytes: bytes.span, frame: frame), row: row, by: rights, index, now: now)
     }
 
     mutating func change(
@@ -323,3 +355,4 @@ extension LoopCore {
 /// What it takes to describe a client for `ACL LOG`; see ``CommandReport/work``.
 private let workOfDenial = 16 << 10
 private let removedLimit = 1000
+private let monitorRequest = Array("*1\r\n$7\r\nMONITOR\r\n".utf8)

@@ -147,6 +147,18 @@ enum EntryPayload {
         var request: Range<Int>
     }
 
+    /// The bytes of each command of a kind.
+    static func commands(of kind: EntryCommandKind, in payload: Span<UInt8>) -> [[UInt8]] {
+        var found: [[UInt8]] = []
+        var offset = headerByteCount
+        while let command = try? command(of: payload, at: &offset) {
+            if command.kind == kind {
+                found.append(Array(copying: payload.extracting(command.request)))
+            }
+        }
+        return found
+    }
+
     /// The command at `offset`, which moves past it.
     @inline(__always)
     static func command(

@@ -179,7 +179,12 @@ extension Replicas {
         where !shards[index].open.isEmpty && shards[index].oldestProposed == nil
             && !shards[index].raft.isTransferring
         {
+            // Without its end, a cancelled wait would take an element once there is disk space again.
+            let endsOfWaits = shards[index].openCommands(of: .endWait)
             let batch = shards[index].takeOpen()
+            for bytes in endsOfWaits {
+                appendCommand(bytes.span, at: .none, kind: .endWait, to: index, using: &services)
+            }
             for operation in batch.operations {
                 if operation.gather != 0 {
                     add(.shardFailed(gather: operation.gather, noRoomError, mayBeDone: false))

@@ -329,7 +329,7 @@ extension Replicas {
         for index in shards.indices where shards[index].isLeader && shards[index].machine.isReady {
             guard shards[index].machine.kind == .shard, !shards[index].raft.lacksRoom(now: now),
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].isExpiring,
-                !shards[index].isHalted,
+                !shards[index].isHalted, !shards[index].holdsWrites,
                 let deadline = shards[index].machine.earliestDeadlineBound,
                 deadline <= shards[index].stamp(now: now)
             else { continue }

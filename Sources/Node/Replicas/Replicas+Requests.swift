@@ -38,6 +38,7 @@ extension Replicas {
             lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
             certainRoom: shards[shard].machine.memory.hasQuota ? 0 : left,
             hasLongRequest: shards[shard].longRequest != nil,
+            holdsWrites: shards[shard].holdsWrites,
             level: shards[shard].machine.level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
         shards[shard].viewTurn = turn
@@ -120,6 +121,7 @@ extension Replicas {
         let group = shards[shard].group
         let view = shards[shard].view
         if view.isPaused { return nil }
+        if shards[shard].holdsWrites { return .wait(.backlog(group)) }
         // The cluster has the level already, and the shard is about to get it.
         if view.level < ApplyLevel.newest, view.level < services.executor.level(of: row, request) {
             return nil

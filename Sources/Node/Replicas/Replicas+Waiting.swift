@@ -40,10 +40,10 @@ extension Replicas {
         let number =
             isRead
             ? machine.waitingReads.add(waiter, keys: keys) : machine.waiters.add(waiter, keys: keys)
-        guard let ticket else { return }
         let place = WaitingPlace(shard: shard, number: number, isRead: isRead)
-        guard let session = services.connections.session(ticket.session) else {
-            // The client has left before its request was applied. What it is given would be lost.
+        guard let ticket, let session = services.connections.session(ticket.session) else {
+            // The client has left, or was answered `-UNCERTAIN`. Waits of earlier terms end with this term's first entry.
+            guard isRead || shards[shard].appliedTerm == shards[shard].raft.term else { return }
             return endWait(at: place, .gone, now: now, using: &services)
         }
         let client = ticket.encoded
@@ -52,7 +52,6 @@ extension Replicas {
         } else {
             machine.waiters.setClient(client.span, of: number)
         }
-        services.connections[session].waitingPlace = place
         if wait.milliseconds > 0 {
             let milliseconds = Int(min(wait.milliseconds, longestWait))
             waitDeadlines.add(
@@ -60,6 +59,10 @@ extension Replicas {
                     time: now.boot.advanced(milliseconds: milliseconds), place: place))
         }
         add(.waits(ticket, request: wait.request, number: isRead ? nil : number))
+        if services.connections.isCancelled(ticket) {
+            return endWait(at: place, .gone, now: now, using: &services)
+        }
+        services.connections[session].waitingPlace = place
     }
 
     // MARK: Serve
@@ -462,6 +465,7 @@ extension Replicas {
     ) {
         guard let ticket = client.map(ReplyTicket.init(decoding:)) else { return }
         noteEnd(of: place, for: ticket, using: &services)
+        if ending == .gone { add(.notDone(ticket)) }
         guard ending == .error else { return }
         services.fail(ticket, CommandError.unblockedByClient.text)
         var frame = RequestFrame()
@@ -470,11 +474,29 @@ extension Replicas {
         }
     }
 
-    /// Ends the waits whose time is over, and those of clients that are gone.
-    mutating func endOverdueWaits(now: Moment, using services: inout LoopServices) {
-        for place in services.connections.takeAbandonedWaits() {
-            endWait(at: place, .gone, now: now, using: &services)
+    /// Ends cancelled waits. Must be called before the next write is accepted, which could else serve them.
+    @inline(__always)
+    mutating func endCancelledWaits(now: Moment, using services: inout LoopServices) {
+        guard services.connections.hasCancelledWaits, services.settings.fault != .closedWaiterServed
+        else { return }
+        logCancellations(now: now, using: &services)
+    }
+
+    @inline(never)
+    private mutating func logCancellations(now: Moment, using services: inout LoopServices) {
+        for wait in services.connections.takeCancelledWaits() {
+            switch wait {
+            case .queued(let place): endWait(at: place, .gone, now: now, using: &services)
+            case .logged(let shard, let operation):
+                if services.settings.fault == .unappliedWaiterServed { continue }
+                shards[shard].holdWrites(until: operation)
+            }
         }
+    }
+
+    /// Ends the waits whose time is over.
+    mutating func endOverdueWaits(now: Moment, using services: inout LoopServices) {
+        logCancellations(now: now, using: &services)
         while let deadline = waitDeadlines.takeDue(now: now.boot) {
             let place = deadline.place
             guard isWaiting(place) else { continue }

@@ -122,6 +122,8 @@ struct RaftView: Sendable {
     var certainRoom = Int.max
     /// Whether ``Shard/longRequest`` is there.
     var hasLongRequest = false
+    /// See ``Shard/holdsWrites``.
+    var holdsWrites = false
     /// The shard's apply level.
     var level = ApplyLevel.first
     /// For a read that has come before, applied state is new enough.
@@ -131,7 +133,7 @@ struct RaftView: Sendable {
 
     /// Whether a small write can be taken, whatever its command, if there is memory and the shard isn't busy.
     var takesWrites: Bool {
-        !isPaused && !lacksRoom && !hasLongRequest && level >= ApplyLevel.newest
+        !isPaused && !lacksRoom && !hasLongRequest && !holdsWrites && level >= ApplyLevel.newest
     }
 }
 
@@ -171,6 +173,8 @@ struct Shard: ~Copyable {
     /// decided is in it or before it, or nowhere.
     var resolvedIndex = LogIndex.zero
     var lastOperation: UInt64 = 0
+    /// The last blocking request that was cancelled, perhaps before it was applied.
+    var cancelledOperation: UInt64 = 0
     var roundReads: [RoundRead] = []
     /// The last round of heartbeats that confirmed reads.
     var confirmedRound: UInt64 = 0
@@ -215,6 +219,14 @@ struct Shard: ~Copyable {
     var viewTurn: UInt64 = 0
 
     var isLeader: Bool { raft.role == .leader }
+
+    /// Whether writes wait for a cancelled blocking request to be applied. Only then can its end enter the log ahead of them.
+    var holdsWrites: Bool { resolvedOperation < cancelledOperation }
+
+    mutating func holdWrites(until operation: UInt64) {
+        cancelledOperation = max(cancelledOperation, operation)
+        viewTurn = 0
+    }
 
     /// Whether the replica is stopped before an entry that has crashed this node repeatedly, or that it can't read.
     var isHalted: Bool { appliedIndex < haltIndex }
@@ -302,6 +314,10 @@ struct Shard: ~Copyable {
 
     /// What the open batch counts for in limits.
     var openByteCount: Int { payload.count &+ open.byteCount }
+
+    func openCommands(of kind: EntryCommandKind) -> [[UInt8]] {
+        EntryPayload.commands(of: kind, in: payload.span)
+    }
 
     /// The open batch as the payload of an entry.
     mutating func endPayload() -> SharedBytes {

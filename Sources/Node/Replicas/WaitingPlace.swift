@@ -29,7 +29,7 @@ package enum WaitEnding: UInt8, Sendable {
     case timeOut = 0
     /// `CLIENT UNBLOCK … ERROR`.
     case error = 1
-    /// Its client is gone.
+    /// It is cancelled: its client is gone or may no longer send it, or the client's node is silent.
     case gone = 2
     /// Nothing ends. An entry has served many requests, and the next ones for the same key have their turn: the hash of
     /// the key stands in the place of a request's number.

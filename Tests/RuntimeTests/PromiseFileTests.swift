@@ -1,0 +1,29 @@
+import EventLoop
+import Primitives
+import Testing
+
+@testable import Runtime
+
+@Suite("The recorded election timeout") struct PromiseFileTests {
+    @Test("only the first start with a lower timeout waits, for at least the difference")
+    func lowered() throws {
+        let folder = try TemporaryFolder()
+        var warnings: [String] = []
+        let start = SystemClock.sinceBoot()
+        for timeout in [300, 500, 300, 300] {
+            let promise = PromiseFile(directory: folder.path).renew(milliseconds: timeout) {
+                warnings.append($0)
+            }
+            #expect(promise == timeout)
+        }
+        #expect(warnings.count == 1 && warnings[0].contains("lowered from 500 ms"))
+        #expect(SystemClock.sinceBoot().milliseconds(since: start) >= 200)
+    }
+
+    @Test("a promise that can't be recorded isn't made") func unwritable() throws {
+        let folder = try TemporaryFolder()
+        #expect(
+            PromiseFile(directory: folder.path + "/missing").renew(milliseconds: 3000) { _ in }
+                == 50)
+    }
+}
