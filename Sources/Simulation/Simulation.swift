@@ -33,7 +33,7 @@ package enum Simulation {
         world.trace.record(.fault, at: 0, host: 0, text: "plan: \(plan)")
         var undecidedCount = 0
         live(in: world)
-        if isJudged, world.violations.isEmpty, !plan.isAboutMessages {
+        if isJudged, world.violations.isEmpty, !plan.isAboutMessages, !plan.isDrill {
             undecidedCount = world.checkHistories()
         }
         for node in world.nodes {
@@ -47,7 +47,8 @@ package enum Simulation {
         world.marks.jointElections = world.majorities.jointElectionCount
         world.marks.jointCommits = world.majorities.jointCommitCount
         var report = SeedReport(seed: seed, plan: plan.description)
-        report.counts = world.messages?.counts ?? world.workload.counts
+        report.counts =
+            world.messages?.counts ?? world.drillClients?.counts ?? world.workload.counts
         report.counts += world.cache?.counts ?? OperationCounts()
         if plan.isAboutSplits {
             report.splitMarks = world.splitMarks
@@ -74,6 +75,10 @@ package enum Simulation {
         found(world)
         guard let formedAt = world.formedAt, world.violations.isEmpty else { return }
         if let messages = world.messages { return world.live(with: messages) }
+        if let clients = world.drillClients {
+            var drills = Drills(in: world, clients)
+            return drills.run()
+        }
         var begun = formedAt
         if let cache = world.cache, let memory = world.plan.memory {
             world.fill(cache, memory)

@@ -27,6 +27,7 @@ package struct SimulationBatch: Sendable {
     /// The same for splits.
     package private(set) var splitSeedCount = 0
     package private(set) var splitMarks = SplitMarks()
+    private var drillSeedCount = 0
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -47,6 +48,7 @@ package struct SimulationBatch: Sendable {
     ///     a run without the bug.
     package mutating func add(_ report: SeedReport, second: SeedReport? = nil) {
         seedCount += 1
+        if report.seed >= SimulationPlan.firstDrillSeed { drillSeedCount += 1 }
         counts += report.counts
         marks += report.marks
         if let reached = report.messageMarks {
@@ -92,6 +94,7 @@ package struct SimulationBatch: Sendable {
         growthMarks += other.growthMarks
         splitSeedCount += other.splitSeedCount
         splitMarks += other.splitMarks
+        drillSeedCount += other.drillSeedCount
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -140,6 +143,7 @@ package struct SimulationBatch: Sendable {
         }
         let ordinaryCount =
             seedCount - messageSeedCount - evictionSeedCount - growthSeedCount - splitSeedCount
+            - drillSeedCount
         guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }

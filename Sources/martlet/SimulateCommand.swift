@@ -17,8 +17,9 @@ struct SimulateCommand: ParsableCommand {
             by a seed that is clean without it, and the batch ends there. Seeds from \
             \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking, those \
             from \(SimulationPlan.firstEvictionSeed) on about eviction, in those from \
-            \(SimulationPlan.firstGrowthSeed) on nodes join and leave, and from \
-            \(SimulationPlan.firstSplitSeed) on shards split.
+            \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \
+            \(SimulationPlan.firstSplitSeed) on shards split, and from \(SimulationPlan.firstDrillSeed) on \
+            blocked clients disconnect and nodes with different settings hang.
             """)
 
     @Option(

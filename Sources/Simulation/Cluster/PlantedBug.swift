@@ -68,6 +68,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case parentSnapshotEarly = "parent-snapshot-early"
     case waitersStayWithParent = "waiters-stay-with-parent"
     case childHeardLate = "child-heard-late"
+    case closedWaiterServed = "closed-waiter-served"
+    case unappliedWaiterServed = "unapplied-waiter-served"
+    case hungNodeServed = "hung-node-served"
+    case leaseIgnoresPromises = "lease-ignores-promises"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -85,6 +89,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .childFromDirectory, .parentSnapshotEarly, .waitersStayWithParent,
             .childHeardLate,
         ]
+        let ofDrills: [Self] = [
+            .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
+            .leaseKeptAfterTransfer,
+        ]
+        if ofDrills.contains(self) { return SimulationPlan.firstDrillSeed }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
         if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
@@ -167,6 +176,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .parentSnapshotEarly: "a shard drops its log before its child has a snapshot"
         case .waitersStayWithParent: "requests go on waiting in a shard whose child has their keys"
         case .childHeardLate: "subscribers miss the first messages of a child"
+        case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
+        case .unappliedWaiterServed: "the same, if it disconnects before its request is applied"
+        case .hungNodeServed: "the blocked clients of a node that hangs take elements"
+        case .leaseIgnoresPromises: "a leader's lease follows its own election timeout"
         }
     }
 
@@ -245,6 +258,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .parentSnapshotEarly: .node(.parentSnapshotEarly)
         case .waitersStayWithParent: .node(.waitersStayWithParent)
         case .childHeardLate: .node(.childHeardLate)
+        case .closedWaiterServed: .node(.closedWaiterServed)
+        case .unappliedWaiterServed: .node(.unappliedWaiterServed)
+        case .hungNodeServed: .node(.hungNodeServed)
+        case .leaseIgnoresPromises: .raft(.leaseIgnoresPromises)
         }
     }
 

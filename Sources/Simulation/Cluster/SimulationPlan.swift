@@ -38,6 +38,8 @@ package struct SimulationPlan: Sendable {
     /// Whether the directory's voters change during the run.
     package var changesMembers: Bool
     package var raft: RaftSettings
+    /// By node, in runs whose nodes are configured differently; else empty.
+    package var nodeTimings: [NodeTiming] = []
     package var segmentByteCount: Int
     package var snapshotLogByteCount: Int
     package var snapshotChunkByteCount: Int
@@ -97,8 +99,11 @@ package struct SimulationPlan: Sendable {
     package static let firstGrowthSeed: UInt64 = 3_000_001
     /// From this seed on, shards split: in runs of all these kinds.
     package static let firstSplitSeed: UInt64 = 4_000_001
+    /// From this seed on, runs are drills: see ``Drills``.
+    package static let firstDrillSeed: UInt64 = 5_000_001
 
-    package var isAboutSplits: Bool { seed >= Self.firstSplitSeed }
+    package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
+    package var isDrill: Bool { seed >= Self.firstDrillSeed }
 
     /// Draws the plan of `seed`.
     ///
@@ -176,7 +181,9 @@ package struct SimulationPlan: Sendable {
         weather.nanosecondsPerByte = generator.choice(of: [1, 10, 200, 1_000])
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
-        if isAboutSplits {
+        if isDrill {
+            adaptToDrills(&generator)
+        } else if isAboutSplits {
             adaptToSplits(&generator)
         } else if seed >= Self.firstGrowthSeed {
             adaptToGrowth(&generator)
@@ -184,7 +191,20 @@ package struct SimulationPlan: Sendable {
             adaptToEviction(&generator)
         } else if seed >= Self.firstMessageSeed {
             adaptToMessages(&generator)
+        } else if generator.chance(percent: 30) {
+            nodeTimings = (0..<nodeCount).map { _ in NodeTiming(among: [300, 500, 900], &generator)
+            }
         }
+    }
+
+    /// A healthy cluster whose nodes are configured very differently. The drills bring their own faults.
+    private mutating func adaptToDrills(_ generator: inout SeededGenerator) {
+        nodeTimings = (0..<nodeCount).map { _ in NodeTiming(among: [300, 300, 2_000], &generator) }
+        (kinds, faults, upgrades, machineStops) = ([], [], [], [])
+        (troublesFounding, changesMembers, lossOfMajority) = (false, false, nil)
+        (parkMilliseconds, unknownMilliseconds) = (1_000, 5_000)
+        plainDatabaseZero = .whole(0)
+        diskSpeed.stallPercent = 0
     }
 
     /// Of eight runs four are usual ones, two are about messages, one is about eviction, and in one the planner splits shards.
@@ -315,11 +335,15 @@ package struct SimulationPlan: Sendable {
 
 extension SimulationPlan: CustomStringConvertible {
     package var description: String {
-        let names = kinds.map { "\($0)" }.joined(separator: ", ")
+        let names = isDrill ? "drills" : kinds.map { "\($0)" }.joined(separator: ", ")
+        let timeouts =
+            nodeTimings.isEmpty
+            ? [raft.electionMilliseconds] : nodeTimings.map(\.electionMilliseconds)
+        let elections = timeouts.map(String.init).joined(separator: "/")
         return
             "\(nodeCount) nodes (\(seedNodeCount) seeds), \(loopCount) loops, \(shardCount) shards × "
             + "\(replicationFactor), \(durability)\(changesMembers ? ", members change" : ""), "
-            + "election \(raft.electionMilliseconds) ms, sync \(diskSpeed.syncMean / 1_000) µs, "
+            + "election \(elections) ms, sync \(diskSpeed.syncMean / 1_000) µs, "
             + "faults: \(names)"
             + (plainDatabaseZero.isSharded ? ", plain database 0 is sharded" : "")
             + (partitionKinds.contains(.stream) ? ", streams" : "")

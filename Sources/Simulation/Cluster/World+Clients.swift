@@ -210,8 +210,13 @@ extension World: WorkloadHost {
     }
 
     func closedByClient(_ life: NodeLife, _ loop: Int, _ id: ConnectionID) {
-        guard connection(life, loop, id) != nil, let host = process(life)?.loops[loop] else {
+        guard let connection = connection(life, loop, id), let host = process(life)?.loops[loop]
+        else {
             return
+        }
+        // The node sees the end of the input, or a reset.
+        if !connection.isPaused, !connection.isClosing, random.chance(percent: 50) {
+            return withLoop(life, loop) { core, moment in core.clientHalfClosed(id, now: moment) }
         }
         host.connections[Int(id.index)] = nil
         withLoop(life, loop) { core, moment in core.clientClosed(id, now: moment) }

@@ -3,7 +3,10 @@ import Topology
 
 /// What the families of seeds with clients of their own have in common.
 extension World {
-    var family: (any FamilyWorkload)? { messages ?? cache }
+    var family: (any FamilyWorkload)? {
+        if let drillClients { return drillClients }
+        return messages ?? cache
+    }
 
     /// The family's clients, if `client` is one of them.
     func family(of client: Int) -> (any FamilyWorkload)? {

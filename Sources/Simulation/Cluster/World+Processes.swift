@@ -131,6 +131,7 @@ extension World {
         settings.stateCheckMilliseconds = plan.stateCheckMilliseconds
         settings.plainDatabaseZero = plan.plainDatabaseZero
         settings.applyLevel = nodes[node].applyLevel
+        if !plan.nodeTimings.isEmpty { plan.nodeTimings[node].apply(to: &settings) }
         settings.tracksHistory = isJudged
         settings.takesShortWay = takesShortWay
         settings.fault = bug?.nodeFault

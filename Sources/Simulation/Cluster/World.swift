@@ -27,6 +27,8 @@ final class World {
     var messages: MessageWorkload?
     /// The clients that fill the cache in a run that is about eviction, beside those of ``workload``.
     var cache: CacheWorkload?
+    /// The clients of ``Drills``; those of ``workload`` rest then.
+    let drillClients: DrillClients?
     /// The stream of each client, by client.
     var clientStreams: [StreamID?]
 
@@ -95,9 +97,11 @@ final class World {
         // What the plan draws and what the run draws must not be the same numbers.
         random = SeededGenerator(seed: plan.seed ^ 0x4D41_5254_4C45_5400)
         trace = Trace(capacity: traceCapacity)
+        drillClients = plan.isDrill ? DrillClients() : nil
         let clientCount =
             SimulationPlan.clientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
             + (plan.memory == nil ? 0 : CacheWorkload.clientCount)
+            + (plan.isDrill ? DrillClients.numbers.count : 0)
         let hostCount = plan.nodeCount + clientCount
         paths = Paths(hostCount: hostCount, weather: plan.weather, seed: random.next())
         streams = Streams(seed: random.next())
