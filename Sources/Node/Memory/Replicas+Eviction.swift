@@ -219,7 +219,6 @@ extension Replicas {
                 bytes.span, at: KeyLocation(slot: SlotID(0), database: database), kind: .evict,
                 to: index, using: &services)
             shards[index].open.isEvicting = true
-            shards[index].open.lastOperation = shards[index].lastOperation
         }
     }
 

@@ -94,7 +94,6 @@ extension Replicas {
         EntryPayload.append(part: part, of: request, to: &shards[shard].payload)
         shards[shard].open.commandCount += 1
         shards[shard].open.hasPart = true
-        shards[shard].open.lastOperation = shards[shard].lastOperation
     }
 
     private func partCountUnderWay(of shard: ShardIndex) -> Int {

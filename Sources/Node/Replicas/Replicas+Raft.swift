@@ -336,7 +336,6 @@ extension Replicas {
             let full = fullDatabases(of: index, now: now).encode()
             appendCommand(full.span, at: .none, kind: .expire, to: index, using: &services)
             shards[index].open.isExpiring = true
-            shards[index].open.lastOperation = shards[index].lastOperation
         }
     }
 
@@ -354,7 +353,6 @@ extension Replicas {
             appendCommand(Span<UInt8>(), at: .none, kind: .expire, to: index, using: &services)
             EntryPayload.raise(to: level, &shards[index].payload)
             shards[index].open.isExpiring = true
-            shards[index].open.lastOperation = shards[index].lastOperation
         }
     }
 

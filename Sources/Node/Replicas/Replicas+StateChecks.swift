@@ -18,7 +18,6 @@ extension Replicas {
         else { return }
         shards[index].stateCheckAt = now.boot
         appendCommand(Span<UInt8>(), at: .none, kind: .checkState, to: index, using: &services)
-        shards[index].open.lastOperation = shards[index].lastOperation
     }
 
     private func isStateCheckDue(

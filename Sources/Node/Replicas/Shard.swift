@@ -36,7 +36,7 @@ struct Batch: Sendable {
     var readBytes: [UInt8] = []
     /// About how many bytes the writes will add beyond those of their requests.
     var growth = 0
-    /// The number of the last operation; a shard numbers its operations from 1.
+    /// The number of the shard's last operation when the batch was closed; a shard numbers its operations from 1.
     var lastOperation: UInt64 = 0
     /// Whether one of the commands removes expired keys.
     var isExpiring = false
@@ -329,6 +329,7 @@ struct Shard: ~Copyable {
         var batch = Batch()
         swap(&batch, &open)
         batch.payloadByteCount = payload.count
+        batch.lastOperation = lastOperation
         payload.removeAll()
         return batch
     }
@@ -340,7 +341,6 @@ struct Shard: ~Copyable {
     mutating func append(_ operation: PendingOperation) -> UInt64 {
         lastOperation += 1
         open.operations.append(operation)
-        open.lastOperation = lastOperation
         return lastOperation
     }
 
@@ -350,7 +350,6 @@ struct Shard: ~Copyable {
     mutating func appendRead(_ request: Span<UInt8>, _ operation: PendingOperation) -> UInt64 {
         open.addRead(request, operation)
         lastOperation += 1
-        open.lastOperation = lastOperation
         return lastOperation
     }
 }
