@@ -194,3 +194,23 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// `swift test` builds every target, whatever its filter. TEST_TARGET=GossipTests reduces the package to one test target
+// and its dependencies (CONTRIBUTING.md).
+if let selected = Context.environment["TEST_TARGET"], !selected.isEmpty {
+    let names = package.targets.filter(\.isTest).map(\.name)
+    guard names.contains(selected) else {
+        fatalError("TEST_TARGET must be one of \(names.joined(separator: ", "))")
+    }
+    var needed: Set<String> = []
+    var pending = [selected]
+    while let name = pending.popLast() {
+        guard needed.insert(name).inserted else { continue }
+        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
+        for case .byNameItem(let dependency, _) in dependencies {
+            pending.append(dependency)
+        }
+    }
+    package.targets.removeAll { !needed.contains($0.name) }
+    package.products = []
+}
