@@ -147,6 +147,9 @@ package struct File: ~Copyable {
         return false
     }
 
+    /// Releases the lock now. Closing the file doesn't while a child process that is being spawned shares it.
+    package func unlock() { _ = flock(descriptor, LOCK_UN) }
+
     /// Reserves disk blocks for a range of the file, which is extended if need be.
     ///
     /// - Returns: Whether it could: there may be no room, or the file system may not support it.

@@ -117,6 +117,8 @@ final class DataFolder: Sendable {
 private final class LockFile: Sendable {
     private let file: File
 
+    deinit { file.unlock() }
+
     init(folder: String) throws(StartError) {
         let path = folder + "/LOCK"
         do throws(SystemError) {
