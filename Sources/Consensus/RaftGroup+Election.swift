@@ -159,9 +159,12 @@ extension RaftGroup {
         _ request: RaftMessage.VoteRequest, from message: RaftMessage, now: Moment,
         into effects: inout [RaftEffect]
     ) {
-        // The promise also holds in a term that this replica has learned of from a late response.
+        // The promise also holds in a term that this replica has learned of from a late response. That would
+        // nearly always hide the planted bug of a vote that a restart forgets.
         let isUndecided =
-            message.term > term || message.term == term && vote == nil && leader == nil
+            message.term > term
+            || message.term == term && vote == nil && leader == nil
+                && settings.fault != .voteNotPersisted
         if isUndecided, refusesElections(now: now), !request.isTransfer { return }
         if message.term > term {
             becomeFollower(message.term, leader: nil, now: now, into: &effects)

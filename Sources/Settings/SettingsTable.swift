@@ -27,7 +27,7 @@ extension Setting {
         case "limits":
             "Limits for clients. The defaults are those of Redis, where it has the same limit."
         case "raft":
-            "Consensus among a shard's replicas. Nodes may differ, so these can be changed by a rolling restart."
+            "Consensus among a shard's replicas. Safe to change node by node."
         case "journal": "The log of writes, on disk."
         case "log": "Messages of the process."
         default: "Of the whole node."

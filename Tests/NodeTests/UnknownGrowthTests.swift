@@ -39,7 +39,7 @@ import Testing
         #expect(replies.count { $0.hasPrefix("-OOM") } == 20 - doneCount)
         #expect(replies.count == 21 && replies.last == ":1")
         #expect(rig.run([["EXISTS"] + keys], on: client) == ":\(doneCount)\r\n")
-        #expect(rig.run([["GET", "{b}done"]], on: client).hasSuffix("\n\(doneCount)\r\n"))
+        #expect(rig.run([["GET", "{b}done"]], on: client).hasSuffix("\r\n\(doneCount)\r\n"))
         try expectEqualStates(rig)
         rig.crash(2)
         try rig.start(2)

@@ -308,6 +308,13 @@ struct DispatchTable: Sendable {
         commands[row].block?.index(in: request) != nil
     }
 
+    /// Whether other requests may overtake a long one. Not a blocking one: they would overtake its cancellation too.
+    @inline(never)
+    func mayTravelInParts(_ request: borrowing Request) -> Bool {
+        guard let row = names.find(request[0]) else { return true }
+        return !mayWait(request, row)
+    }
+
     /// The row of the ``TransactionRequest`` that `word` names.
     func transactionRow(_ word: Span<UInt8>) -> Int? {
         TransactionRequest.Name(word).map(row)

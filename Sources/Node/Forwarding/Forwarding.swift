@@ -86,7 +86,8 @@ struct Forwarding: ~Copyable {
                 ?? (services.connections[session].carriesSubrequests ? .subrequest : .first),
             touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services))
         if request.bytes.count > services.settings.partByteCount, case .node(let node) = target,
-            services.cluster.knows(ApplyLevel.parts, node)
+            services.cluster.knows(ApplyLevel.parts, node),
+            services.executor.table.mayTravelInParts(request)
         {
             let array = services.array(of: request)
             services.outbox.forwardInParts(

@@ -136,7 +136,14 @@ extension LoopCore {
             services.connections[index].blocking.noteWithdrawn()
             return .acceptedThenWait
         }
-        let disposition = screen(request, kind, for: requester, slot: hint, row: &row, now: now)
+        // Behind a request that is forwarded in parts, other clients' writes would overtake the cancellation.
+        let isBehindLongRequest =
+            services.connections[index].forwardedByteCount > services.settings.partByteCount
+            && !services.connections[index].hasNoPendingReplies
+        let disposition =
+            isBehindLongRequest
+            ? .wait(.replies)
+            : screen(request, kind, for: requester, slot: hint, row: &row, now: now)
         let isStarted: Bool
         switch disposition {
         case .acceptedThenWait: isStarted = true

@@ -126,7 +126,9 @@ extension Replicas {
         if view.level < ApplyLevel.newest, view.level < services.executor.level(of: row, request) {
             return nil
         }
-        let isLong = isSentInParts(request.bytes.count, to: shard, using: services)
+        let isLong =
+            isSentInParts(request.bytes.count, to: shard, using: services)
+            && services.executor.table.mayTravelInParts(request)
         if view.hasLongRequest,
             mustWaitForLongRequest(requester.session, isLong: isLong, on: shard)
         {
