@@ -32,6 +32,8 @@ extension World {
     /// Changes who votes in group 0: between two members and all of them.
     func changeMembers() {
         guard plan.changesMembers, loss == nil, let leader = leaders[.directory] else { return }
+        // A paused leader would make the change later, perhaps after one of the remaining voters has lost its disk.
+        guard !nodes[leader.node].isPaused else { return }
         let members = random.shuffle(directory.nodes.values.map(\.directoryMember))
         guard members.count >= 3 else { return }
         let count = random.number(in: members.count / 2 + 1...members.count)

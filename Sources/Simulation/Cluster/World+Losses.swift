@@ -150,7 +150,8 @@ extension World {
         let others = nodes.indices.filter { index in
             index != node && nodes[index].lastID.map { members.contains($0) } == true
         }
-        guard others.count >= 2 else { return }
+        // A copy is recognized only by a node that has recorded a later contact (docs/decisions/0034).
+        guard others.count >= 2, nodes[others[0]].process != nil, !areDisksStalled else { return }
         isolate(others[0], for: .milliseconds(1_500))
         schedule(
             .step(.restoreCopy(node, id, cutOff: others[1])), after: .milliseconds(1_400))
