@@ -50,14 +50,16 @@ import Testing
         #expect(Self.length(in: rig) == ":1\r\n" && rig.isClosed(worker))
     }
 
-    @Test("a half-closed client gets an element that was there", arguments: [0, 1])
+    @Test("a half-closed client gets the elements that were there", arguments: [0, 1])
     func servedFirst(node: Int) throws {
         let rig = try Self.cluster()
         let client = rig.connect(node, .plain)
-        rig.receive([Self.push, Self.pop, ["INCR", "n"]], on: client)
+        rig.receive(
+            [Self.push + ["job"], Self.pop, Self.pop, ["INCR", "n"], Self.pop], on: client)
         rig.end(client)
-        rig.advance(milliseconds: 10)
-        #expect(rig.take(client) == ":1\r\n" + Self.job + ":1\r\n" && rig.isClosed(client))
+        rig.advance(milliseconds: 100)
+        #expect(
+            rig.take(client) == ":2\r\n" + Self.job + Self.job + ":1\r\n" && rig.isClosed(client))
     }
 
     @Test(
@@ -112,6 +114,24 @@ import Testing
         rig.setDisk(of: 0)
         rig.settle()
         #expect(rig.run([Self.push, ["LLEN", "q"]], on: client) == ":1\r\n:1\r\n")
+    }
+
+    @Test("a leader that was deposed during a cancellation takes writes when it leads again")
+    func deposed() throws {
+        let rig = try Self.cluster()
+        let (writer, worker) = (rig.connect(0, .plain), rig.connect(0, .plain))
+        // The followers get the first write. The pop stays in the open batch, and fails before that write commits.
+        rig.setDisk(of: 0, isHung: true)
+        rig.delivers = { _, to, _ in to != 0 }
+        #expect(rig.run([["INCR", "n"]], on: writer) + rig.run([Self.pop], on: worker) == "")
+        rig.disconnect(worker)
+        rig.advance(milliseconds: 2000)
+        rig.setDisk(of: 0)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 2000)
+        #expect(rig.take(writer) == ":1\r\n")
+        rig.lead(0)
+        #expect(rig.leader(of: 1) == 0 && rig.run([["INCR", "n"]], on: writer) == ":2\r\n")
     }
 
     @Test("nodes of an earlier release send no keepalives, and keep their waits")

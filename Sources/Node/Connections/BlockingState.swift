@@ -36,6 +36,9 @@ struct BlockingState: Sendable {
 
     mutating func noteWithdrawn() { isWithdrawn = true }
 
+    /// Whether the last request was cancelled, even if too late.
+    var wasCancelled: Bool { cancelledBefore > 0 }
+
     func isCancelled(_ sequence: UInt64) -> Bool { sequence < cancelledBefore }
 
     /// Whether `sequence` is the reply to the client's blocking request, and that is cancelled. It is always the last one.

@@ -130,8 +130,10 @@ extension LoopCore {
         slot hint: SlotID?, row: inout Int, now: Moment
     ) -> Disposition {
         let index = requester.session
-        if services.connections[index].hasInputEnded {
-            // A half-closed client looks like a dead one, and an element given to that would be lost.
+        let hasInputEnded = services.connections[index].hasInputEnded
+        if hasInputEnded, !services.connections[index].blocking.wasCancelled {
+            // This request was held up, and could take an element that came after its client had died. A pipeline
+            // continues only behind a request that was served ahead of its cancellation.
             _ = services.connections.reserveReply(for: requester)
             services.connections[index].blocking.noteWithdrawn()
             return .acceptedThenWait
@@ -152,6 +154,7 @@ extension LoopCore {
         }
         services.connections[index].blocking.begin(
             [UInt8](copying: request.bytes), isStarted: isStarted)
+        if hasInputEnded { cancelBlockingRequest(of: index, now: now) }
         return disposition
     }
 

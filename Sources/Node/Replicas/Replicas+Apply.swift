@@ -195,7 +195,9 @@ extension Replicas {
             noteApplied(entry, of: shards[index].group)
         }
         if var batch = applying.batch.take() {
-            shards[index].resolvedOperation = batch.lastOperation
+            // A later batch has failed first if this leader was deposed in between.
+            shards[index].resolvedOperation = max(
+                shards[index].resolvedOperation, batch.lastOperation)
             shards[index].resolvedIndex = entry.index
             if batch.hasEstimate {
                 memory.reservations.noteApplied()
