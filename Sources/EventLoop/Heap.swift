@@ -1,4 +1,5 @@
 import CLibuv
+import Glibc
 
 /// Settings of the C library's allocator for the whole process.
 package enum Heap {
@@ -12,6 +13,13 @@ package enum Heap {
     /// page with a system call for each; worth it where one thread allocates nearly everything.
     /// Called before other threads are made.
     package static func shareOneHeap() { martlet_share_one_heap() }
+
+    /// Whether `ulimit -v` is set. A heap for each thread would then waste it, at 64 MiB each.
+    package static var isAddressSpaceLimited: Bool {
+        var limit = rlimit()
+        return unsafe getrlimit(__rlimit_resource_t(RLIMIT_AS.rawValue), &limit) == 0
+            && limit.rlim_cur != .max
+    }
 
     /// Gives all free pages back to the system, also those in the middle of a heap. Each heap is locked meanwhile.
     package static func releaseFreeMemory() { martlet_release_free_memory() }

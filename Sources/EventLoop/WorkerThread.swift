@@ -48,7 +48,8 @@ import Glibc
             }, box.toOpaque())
         guard status == 0 else {
             unsafe box.release()
-            throw SystemError(code: status, operation: "start thread \(name)")
+            throw SystemError(
+                code: status, operation: "start thread \(name) (check ulimit -u and ulimit -v)")
         }
         self.thread = thread
     }

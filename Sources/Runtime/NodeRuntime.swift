@@ -38,7 +38,7 @@ package final class NodeRuntime: Sendable {
         _ = try allowDescriptors(configuration, loopCount: configuration.loopCount)
         let folder = try DataFolder(
             path: configuration.dataDirectory, journalCount: configuration.loopCount)
-        if folder.journalCount == 1 { Heap.shareOneHeap() }
+        if folder.journalCount == 1 || Heap.isAddressSpaceLimited { Heap.shareOneHeap() }
         if folder.journalCount != configuration.loopCount {
             configuration.log(
                 .warning,

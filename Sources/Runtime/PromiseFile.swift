@@ -15,22 +15,32 @@ struct PromiseFile {
     ///
     /// - Returns: The longest promise that the next start will honor. It is shorter than asked if the file can't be written.
     func renew(milliseconds: Int, warn: (String) -> Void) -> Int {
-        let former = recordedMilliseconds ?? RaftSettings.shortestPromiseMilliseconds
+        var former = recordedMilliseconds ?? RaftSettings.shortestPromiseMilliseconds
         guard former != milliseconds else { return former }
         if former > milliseconds {
             warn(
                 "raft.election-timeout was lowered from \(former) ms: the start waits "
                     + "\(former - milliseconds) ms for leases that rest on the old value")
-            let end = SystemClock.sinceBoot().advanced(milliseconds: former - milliseconds)
+        }
+        // Each second is recorded, so that a watchdog's restart doesn't begin the wait again.
+        while former > milliseconds {
+            let step = min(1000, former - milliseconds)
+            let end = SystemClock.sinceBoot().advanced(milliseconds: step)
             while SystemClock.sinceBoot() < end { usleep(10_000) }
+            former -= step
+            if former > milliseconds { try? record(former) }
         }
         do throws(SystemError) {
-            try FileSystem.replace(path, with: Array("\(milliseconds)\n".utf8))
+            try record(milliseconds)
             return milliseconds
         } catch {
             warn("\(error): leases stay at most \(former) ms until the next start")
             return former
         }
+    }
+
+    private func record(_ milliseconds: Int) throws(SystemError) {
+        try FileSystem.replace(path, with: Array("\(milliseconds)\n".utf8))
     }
 
     private var recordedMilliseconds: Int? {

@@ -152,7 +152,7 @@ package enum IdentityError: Error, Equatable, Sendable, CustomStringConvertible 
                 + "\(supported): it was written by a later version"
         case .otherCluster(let found, let configured):
             "the data folder belongs to a cluster named \"\(found)\", and the configured name is "
-                + "\"\(configured)\""
+                + "\"\(configured)\". Restore the name, or empty the data directory if this node has never joined a cluster"
         }
     }
 }

@@ -76,6 +76,16 @@ import Testing
         try expectEqualStates(rig)
     }
 
+    @Test("a recurring entry can be stopped while memory is full") func stopped() throws {
+        let rig = try cluster()
+        let client = rig.connect(0)
+        let every = ["STREAM.EVERY", "{b}s", "job"]
+        _ = rig.run([every + ["100", "*", "f", "v"], Self.eval(0, offset: 1_100_000)], on: client)
+        rig.advance(milliseconds: 200)
+        #expect(rig.run([every + ["50", "*", "f", "v"]], on: client).hasPrefix("-OOM"))
+        #expect(rig.run([every + ["0"]], on: client).hasPrefix("$"))
+    }
+
     @Test("budgets and full databases keep their form in the log") func encoding() {
         var mask = DatabaseMask()
         #expect(mask.encode() == [])

@@ -264,6 +264,8 @@ struct CommandExecutor: ~Copyable {
         -> CommandError?
     {
         guard table.isTransaction(row) else {
+            // `STREAM.EVERY key name 0` stops what may have filled the memory.
+            if request.count == 4, table.rows[row].shardedUse == .streamEvery { return nil }
             return table.rows[row].needsMemory ? cause : nil
         }
         var frame = RequestFrame()
