@@ -15,8 +15,9 @@ struct MemoryBound: Sendable {
     /// The same for the entry that a client's longest pipeline makes. Leaders don't know what the others let in
     /// at the same moment.
     static let entryByteCount = CacheWorkload.pipelineCount * writeByteCount
-    /// Writes are let in by the size of their requests. Those of an entry take at most so much more: a collection has its tables.
-    static let unforeseenByteCount = CacheWorkload.pipelineCount * 640
+    /// Writes are let in by the size of their requests. Those of an entry take at most so much more: a sorted set of
+    /// 2,000 bytes takes 3,928.
+    static let unforeseenByteCount = CacheWorkload.pipelineCount * 1_928
 
     /// By node.
     var limitByteCounts: [Int]
