@@ -82,6 +82,15 @@ import Topology
         #expect(Self.voters(world).count == 5)
     }
 
+    @Test("a lost voter stays while the others would have no quorum") func quorumOfRest() throws {
+        let world = try Self.grown(by: 2) { $0.absenceMilliseconds = 60_000 }
+        let followers = (0..<5).filter { world.node($0) != world.groups[.directory]?.leader?.node }
+        for index in followers[1...2] { world.adjust(index) { $0.acknowledges = false } }
+        world.kill(followers[0])
+        world.run(milliseconds: 90_000)
+        #expect(world.groups[.directory]?.configuration.voters.count == 5)
+    }
+
     @Test("time without a leader of the directory doesn't count as absence")
     func outage() throws {
         let world = try Self.grown(by: 1) { $0.absenceMilliseconds = 60_000 }

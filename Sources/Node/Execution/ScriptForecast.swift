@@ -12,7 +12,7 @@ struct ScriptForecast {
     /// A direct-mapped cache.
     private var slots = [(hash: UInt64, byteCount: Int)](
         repeating: (0, 0), count: ScriptForecast.slotCount)
-    /// What first runs have written lately, so that a client that generates its scripts isn't throttled for good.
+    /// What first runs have written lately, so that a client that generates its scripts isn't throttled permanently.
     private var firstRuns: (byteCount: Int, at: Instant)?
 
     func byteCount(of script: Span<UInt8>, now: Instant) -> Int {

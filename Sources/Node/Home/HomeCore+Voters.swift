@@ -47,7 +47,7 @@ extension HomeCore {
                 if isClose(heir, status) { return (others + [heir]).sorted() }
             } else if let spare = spareVoter(status, beside: others) {
                 return (others + [spare]).sorted()
-            } else if voters.count != Self.leastVoterCount, !others.isEmpty {
+            } else if voters.count != Self.leastVoterCount, hasQuorum(others, status) {
                 return others
             }
         }
@@ -75,7 +75,7 @@ extension HomeCore {
                 return (others + [spare]).sorted()
             }
             // Three that answer survive a failure. With a fourth that doesn't, they survive none.
-            return others.count >= Self.leastVoterCount ? others : nil
+            return others.count >= Self.leastVoterCount && hasQuorum(others, status) ? others : nil
         }
         guard voters.allSatisfy({ isFit($0.node) }) else { return nil }
         let fitCount = directory.nodes.keys.count(where: isFit)
@@ -94,6 +94,11 @@ extension HomeCore {
             neighbourCount(of: spare, among: others) < count
         else { return nil }
         return (others + [spare]).sorted()
+    }
+
+    /// Whether a majority of these voters is up to date. Without one, a change to them could never be committed or undone.
+    private func hasQuorum(_ voters: [Member], _ status: GroupStatus) -> Bool {
+        voters.count { $0.replica == status.replica || isClose($0, status) } > voters.count / 2
     }
 
     /// How many of the voters lie in the member's zone.
