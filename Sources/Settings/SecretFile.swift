@@ -54,6 +54,6 @@ package struct SecretFile: Equatable, Sendable {
         }
         // A generated password may start with one of these, but is a single word on a single line.
         let hasMarker = ["#", ";", "// "].contains { visible.hasPrefix($0) }
-        return hasMarker && (!isOnlyLine || visible.contains(" ")) ? "a comment" : nil
+        return hasMarker && (!isOnlyLine || visible.contains(" " as Character)) ? "a comment" : nil
     }
 }

@@ -32,7 +32,7 @@ struct ClusterAccessOptions: ParsableArguments {
     var quiet = false
 
     func access() throws -> ClusterAccess {
-        guard !connect.contains("@"), let address = Address(connect) else {
+        guard !connect.contains("@" as Character), let address = Address(connect) else {
             throw CommandFailure(.usage, "--connect \(redacted(connect)): expected host:port")
         }
         var byteCount: Int?
@@ -262,7 +262,7 @@ struct RestoreCommand: ParsableCommand {
 
 /// Fails if a file argument names no file and looks like a URL, before another error can print its password.
 func refuseURL(_ path: String, advice: String) throws {
-    guard path.contains("@") || path.firstRange(of: "://") != nil,
+    guard path.contains("@" as Character) || path.firstRange(of: "://") != nil,
         !FileManager.default.fileExists(atPath: path)
     else { return }
     // A path may contain "@" too.
