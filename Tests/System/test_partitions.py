@@ -272,8 +272,12 @@ def lose_power():
 
 def move_copies():
     """Which nodes have left a cluster and joined again while others were killed and cut off, and the verdict."""
-    made, outcome, _ = world.run(NODES, 30, 1, "martlet", "sync", ["remove", "kill", "isolate"], KINDS, tell=lambda line: None,
-                                 lengths=(3, 8), pauses=(2, 4))
+    # A slow machine may finish no removal in a short run. A run that shows anything wrong is never repeated.
+    for scale in (1, 2, 4):
+        made, outcome, _ = world.run(NODES, 30 * scale, 1, "martlet", "sync", ["remove", "kill", "isolate"], KINDS,
+                                     tell=lambda line: None, lengths=(3 * scale, 8 * scale), pauses=(2 * scale, 4 * scale))
+        if made.renewed or made.ends or outcome["violations"]:
+            break
     return made.renewed, made.ends, outcome
 
 
