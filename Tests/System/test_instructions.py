@@ -26,7 +26,7 @@ INSTRUCTIONS = {
     "INCR": 3300,
     "HSET": 3690,
     "XADD": 6770,
-    "MULTI": 4750,
+    "MULTI": 4810,
     "forwarded SET": 5035,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.

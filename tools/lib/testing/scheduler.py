@@ -20,7 +20,7 @@ from .results import Result, verdict
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 # The slots share this range. Peer ports are 10,000 higher, which is still below the ephemeral ports.
 FIRST_PORT, PORT_COUNT = 11000, 10000
-DEFAULT_SLOTS, MAX_SLOTS = 4, 6
+DEFAULT_SLOTS, MAX_SLOTS = 3, 6
 IDLE_JOBS = 2
 CLEANUP_SECONDS = 60
 

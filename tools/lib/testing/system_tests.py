@@ -20,7 +20,7 @@ EXTENDED = """
 """.split()
 # These run alone. On a busy machine a node's periodic work would count as the cost of its requests, and a stalled node
 # would cause an election.
-EXCLUSIVE = ["counts", "tls_burst"]
+EXCLUSIVE = ["counts", "instructions", "tls_burst", "libraries"]
 # The slowest files of the default tier.
 SLOW = "import messages tls backup collections tracking users local".split()
 
