@@ -53,7 +53,9 @@ struct NodeProcess: Sendable {
     /// its memory up, after `posix_spawn` has returned, the line is empty, and the process would
     /// be taken for another one.
     private static func awaitCommandLine(of pid: Int32) {
-        while commandLine(of: pid).isEmpty, state(of: pid) != .gone { usleep(100) }
+        // For a moment the child still shows the command line of its parent.
+        let unfinished = [Data(), commandLine(of: getpid())]
+        while unfinished.contains(commandLine(of: pid)), state(of: pid) != .gone { usleep(100) }
     }
 
     /// Signals the process, unless it is gone.
