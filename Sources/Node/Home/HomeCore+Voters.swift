@@ -74,6 +74,10 @@ extension HomeCore {
             if let spare = spareVoter(status, beside: others, where: isFit) {
                 return (others + [spare]).sorted()
             }
+            // The status may be a second old, and gossip may know of newer failures.
+            if others.contains(where: { presence(of: $0.node, growthSettings) == .away }) {
+                return nil
+            }
             // Three that answer survive a failure. With a fourth that doesn't, they survive none.
             return others.count >= Self.leastVoterCount && hasQuorum(others, status) ? others : nil
         }
