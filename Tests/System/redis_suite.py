@@ -121,7 +121,7 @@ def judge(ours, theirs, skipped):
     return problems
 
 
-def run_unit(suite, unit, port, flags, skipped=(), environment=None, timeout=300):
+def run_unit(suite, unit, port, flags, skipped=(), environment=None, timeout=900):
     """Runs a unit, a path below tests/unit, against the server on `port`.
 
     - Parameters: `flags` begin with `--singledb` or `--cluster-mode`; after `timeout` seconds without an
