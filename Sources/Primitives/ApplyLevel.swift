@@ -35,6 +35,8 @@ package enum ApplyLevel {
     package static let onceWithoutRights: UInt16 = 10
     /// `EXPIRETIME` rounds the largest deadlines without overflow. Scripts can store its reply.
     package static let largestExpireTime: UInt16 = 10
+    /// Commands have no element limits. Scripts run to far higher limits, change nothing when they meet one, and page their scans.
+    package static let longCommands: UInt16 = 11
     /// The highest that this build knows.
-    package static let newest: UInt16 = 10
+    package static let newest: UInt16 = 11
 }
