@@ -34,6 +34,13 @@ package struct ExecutionContext: Sendable {
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
     package private(set) var madeByteCount = 0
+    /// Bytes of the requests by which the entry's scripts have stored something.
+    package var storedByteCount = 0
+    /// The most ``CommandReport/work`` that a command may do on the event loop. It never changes a result, so replicas needn't
+    /// agree on it.
+    package var inlineWork = Int.max
+    /// What the running script may still allocate, from ``ApplyLevel/longCommands`` on.
+    package var scriptMemoryLeft = Int.max
     /// A bug for the simulator to find; `nil` outside it.
     package var fault: KeyspaceFault?
 
@@ -68,6 +75,26 @@ package struct ExecutionContext: Sendable {
         return shard.lastToken
     }
 
+    /// A counter whose increase during a write is charged to the entry's memory budget.
+    package var grownByteCount: Int { madeByteCount + storedByteCount }
+
+    /// Announces about how much ``CommandReport/work`` follows, without counting it. The command must not have changed anything
+    /// yet.
+    ///
+    /// - Throws: When that is too much for the event loop. The command is then run again on a worker thread.
+    @inline(__always)
+    package mutating func willWork(_ work: Int) throws(CommandError) {
+        if work > inlineWork { throw suspend() }
+    }
+
+    @inline(never)
+    private mutating func suspend() -> CommandError {
+        madeByteCount -= report.madeByteCount
+        report.begin()
+        report.isSuspended = true
+        return CommandError("ERR the command was suspended")
+    }
+
     /// The most that the writes of an entry may make: a string has no more.
     package static let madeByteLimit = 512 << 20
 
@@ -82,7 +109,13 @@ package struct ExecutionContext: Sendable {
             // A client would send the script again, with what it has written before.
             throw isInScript ? .makesTooMuchInScript : .makesTooMuchAtOnce
         }
+        guard report.madeByteCount + byteCount <= scriptMemoryLeft else {
+            // The script is aborted.
+            scriptMemoryLeft = -1
+            throw .outOfMemory
+        }
         madeByteCount += byteCount
+        report.madeByteCount += byteCount
         report.work += byteCount
     }
 }
@@ -102,6 +135,8 @@ package struct CommandReport: Sendable {
     /// Set when the command met a deadline after ``ExecutionContext/now`` that has passed at
     /// ``ExecutionContext/present``: a read's reply may only leave once an entry has been applied that is stamped later.
     package var sawUncertainDeadline = false
+    /// Set instead of a reply when the request must continue on a worker thread.
+    package var isSuspended = false
     /// Keys that were looked up and found, and those that were not.
     package var hits = 0
     package var misses = 0
@@ -110,6 +145,8 @@ package struct CommandReport: Sendable {
     package var work = 0
     /// The largest part of ``work`` that is the same on all replicas. By it scripts, and a transaction's writes, are limited.
     package var commonWork = 0
+    /// The command's part of ``ExecutionContext/madeByteCount``.
+    fileprivate var madeByteCount = 0
     /// Set by a blocking command that can't be served yet, instead of a reply.
     package var wait: Wait?
 
@@ -136,6 +173,7 @@ package struct CommandReport: Sendable {
         misses = 0
         work = 0
         commonWork = 0
+        madeByteCount = 0
         if wait != nil { wait = nil }
     }
 }
