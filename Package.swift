@@ -25,7 +25,7 @@ let common: [SwiftSetting] = [
 
 let strict = common + [.enableUpcomingFeature("InternalImportsByDefault")]
 
-/// A target of the pure core (docs/architecture.md): no I/O, clock, thread or global randomness.
+/// A target of the pure core (docs/internals/architecture.md): no I/O, clock, thread or global randomness.
 func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, swiftSettings: strict)
 }

@@ -6,7 +6,7 @@ package import Primitives
 /// It does no I/O. The host executes the ``DiskRequest``s strictly in the order in which they were
 /// emitted, and calls ``completed(into:)`` for each. A failed request ends the process; what the disk
 /// has no room for is asked for again (`Journal+Files.swift`).
-/// `docs/decisions/0002-journal-format.md` describes the format.
+/// `docs/internals/storage.md` describes the format.
 package struct Journal: Sendable {
     /// The segment that is written to.
     struct Segment: Sendable {

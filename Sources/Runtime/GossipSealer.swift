@@ -1,7 +1,7 @@
 import EventLoop
 import Gossip
 
-/// Seals gossip packets (docs/decisions/0003-gossip-sealing.md).
+/// Seals gossip packets (docs/internals/networking.md).
 ///
 /// ```
 /// | salt of the sending process, 16 | packet count, 8 | AES-256-GCM ciphertext | tag, 16 |

@@ -185,7 +185,7 @@ def flip_and_mend(nodes, number):
     nodes.kill(number)
     data = pathlib.Path(nodes.path) / f"node-{number}" / "data"
     # What comes after the last batch that names the segment is of the file's life before it was recycled, and
-    # counts no more (docs/decisions/0002-journal-format.md).
+    # counts no more (docs/internals/storage.md).
     head = (data / "journal-0.head").read_bytes()
     segment = data / "journal-0" / f"segment-{int.from_bytes(head[20:28], 'little'):016x}.log"
     content = bytearray(segment.read_bytes())

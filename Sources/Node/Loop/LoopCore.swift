@@ -9,7 +9,7 @@ import Lua
 /// as ``LoopEffect``s and handed out by ``takeEffects()``.
 ///
 /// It owns the components and is the only one that knows them all: it decides where a request goes, and in which
-/// order a turn is done (docs/code-map.md).
+/// order a turn is done (docs/internals/architecture.md).
 package struct LoopCore: ~Copyable {
     private let addressOnly = AddressOnly()
     let startedAt: Moment

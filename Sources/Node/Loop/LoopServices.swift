@@ -4,7 +4,7 @@ import Primitives
 import RESP
 
 /// What every component of a loop uses. It is lent for the length of a call; none of its parts knows another, nor
-/// the components above it (docs/code-map.md).
+/// the components above it (docs/internals/architecture.md).
 struct LoopServices: ~Copyable {
     private let addressOnly = AddressOnly()
     let settings: LoopSettings
