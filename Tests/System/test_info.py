@@ -39,7 +39,7 @@ def as_documented(nodes, redis_port):
         assert client.run("SET", "key", "value", "EX", "1000") == b"+OK\r\n"
         wait_until(lambda: "used_cpu_sys" in answered(client)["CPU"], 10, "INFO knows the process")
         found = answered(client)
-    given = documented("Given")
+    given = documented("Fields")
     assert set(found) == set(given), (set(found), set(given))
     found.pop("Errorstats")
     for section, names in found.items():
@@ -50,7 +50,7 @@ def as_documented(nodes, redis_port):
 @suite.test
 def all_of_redis(nodes, redis_port):
     """docs/info.md names each field of redis-server as given or as absent, not as both"""
-    given, absent = documented("Given"), documented("Absent")
+    given, absent = documented("Fields"), documented("Omitted fields")
     with RawClient("127.0.0.1", redis_port) as redis:
         found = answered(redis, "everything")
     wrong = []

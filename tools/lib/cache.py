@@ -1,7 +1,6 @@
 """Martlet as a cache: hit ratios beside redis-server, what evictions cost clients, and how well memory is counted."""
 import concurrent.futures
 import contextlib
-import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
@@ -43,9 +42,6 @@ PERIODIC = "durability=periodic"
 WRITE_CLIENTS, WRITE_BYTES = 50, 1000
 # The limit while writes are timed, for each second that they take.
 WRITE_LIMIT_A_SECOND = 16_000_000
-
-MEAN_GAIN_POINTS, NODES_POINTS, FAILOVER_POINTS = 3, 1, 1
-WRITE_MS, LARGE_VALUE_MS, ACCOUNTING_PERCENT = 20, 5, 10
 
 
 def say(text: str) -> None:
@@ -230,25 +226,6 @@ def error_percent(row: Figures) -> float:
     return 100 * (row["used"] / max(row["resident"], 1) - 1)
 
 
-def goals(found: Figures) -> list[str]:
-    gains = [gain(row) for row in found["hits"]]
-    nodes = min(row[side]["percent"] - row[ONE]["percent"] for row in found["hits"] for side in (THREE, SHARDED) if side in row)
-    failover = min(row["after"] - row["before"] for row in found["failovers"] if row["side"] != ONE)
-    write = max(row["full"]["longest_ms"] for row in found["writes"])
-    wait = found["large_value"]["longest_ms"]
-    error = max(map(error_percent, found["accounting"]), key=abs)
-    rows = [
-        ("hit ratio at least that of redis-server, in each case", min(gains) >= 0, f"{min(gains):+.1f} points"),
-        (f"{MEAN_GAIN_POINTS} points better on average", statistics.mean(gains) >= MEAN_GAIN_POINTS, f"{statistics.mean(gains):+.1f} points"),
-        (f"three nodes lose at most {NODES_POINTS} point against one", nodes >= -NODES_POINTS, f"{nodes:+.1f} points"),
-        (f"a killed leader costs at most {FAILOVER_POINTS} point", failover >= -FAILOVER_POINTS, f"{failover:+.1f} points"),
-        (f"no write slower than {WRITE_MS} ms while keys go", write <= WRITE_MS, f"{write:.1f} ms"),
-        (f"no wait over {LARGE_VALUE_MS} ms while a large value goes", wait <= LARGE_VALUE_MS, f"{wait:.1f} ms"),
-        (f"`used_memory` within {ACCOUNTING_PERCENT} % of the resident size", abs(error) <= ACCOUNTING_PERCENT, f"{error:+.1f} %")]
-    return table(["goal", "result", "worst case, or mean"], 2,
-                 [(goal, "met" if is_met else "**missed**", figure) for goal, is_met, figure in rows])
-
-
 def hits_section(found: Figures) -> list[str]:
     scale = Scale(**found["scale"])
 
@@ -256,17 +233,16 @@ def hits_section(found: Figures) -> list[str]:
         return f"{row[side]['percent']:.1f} ({row[side]['keys']:,})" if side in row else ""
 
     return [
-        "", f"**Hit ratio.** A client sends `GET` in pipelines of {cache_loads.BATCH}, and `SET` after a miss. It draws from "
-        f"{scale.key_count:,} keys by Zipf's law with exponent 1; values have {cache_loads.VALUE_BYTES:,} bytes. `maxmemory` is a tenth "
-        "of all values. redis-server gets on top what it uses when it is empty, about 1 MB, since Martlet counts only data. "
-        f"All servers get the same seeded requests side by side: {scale.warm_up_count:,} to warm up, then {scale.request_count:,} that "
-        f"count. They get at most {REQUESTS_A_SECOND:,} a second, because Redis's LRU clock counts whole seconds. Redis has its default "
-        "settings, so its LFU counters, which fall once a minute, hardly fall in a run. Martlet is used through the plain "
-        "listener, with `periodic`.", "",
-        f"- Scans: a fifth of the requests, {scale.key_count // 10:,} in a row, are for keys that are never asked for again.",
-        f"- Drift: each rank passes to a new key once in {scale.key_count:,} requests.",
-        f"- Mixed sizes: {cache_loads.SMALLEST_BYTES} bytes to {cache_loads.LARGEST_BYTES // 1000} KB, Pareto with exponent ½, whatever a key's popularity.",
-        "", "Hits in % of the requests; in brackets, the keys held at the end:",
+        "", "### Hit ratio", "",
+        f"A client sends `GET` in pipelines of {cache_loads.BATCH}, and `SET` after a miss, over {scale.key_count:,} keys (Zipf, exponent 1) "
+        f"with {cache_loads.VALUE_BYTES:,}-byte values. `maxmemory` is a tenth of the data; Redis also gets its empty footprint of about "
+        f"1 MB. All servers get the same seeded requests: {scale.warm_up_count:,} to warm up, then {scale.request_count:,}. The rate is "
+        f"capped at {REQUESTS_A_SECOND:,}/s because Redis's LRU clock counts seconds. Redis has default settings, so its LFU counters "
+        "barely decay in a run. Martlet uses the standalone port and `periodic`.", "",
+        f"- Scans: a fifth of the requests, in runs of {scale.key_count // 10:,}, read keys that are never reused.",
+        f"- Drift: each rank moves to a new key once per {scale.key_count:,} requests.",
+        f"- Mixed sizes: {cache_loads.SMALLEST_BYTES} bytes to {cache_loads.LARGEST_BYTES // 1000} KB (Pareto, exponent ½), independent of popularity.",
+        "", "Hit ratio in percent, with the final key count in parentheses:",
         *table(["workload", "policy", "`maxmemory`", REDIS, ONE, "gain", THREE, SHARDED], 2, [
             (row["workload"], f"`{row['policy']}`", f"{row['limit'] / 1e6:.1f} MB", cell(row, REDIS), cell(row, ONE),
              f"**{gain(row):+.1f}**", cell(row, THREE), cell(row, SHARDED)) for row in found["hits"]])]
@@ -277,24 +253,25 @@ def markdown(found: Figures) -> list[str]:
     large, count = found["large_value"], found["failovers"][0]["keys"]
     seconds = found["scale"]["write_seconds"]
     return [
-        "", "## As a cache", "", "Measured by `tools/bench --only cache`, once.", *goals(found), *hits_section(found),
-        "", f"**After a failover.** The same with plain Zipf and `{LFU}`, at twice the pace. SIGKILL ends the leader of the database; "
-        "in the sharded keyspace, the leader of a third of it. One node that is not killed shows what chance does to the same "
-        f"requests. {count:,} keys were cached. Hits in %:",
+        "", "## Cache workloads", "", "These results come from one run of `tools/bench --only cache`.", *hits_section(found),
+        "", "### Hit ratio after a failover", "",
+        f"Plain Zipf with `{LFU}` at twice the rate, and {count:,} cached keys. SIGKILL stops the leader of the database, or of a "
+        "third of the sharded keyspace. The single node is the control.",
         *table(["server", "before", f"first {count:,} requests after", f"next {3 * count:,}"], 1, [
             (row["side"] + ", not killed" * (row["side"] == ONE), *(f"{row[name]:.1f}" for name in ("before", "after", "later")))
             for row in found["failovers"]]),
-        "", f"**Writes while keys go.** {WRITE_CLIENTS} clients `SET` values of {WRITE_BYTES:,} bytes, without pipelines, among a million "
-        f"keys, for {seconds:g} s, after they have written more than `maxmemory`, {seconds * WRITE_LIMIT_A_SECOND / 1e6:g} MB. Times in ms:",
+        "", "### Latency during eviction", "",
+        f"{WRITE_CLIENTS} clients `SET` {WRITE_BYTES:,}-byte values over a million keys for {seconds:g} s, unpipelined, after filling a "
+        f"`maxmemory` of {seconds * WRITE_LIMIT_A_SECOND / 1e6:g} MB. Times are in ms.",
         *table(["server", "memory", "requests/s", "p99", "slowest"], 2, [
             (row["side"], text, f"{row[name]['throughput']:,.0f}", f"{row[name]['p99_ms']:.1f}", f"{row[name]['longest_ms']:.1f}")
             for row in found["writes"] for name, text in (("full", f"full, `{LFU}`"), ("unlimited", "no limit"))]),
-        "", f"**A large value.** A hash of {large['fields']:,} fields and {large['bytes'] / 1e6:,.0f} MB is evicted and freed in "
-        f"{large['seconds']:.2f} s. Another client sends `INFO` without a pause. Its longest wait is **{large['longest_ms']:.1f} ms**; "
-        f"in as long a time afterwards, {large['calm_ms']:.1f} ms.",
-        "", "**Counted memory.** How much a node grows, in MB. Keys have 16 bytes; an element, or a field with its value, has "
-        f"{accounting.ELEMENT_BYTES}. The cache of log entries is no data: `limits.entry-cache` is 1 MiB. A fifth as many keys "
-        "of the same kind are written first, which fills it and gives buffers their sizes.",
+        "", f"A hash of {large['fields']:,} fields and {large['bytes'] / 1e6:,.0f} MB is evicted and freed in {large['seconds']:.2f} s. "
+        f"A client polling `INFO` waits at most **{large['longest_ms']:.1f} ms** meanwhile, and {large['calm_ms']:.1f} ms in an equal "
+        "period afterwards.",
+        "", "### Memory accounting", "",
+        f"Growth of one node in MB, with 16-byte keys, {accounting.ELEMENT_BYTES}-byte elements or field-value pairs, and a 1 MiB "
+        "`limits.entry-cache`. A fifth as many keys are written first to warm up the buffers.",
         *table(["keys", "`used_memory`", "`used_memory_rss`", "difference"], 1, [
             (row["keys"], f"{row['used'] / 1e6:.1f}", f"{row['resident'] / 1e6:.1f}", f"{error_percent(row):+.1f} %")
             for row in found["accounting"]])]

@@ -12,7 +12,6 @@ from typing import Any
 import harness
 
 ROW = "two-loops"
-REACH = 1.8
 COMMANDS = ("set", "get")
 SETTINGS = {"one": ("durability=periodic",), "two": ("durability=periodic", "node.loops=2", "listen.loop-step=10")}
 
@@ -45,10 +44,11 @@ def measure(bench: Callable[..., Any], load: list[object], round_count: int) -> 
                         report["median"]["server_cpu_s_per_million"] * max(spent.values()) / spent.total())
     ratios = {command: statistics.median(a / b for a, b in zip(each["one"], each["two"], strict=True))
               for command, each in rounds.items()}
-    return {"row": ROW, "ratios": ratios, "reach": REACH, "rounds": rounds}
+    return {"row": ROW, "ratios": ratios, "rounds": rounds}
 
 
 def markdown(result: dict[str, Any]) -> list[str]:
     figures = ", ".join(f"`{command.upper()}` **{ratio:.2f}** ×" for command, ratio in result["ratios"].items())
-    return ["", "**Two loops beside one.** One node, periodic, a port for each loop, pipeline 16. Requests for each second of "
-            f"processor time of its busier loop, which is what it could do with a core for each: {figures} (to reach: ≥ {result['reach']:g})."]
+    return ["", "## Thread scaling", "",
+            f"Two worker threads with a port each, relative to one thread, at pipeline 16: {figures}. This is a projection to a core "
+            "per thread, from requests per CPU second of the busier thread."]

@@ -1,0 +1,40 @@
+"""The README's examples print what their comments say, and the benchmark page matches its data."""
+import json
+import re
+import runpy
+import subprocess
+import sys
+from collections.abc import Iterator
+
+import pytest
+
+import harness
+
+README = (harness.ROOT / "README.md").read_text()
+
+
+def code_after(marker: str) -> str:
+    return README.split(f"\n{marker}")[1].split("```python\n")[1].split("```")[0]
+
+
+@pytest.fixture(scope="module")
+def port() -> Iterator[int]:
+    with harness.cluster(3, (*harness.CALM, "cluster.shards=1", "journal.segment-size=1mb")) as nodes:
+        yield nodes.nodes[1]["plain_port"]
+
+
+@pytest.mark.parametrize("name", ["Cache", "Queue", "Lock", "Throttle", "Sessions", "Rate limit"])
+def test_readme_example(port: int, name: str) -> None:
+    setup, example = code_after("## Examples"), code_after(f"**{name}**")
+    expected = re.findall(r"^print\(.*\) +# (.*)$", example, re.MULTILINE)
+    assert expected and "port=7041" in setup
+    program = setup.replace("port=7041", f"port={port}") + example
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.splitlines() == expected
+
+
+def test_benchmark_page_is_generated_from_its_data() -> None:
+    page = runpy.run_path(str(harness.ROOT / "tools/bench"))["page"]
+    document = json.loads((harness.ROOT / "docs/benchmarks.json").read_text())
+    assert page(document) == (harness.ROOT / "docs/benchmarks.md").read_text()
