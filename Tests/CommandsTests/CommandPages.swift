@@ -1,8 +1,8 @@
 import Commands
 import Foundation
 
-/// What is generated from the command table: the pages in docs/commands and the tables of
-/// docs/compatibility.md. It stands with the test that compares the files with it, since no server needs it.
+/// What is generated from the command table: the pages in docs/reference/commands and the tables of
+/// docs/reference/differences.md. It stands with the test that compares the files with it, since no server needs it.
 enum CommandPages {
     private static let commands = (0..<CommandTable.standard.count)
         .map { CommandTable.standard[$0] }
@@ -12,7 +12,7 @@ enum CommandPages {
     /// The version that Martlet's behaviour is compared with, reply by reply.
     private static let reference = [7, 0, 15]
 
-    /// Each file of docs/commands by its name.
+    /// Each file of docs/reference/commands by its name.
     static var files: [(name: String, text: String)] {
         let groups = CommandDocumentation.Group.allCases
             .map { group in (group, commands.filter { $0.documentation.group == group }) }
@@ -26,14 +26,14 @@ enum CommandPages {
 
         """
 
-    // MARK: docs/commands
+    // MARK: docs/reference/commands
 
     private static func index(_ groups: [(CommandDocumentation.Group, [Command])]) -> String {
         var text =
             origin + """
                 # Commands
 
-                Every command that Martlet has. [docs/compatibility.md](../compatibility.md) says in what they differ from
+                Every command that Martlet has. [docs/reference/differences.md](../differences.md) says in what they differ from
                 Redis's, all on one page, and which commands of Redis are missing.
 
 
@@ -159,7 +159,7 @@ enum CommandPages {
         }
     }
 
-    // MARK: docs/compatibility.md
+    // MARK: docs/reference/differences.md
 
     /// A row for each command and subcommand that differs from Redis's.
     static var differences: String {
@@ -277,6 +277,6 @@ enum CommandPages {
 
     /// Makes links of the names of pages.
     private static func linked(_ text: String, from folder: String) -> String {
-        text.replacing(/docs\/([a-z]+\.md)/) { "[\($0.0)](\(folder)\($0.1))" }
+        text.replacing(/docs\/reference\/([a-z]+\.md)/) { "[\($0.0)](\(folder)\($0.1))" }
     }
 }

@@ -6,13 +6,13 @@ import Testing
 /// comparing.
 @Suite("Pages made from the command table") struct CommandPagesTests {
     private static let here = URL(filePath: #filePath).deletingLastPathComponent()
-    private static let docs = here.appending(path: "../../docs").standardized
+    private static let docs = here.appending(path: "../../docs/reference").standardized
     private static let hint: Comment =
         "stale; MARTLET_REWRITE=1 swift test --filter CommandPagesTests writes it again"
 
     private var rewrites: Bool { ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" }
 
-    @Test("docs/commands has the page of each group, and no others") func pages() throws {
+    @Test("docs/reference/commands has the page of each group, and no others") func pages() throws {
         let folder = Self.docs.appending(path: "commands")
         let files = CommandPages.files
         if rewrites {
@@ -33,10 +33,10 @@ import Testing
     }
 
     @Test(
-        "docs/compatibility.md holds what the table says", .serialized,
+        "docs/reference/differences.md holds what the table says", .serialized,
         arguments: ["differences", "newer", "missing"])
     func compatibility(section: String) throws {
-        let url = Self.docs.appending(path: "compatibility.md")
+        let url = Self.docs.appending(path: "differences.md")
         let page = try String(contentsOf: url, encoding: .utf8)
         let start = "<!-- \(section): made from the table in Sources/Commands -->\n"
         let from = try #require(page.range(of: start)).upperBound

@@ -37,7 +37,7 @@ import Testing
         ])
     func page(name: String, tables: String) throws {
         let url = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../docs/\(name)").standardized
+            .appending(path: "../../docs/reference/\(name)").standardized
         let start = "<!-- parameters: made from the table in Sources/Commands/Parameters -->\n"
         let end = "<!-- end of parameters -->\n"
         let page = try String(contentsOf: url, encoding: .utf8)

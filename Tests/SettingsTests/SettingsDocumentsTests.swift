@@ -25,9 +25,9 @@ struct SettingsDocumentsTests {
         #expect(try NodeSettings.load(file: path) == NodeSettings())
     }
 
-    @Test("docs/configuration.md holds the table")
+    @Test("docs/reference/configuration.md holds the table")
     func configurationPage() throws {
-        let url = Self.root.appending(path: "docs/configuration.md")
+        let url = Self.root.appending(path: "docs/reference/configuration.md")
         let start = "<!-- settings: made from the table in Sources/Settings -->\n"
         let end = "<!-- end of settings -->\n"
         let page = try String(contentsOf: url, encoding: .utf8)

@@ -27,7 +27,7 @@ import time
 from harness import ROOT, Closed, RawClient, Suite, cluster, redis_cluster_node
 
 SCRIPTS = ROOT / "Tests/CommandScripts"
-# What docs/compatibility.md measures Martlet's commands by.
+# What docs/reference/differences.md measures Martlet's commands by.
 NAMES = ROOT / "Tests/CommandsTests/Reference/redis-7.0.15-commands.txt"
 ESCAPES = {"n": 10, "r": 13, "t": 9, "b": 8, "a": 7}
 # The commands whose replies depend on the time of their execution: how far they may differ.
@@ -246,7 +246,7 @@ def main(arguments):
         if not arguments:
             @suite.test
             def names_of_commands():
-                """the commands that docs/compatibility.md takes for Redis's are redis-server's"""
+                """the commands that docs/reference/differences.md takes for Redis's are redis-server's"""
                 listed, found = NAMES.read_text().split(), command_names(theirs)
                 assert listed == found, f"differ in {set(listed) ^ set(found)}"
         suite.check_all()

@@ -1,4 +1,4 @@
-"""HAProxy in front of the plain listeners of three nodes, configured as docs/connect.md says."""
+"""HAProxy in front of the plain listeners of three nodes, configured as docs/libraries.md says."""
 import contextlib
 import re
 import subprocess
@@ -8,7 +8,7 @@ from harness import ROOT, can_bind, end_process, folder, free_base_port, wait_un
 
 def configuration(nodes, port):
     """The example of the documentation, with the addresses of these nodes."""
-    text = re.search(r"```\n(defaults\n.*?)```", (ROOT / "docs/connect.md").read_text(), re.DOTALL)[1]
+    text = re.search(r"```\n(defaults\n.*?)```", (ROOT / "docs/libraries.md").read_text(), re.DOTALL)[1]
     changes = {"127.0.0.1:6379": f"127.0.0.1:{port}", " port 7081": ""}
     for name, node in zip("abc", nodes.nodes, strict=True):
         changes[f"{name}.example.org:6379"] = f"127.0.0.1:{node['plain_port']} port {node['admin_port']}"

@@ -62,7 +62,7 @@ def memory(nodes):
     name = "MARTLET_LIMITS_MAX_MEMORY"
     for data, limit in ((service["environment"].get(name), service["mem_limit"]),
                         (variables.get(name), container["resources"]["limits"]["memory"])):
-        # docs/configuration.md: a process stays below 1.4 times its limit.
+        # docs/capacity.md: a process stays below 1.4 times its limit.
         assert data and 1.4 * megabytes(data) <= megabytes(limit), (data, limit)
 
 
@@ -76,7 +76,7 @@ def variables(nodes):
     """every variable that a container is given is a setting"""
     text = "".join(path.read_text() for path in DEPLOY.rglob("*") if path.suffix in (".yaml", "") and path.is_file())
     names = set(re.findall(r"\bMARTLET_[A-Z0-9_]+", text))
-    keys = re.findall(r"^\| `([a-z0-9.-]+)` \|", (ROOT / "docs/configuration.md").read_text(), re.MULTILINE)
+    keys = re.findall(r"^\| `([a-z0-9.-]+)` \|", (ROOT / "docs/reference/configuration.md").read_text(), re.MULTILINE)
     known = {"MARTLET_" + re.sub("[.-]", "_", key).upper() for key in keys}
     assert len(names) > 5 and not names - known, names - known
 

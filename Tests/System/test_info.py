@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""INFO: docs/info.md says which of redis-server's fields there are, and which there are not."""
+"""INFO: docs/reference/info.md says which of redis-server's fields there are, and which there are not."""
 import re
 import time
 
@@ -10,7 +10,7 @@ suite = Suite("info")
 
 def documented(heading):
     """The fields that a part of the page names, by section."""
-    page = (ROOT / "docs/info.md").read_text()
+    page = (ROOT / "docs/reference/info.md").read_text()
     part = page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
     fields = {}
     for row in re.findall(r"^\| (\w+) \| (.*?) \|", part, re.M):
@@ -34,7 +34,7 @@ def answered(client, *words):
 
 @suite.test
 def as_documented(nodes, redis_port):
-    """a node gives the fields that docs/info.md names, and no others"""
+    """a node gives the fields that docs/reference/info.md names, and no others"""
     with nodes.connect() as client:
         assert client.run("SET", "key", "value", "EX", "1000") == b"+OK\r\n"
         wait_until(lambda: "used_cpu_sys" in answered(client)["CPU"], 10, "INFO knows the process")
@@ -49,7 +49,7 @@ def as_documented(nodes, redis_port):
 
 @suite.test
 def all_of_redis(nodes, redis_port):
-    """docs/info.md names each field of redis-server as given or as absent, not as both"""
+    """docs/reference/info.md names each field of redis-server as given or as absent, not as both"""
     given, absent = documented("Fields"), documented("Omitted fields")
     with RawClient("127.0.0.1", redis_port) as redis:
         found = answered(redis, "everything")

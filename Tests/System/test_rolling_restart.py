@@ -77,7 +77,7 @@ def main():
         time.sleep(CALM_SECONDS)
         for turn in range(TURNS):
             for number in (1, 2, 3):
-                # As docs/operating.md says.
+                # As docs/upgrades.md says.
                 nodes.wait_ready()
                 if turn % 2 == 0:
                     # It has something to hand over.

@@ -101,7 +101,7 @@ def levels(nodes, number=1):
 
 
 def install(nodes, program, number):
-    """As docs/operating.md says: one node after the other, each after the last one is ready."""
+    """As docs/upgrades.md says: one node after the other, each after the last one is ready."""
     nodes.wait_ready()
     nodes.wait_leads(number)
     harness.MARTLET = program
