@@ -50,5 +50,5 @@ def measure(bench: Callable[..., Any], load: list[object], round_count: int) -> 
 def markdown(result: dict[str, Any]) -> list[str]:
     figures = ", ".join(f"`{command.upper()}` **{ratio:.2f}** ×" for command, ratio in result["ratios"].items())
     return ["", "## Thread scaling", "",
-            f"Two worker threads with a port each, relative to one thread, at pipeline 16: {figures}. This is a projection to a core "
+            f"Two event loops with a port each, relative to one thread, at pipeline 16: {figures}. This is a projection to a core "
             "per thread, from requests per CPU second of the busier thread."]
