@@ -87,6 +87,10 @@ let package = Package(
             name: "CXXHash", pkgConfig: "libxxhash", providers: [.apt(["libxxhash-dev"])]),
         .target(name: "CPrimitives"),
         .target(name: "CCrashMarker"),
+        .plugin(name: "CommitStamp", capability: .buildTool()),
+        .target(name: "CCommit", plugins: ["CommitStamp"]),
+        // A Swift module is recompiled when a direct dependency changes. This one shields it from each new commit.
+        .target(name: "CVersion", dependencies: ["CCommit"]),
         .target(name: "CLua", linkerSettings: lua),
         core("Primitives", ["CPrimitives"]),
         inlinedCore("RESP", ["Primitives"]),
@@ -145,7 +149,7 @@ let package = Package(
             name: "martlet",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Node", "Consensus",
-                "Topology", "Simulation", "Client", "Bench", "Backup",
+                "Topology", "Simulation", "Client", "Bench", "Backup", "CVersion",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -211,6 +215,7 @@ if let selected = Context.environment["TEST_TARGET"], !selected.isEmpty {
             pending.append(dependency)
         }
     }
+    if needed.contains("CCommit") { needed.insert("CommitStamp") }
     package.targets.removeAll { !needed.contains($0.name) }
     package.products = []
 }

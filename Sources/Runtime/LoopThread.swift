@@ -168,6 +168,7 @@ struct LoopThread: Sendable {
         settings.userPatienceMilliseconds = 2000
         settings.drawSecret = { SystemRandom.bytes($0) }
         settings.serverVersion = configuration.serverVersion
+        settings.serverCommit = configuration.serverCommit
         settings.host = context.host
         settings.preparesScripts = true
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CVersion
 import EventLoop
 import Glibc
 import Settings
@@ -6,12 +7,14 @@ import Settings
 /// The program: each subcommand is a line here.
 @main
 struct Martlet: ParsableCommand {
-    static let version = "0.1.0"
+    static let version = "0.3.0"
+    static let commit = unsafe String(cString: martlet_commit())
+    static let versionAndCommit = "\(version) (commit \(commit))"
 
     static let configuration = CommandConfiguration(
         commandName: "martlet",
-        abstract: "A Redis-compatible cluster whose acknowledged writes survive.",
-        version: version,
+        abstract: "A Redis-compatible data store, replicated with Raft.",
+        version: versionAndCommit,
         subcommands: [
             ServeCommand.self,
             LocalCommand.self,

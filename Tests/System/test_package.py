@@ -76,7 +76,7 @@ def installs(machine):
     """the .deb is installed, needs no other package than libssl3, and starts nothing"""
     text = machine.install()
     assert "/etc/martlet/martlet.toml" in text, text
-    assert machine.run("martlet", "--version").stdout.strip() in machine.packages["deb"].name
+    assert machine.run("martlet", "--version").stdout.split()[0] in machine.packages["deb"].name
     assert not machine.is_ready()
     libraries = machine.run("ldd", "/usr/bin/martlet").stdout
     assert "not found" not in libraries and "swift" not in libraries and "libssl.so" in libraries, libraries
@@ -136,7 +136,7 @@ def runs_from_archive(machine):
     """the program of the .tar.gz runs where it was unpacked"""
     containers.run("tar", "-xf", machine.packages["gz"], "-C", machine.root / "opt")
     program = next((machine.root / "opt").glob("martlet-*/bin/martlet")).relative_to(machine.root)
-    assert machine.run(f"/{program}", "--version").stdout.strip() in machine.packages["gz"].name
+    assert machine.run(f"/{program}", "--version").stdout.split()[0] in machine.packages["gz"].name
     assert not re.search("libssl|libcrypto", machine.run("ldd", f"/{program}").stdout)
 
 

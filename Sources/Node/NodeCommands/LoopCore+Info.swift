@@ -77,6 +77,7 @@ extension LoopCore {
         section.add("redis_version", Self.redisVersion)
         section.add("redis_mode", wish.isStandaloneClient ? "standalone" : "cluster")
         section.add("martlet_version", services.settings.serverVersion)
+        section.add("martlet_commit", services.settings.serverCommit)
         if let host = services.settings.host {
             section.add("os", host.system)
             section.add("process_id", host.processID)

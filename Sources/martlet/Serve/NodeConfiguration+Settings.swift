@@ -43,5 +43,6 @@ extension NodeConfiguration {
         password = settings.password.map { Array($0.utf8) }
         unlocksDefaultUser = settings.unlocksDefaultUser
         serverVersion = Martlet.version
+        serverCommit = Martlet.commit
     }
 }
