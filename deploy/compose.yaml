@@ -1,17 +1,17 @@
-# Three servers on this machine, and Prometheus if you like.
+# Three nodes on this machine, and Prometheus if you like.
 #
 #     docker build -f deploy/Containerfile -t martlet .      # takes some minutes
 #     (umask 077; printf 'PASSWORD=%s\nSECRET=%s\n' $(openssl rand -hex 16) $(openssl rand -hex 32) > deploy/.env)
 #     docker compose -f deploy/compose.yaml up --detach --wait
 #     docker compose -f deploy/compose.yaml --profile monitoring up --detach      # and Prometheus, on port 9090
 #
-# From this machine, ordinary Redis clients reach the servers on ports 6379, 6380 and 6381. Redis Cluster clients
-# belong into the network of the containers: they are sent from one server to the other by name.
+# From this machine, ordinary Redis clients reach the nodes on ports 6379, 6380 and 6381. Redis Cluster clients
+# belong into the network of the containers: they are sent from one node to the other by name.
 
 x-server: &server
   image: martlet
   restart: unless-stopped
-  # A server that stops hands its work over first.
+  # A node that stops transfers leadership first.
   stop_grace_period: 30s
   read_only: true
   cap_drop: [all]
@@ -28,7 +28,7 @@ x-settings: &settings
   MARTLET_CLUSTER_NAME: compose
   MARTLET_CLUSTER_SEEDS: martlet-1:17000,martlet-2:17000,martlet-3:17000
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
-  # What the data may take of mem_limit; three quarters without this line. The process needs more: docs/configuration.md, Memory.
+  # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/configuration.md, Memory.
   MARTLET_LIMITS_MAX_MEMORY: 600mb
   MARTLET_SECURITY_PASSWORD: ${PASSWORD:?is what clients must give; see the top of compose.yaml}
 

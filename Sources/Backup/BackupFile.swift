@@ -177,14 +177,14 @@ package struct BackupReader: Sendable {
                 throw .damaged("it is an RDB file of Redis or Valkey: use 'martlet import'")
             }
             guard magic == BackupPart.magic else {
-                throw .damaged("it is no backup, or one of a later version of Martlet")
+                throw .damaged("it is not a backup, or was written by a later version of Martlet")
             }
             offset = BackupPart.magic.count
             checksum = crc32c(BackupPart.magic.span)
         }
         let head = try read(BackupPart.headByteCount, offset)
         if hasEnded {
-            guard head.isEmpty else { throw .damaged("there is more behind its end") }
+            guard head.isEmpty else { throw .damaged("it has trailing data") }
             return nil
         }
         guard head.count == BackupPart.headByteCount else { throw .cutOff }
@@ -209,5 +209,5 @@ package struct BackupReader: Sendable {
 }
 
 extension BackupFailure {
-    static let cutOff = BackupFailure.damaged("it is cut off: its end is missing")
+    static let cutOff = BackupFailure.damaged("it is truncated")
 }

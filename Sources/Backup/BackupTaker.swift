@@ -41,7 +41,7 @@ package final class BackupTaker {
     ) throws(BackupFailure) -> BackupProgress {
         let isTaken = try onDisk { () throws(SystemError) in try FileSystem.exists(path) }
         guard !isTaken else {
-            throw .refused("\(path) exists already, and is not overwritten")
+            throw .refused("\(path) already exists and will not be overwritten")
         }
         let partial = path + ".partial"
         let caller = try ClusterCaller(access)

@@ -266,27 +266,30 @@ final class ClusterCaller {
         try send(
             [Array("LTRIM".utf8), key, Array("0".utf8), Array("-1".utf8)],
             slot: SlotID(key: key.span), orDone: "WRONGTYPE",
-            about: "\(subject) has lists, sets or sorted sets, "
-                + "which need a cluster of level \(ApplyLevel.collections)")
+            about:
+                "\(subject) has lists, sets or sorted sets, which need feature version \(ApplyLevel.collections)"
+        )
         try waitForAll()
     }
 
     static func unexpected(_ reply: Reply, to command: String) -> BackupFailure {
         guard case .error(let error) = reply else {
-            return .unavailable("\(command) was answered with what it must not")
+            return .unavailable("unexpected reply to \(command)")
         }
         if error.hasPrefix("NOAUTH") {
             return .refused(
-                "the cluster wants its password, and got none or another: --password-file or REDISCLI_AUTH, and --user"
+                "authentication failed: supply the cluster's password with --password-file or REDISCLI_AUTH, and check --user"
             )
         }
         if error.hasSuffix("go through the cluster listener") {
             return .unavailable(
-                "--connect names a plain listener. Give it the node's cluster listener (listen.cluster, usually port 7000): "
-                    + "that reaches all databases")
+                "--connect names a standalone port. Use the node's cluster port (listen.cluster, usually port "
+                    + "7000), which reaches all databases")
         }
         if error.hasPrefix("ERR unknown command") {
-            return .unavailable("the server has no \(command): is it a Martlet of this version?")
+            return .unavailable(
+                "the server does not support \(command): check that it runs this version of Martlet"
+            )
         }
         return .unavailable("\(command): \(error)")
     }

@@ -23,9 +23,9 @@ extension BackupSummary {
         let former = DatabaseZero.kind(in: header.parameters) ?? (has(.whole(0)) ? .whole(0) : kind)
         guard former != kind, has(former) else { return nil }
         return
-            "the backup is of a cluster with \(DatabaseID.kindSetting) = \"\(former.kindName)\", and this one has "
-            + "\"\(kind.kindName)\": clients of database 0 would find no key. Restore it into a cluster that was founded "
-            + "with \(DatabaseID.kindSetting) = \"\(former.kindName)\""
+            "the backup is of a cluster with \(DatabaseID.kindSetting) = \"\(former.kindName)\", and this "
+            + "one has \"\(kind.kindName)\": clients of database 0 would find no key. Restore it into a "
+            + "cluster that was bootstrapped with \(DatabaseID.kindSetting) = \"\(former.kindName)\""
     }
 
     private func has(_ database: DatabaseID) -> Bool { rows.contains { $0.database == database } }

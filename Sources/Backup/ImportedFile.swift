@@ -183,7 +183,7 @@ final class ImportedFile {
             if number >= DatabaseID.wholeCount {
                 "Martlet has only the databases 0 to \(DatabaseID.wholeCount - 1)"
             } else if PartitionKey.isOne(name.span) {
-                "Martlet keeps such names for the partitions of its streams"
+                "Martlet reserves such names for the partitions of its streams"
             } else if pieces.reduce(0, { $0 + $1.records.count }) > Keyspace.restoredByteLimit {
                 "each holds \(RDBFile.tooLarge)"
             } else { nil }

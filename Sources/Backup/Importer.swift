@@ -66,8 +66,8 @@ package struct Importer {
         let (keyCount, now) = try caller.totals()
         guard keyCount == 0 || replacesKeys else {
             throw .refused(
-                "the cluster has \(keyCount) keys already, in its numbered databases or on the cluster listener: with "
-                    + "--replace those that the file has too are replaced, and the others stay")
+                "the cluster has \(keyCount) keys already, in its numbered databases or the sharded keyspace: "
+                    + "--replace overwrites keys that are also in the file and keeps the others")
         }
         var hasCollections = false
         let summary = try file.read(zero: zero, now: now) { key, percent in

@@ -5,8 +5,8 @@ import Primitives
 final class KeyWriter {
     /// What a user must know when writing has failed.
     static let consequence =
-        "Keys are missing, and a large one may hold only some of its bytes, as a string. Mend the cause, and run it "
-        + "again with --replace."
+        "Keys are missing, and a large one may hold only some of its bytes, as a string. Fix the cause, "
+        + "and run it again with --replace."
 
     /// Parts of large values, at most.
     private static let partByteLimit = 256 << 10

@@ -98,8 +98,8 @@ package enum Restorer {
                 )
             }
             throw .unavailable(
-                "no key was restored: the backup has scripts or functions, which need a cluster of "
-                    + "level \(ApplyLevel.scripts) with room for them: \(error)")
+                "no key was restored: the backup has scripts or functions, which need feature version "
+                    + "\(ApplyLevel.scripts) and free memory for them: \(error)")
         }
     }
 
@@ -113,14 +113,14 @@ package enum Restorer {
         let (keyCount, earliest) = try caller.totals()
         guard keyCount == 0 || replacesKeys else {
             throw .refused(
-                "the cluster has \(keyCount) keys already: with --replace those that the backup has "
-                    + "too are replaced, and the others stay")
+                "the cluster has \(keyCount) keys already: --replace overwrites keys that are also in the backup "
+                    + "and keeps the others")
         }
         let latest = backup.shards.map(\.time).max() ?? 0
         guard earliest >= latest else {
             throw .refused(
-                "the cluster's clock is \((latest - earliest) / 1000 + 1) s behind the time of the "
-                    + "backup: set the clocks of its nodes right first")
+                "the cluster's clock is \((latest - earliest) / 1000 + 1) s behind the time of the backup: "
+                    + "correct the nodes' clocks first")
         }
         return keyCount > 0
     }

@@ -37,7 +37,7 @@ struct ShardCopier {
                 }
             }
             guard attempt < Self.attemptLimit else {
-                throw .unavailable("the shard of slot \(slot) lost its snapshot time and again")
+                throw .unavailable("the shard of slot \(slot) repeatedly lost its snapshot")
             }
             attempt += 1
             ClusterCaller.sleep(.milliseconds(200))

@@ -88,7 +88,7 @@ final class LoadConnection {
         request.append(request: login)
         let bytes = request
         guard socket.send(bytes.span) == bytes.count else {
-            return generator.fail(.unreachable("\(node.address) takes no bytes"))
+            return generator.fail(.unreachable("\(node.address) is not reading requests"))
         }
     }
 

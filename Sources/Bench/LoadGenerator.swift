@@ -237,7 +237,7 @@ package final class LoadGenerator {
         }
         client.refresh { [unowned self] result in
             guard case .success(let leaders) = result else {
-                return fail(.unreachable("the cluster can't be asked who leads"))
+                return fail(.unreachable("the slot map can't be fetched"))
             }
             do throws(BenchFailure) {
                 try assignKeys(leaders)

@@ -44,7 +44,7 @@ struct RoundMeter {
         let nanoseconds = max(Self.now() - startNanoseconds, 1)
         let ownCPU = ProcessClock.own() - startOwnCPU
         let serverCPU = try ProcessClock.total(of: pids) - startServerCPU
-        guard goodCount > 0 else { throw .impossible("not one right reply in a round") }
+        guard goodCount > 0 else { throw .impossible("no valid reply in a round") }
         let seconds = Double(nanoseconds) / 1e9
         func microseconds(_ percentile: Double) -> Double {
             Double(latencies.valueAtPercentile(percentile)) / 1e3

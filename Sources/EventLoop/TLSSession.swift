@@ -129,9 +129,9 @@ import Primitives
             let hint =
                 switch Int32(verdict) {
                 case X509_V_ERR_HOSTNAME_MISMATCH, X509_V_ERR_IP_ADDRESS_MISMATCH:
-                    self.hint("sni gives the name that it is for")
+                    self.hint("sni specifies the expected name")
                 case X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID: ""
-                default: self.hint("cacert names who has signed it")
+                default: self.hint("cacert specifies the CA certificate")
                 }
             return TLSFailure("\(TLSFailure.refusedCertificate): \(text)\(hint)")
         }
@@ -139,7 +139,7 @@ import Primitives
             let hint = reason.hasSuffix("certificate required") ? hint("cert names one") : ""
             return TLSFailure("it has ended the connection: \(reason[alert.upperBound...])\(hint)")
         }
-        if !isServer, reason == "wrong version number" { return TLSFailure("it speaks no TLS") }
+        if !isServer, reason == "wrong version number" { return TLSFailure("it does not use TLS") }
         return TLSFailure(reason)
     }
 

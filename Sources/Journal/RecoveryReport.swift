@@ -40,12 +40,12 @@ package struct RecoveryReport: Equatable, Sendable {
         ]
         if let cut {
             lines.append(
-                "journal: an interrupted write was cut from \(cut.file) at offset \(cut.offset): "
-                    + "\(cut.what) at offset \(cut.damageOffset)")
+                "journal: a torn write was truncated from \(cut.file) at offset \(cut.offset): \(cut.what) at "
+                    + "offset \(cut.damageOffset)")
         }
         if !discarded.isEmpty {
             lines.append(
-                "journal: nothing counts in "
+                "journal: no valid records in "
                     + discarded.map(\.name).joined(separator: ", "))
         }
         return lines
@@ -56,13 +56,13 @@ package struct RecoveryReport: Equatable, Sendable {
     package var damageLines: [String] {
         var lines = damages.map { damage in
             let groups = quarantined.filter { $0.quarantine == damage }.map(\.group)
-            return "journal: damage in \(damage); "
+            return "journal: corruption in \(damage); "
                 + (groups.isEmpty
-                    ? "no group needs what was there"
+                    ? "no group is affected"
                     : "quarantined: \(Self.list(groups))")
         }
         if mayHaveLostGroups {
-            lines.append("journal: there may have been groups of which nothing is known any more")
+            lines.append("journal: entire groups may have been lost")
         }
         return lines
     }

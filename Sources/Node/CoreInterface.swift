@@ -91,8 +91,8 @@ package enum StopReason: Equatable, Sendable {
     /// The folder can't be used as it is.
     case unusable(String)
 
-    /// What the reason says when another node has taken this one's place.
-    package static let removalPhrase = "was removed from the cluster"
+    /// Marks the exit message of a node that was removed from the cluster, for programs that read the log.
+    package static let removalCode = "[node-removed]"
 }
 
 /// What a loop core asks of its shell, in the order in which it must happen.
@@ -326,6 +326,9 @@ package struct FollowerStatus: Equatable, Sendable {
 /// A replica that must not vote, acknowledge or serve any more: its node may have lost or damaged what it
 /// promised to keep. It is copied again from its peers under another id (docs/decisions/0010).
 package struct QuarantinedReplica: Equatable, Sendable {
+    /// The end of ``reason`` after a failed checksum comparison. Stored in the journal, so it must not change.
+    package static let divergence = "its state differs from that of the majority"
+
     package var group: GroupID
     package var replica: ReplicaID
     /// What is wrong, with the file and the offset if they are known.

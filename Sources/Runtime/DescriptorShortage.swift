@@ -33,7 +33,7 @@ package final class DescriptorShortage: @unchecked Sendable {
             guard !present.exchange(true, ordering: .relaxed) else { return }
             log(
                 .warning,
-                "no file descriptor is left: \(error); it is tried again until there is one")
+                "out of file descriptors: \(error); retrying")
         }
     }
 
@@ -43,7 +43,7 @@ package final class DescriptorShortage: @unchecked Sendable {
         lock.withLock {
             guard now.milliseconds(since: lastFailureAt) >= Self.endMilliseconds else { return }
             present.store(false, ordering: .relaxed)
-            log(.info, "there are file descriptors again")
+            log(.info, "file descriptors are available again")
         }
     }
 

@@ -45,7 +45,7 @@ package enum FrameFailure: Error, Equatable, Sendable {
         switch self {
         case .badLength(let byteCount): "it sent a frame of \(byteCount) bytes"
         case .badChecksum: "it sent a frame whose checksum is wrong"
-        case .forged: "what it sent was changed on its way"
+        case .forged: "message authentication failed"
         }
     }
 }

@@ -45,11 +45,11 @@ extension HandshakeFailure: CustomStringConvertible {
             "it speaks protocol versions \(text(theirs)), this node \(text(ours))"
         case .noCommonApplyLevel(let ours, let theirs):
             if theirs.upperBound < ours.lowerBound {
-                "its release is too old: it knows level \(theirs.upperBound), and the cluster has reached "
-                    + "\(ours.lowerBound)"
+                "its release is too old: it supports feature version \(theirs.upperBound), and the cluster has "
+                    + "reached \(ours.lowerBound)"
             } else {
-                "this node's release is too old: it knows level \(ours.upperBound), and the cluster has reached "
-                    + "\(theirs.lowerBound)"
+                "this node's release is too old: it supports feature version \(ours.upperBound), and the cluster "
+                    + "has reached \(theirs.lowerBound)"
             }
         case .otherCluster(let ours, let theirs):
             "it belongs to cluster \(theirs), this node to \(ours)"
@@ -58,19 +58,19 @@ extension HandshakeFailure: CustomStringConvertible {
         case .ourselves:
             "it has this node's own id"
         case .wrongSecret:
-            "its cluster secret is another one"
+            "its cluster secret differs"
         case .unwelcome(let reason):
             switch reason {
-            case .oldCopy: "its data folder is an old copy"
+            case .oldCopy: "its data directory is stale"
             case .otherProcess: "an earlier process of that node is still connected"
-            case .contradiction: "it contradicts this node's log"
+            case .contradiction: "its Raft log conflicts with this node's"
             case .mutual: "it refuses this node"
             }
         case .turnedAway(let reason):
             switch reason {
-            case .oldCopy: "it refused: one of the two data folders is an old copy"
+            case .oldCopy: "it refused: one of the two data directories is stale"
             case .otherProcess: "it refused: an earlier process of this node is still connected"
-            case .contradiction: "it refused: the two nodes contradict each other"
+            case .contradiction: "it refused: the two nodes' Raft logs conflict"
             case .mutual: "it refused: this node refuses it"
             }
         case .refused(let code):
@@ -86,7 +86,7 @@ extension HandshakeFailure: CustomStringConvertible {
         case 4: "it belongs to another cluster"
         case 5: "it was looking for another node"
         case 6: "it has the same node id"
-        case 7: "its cluster secret is another one"
+        case 7: "its cluster secret differs"
         default: "reason \(code)"
         }
     }

@@ -170,7 +170,9 @@ final class HomeShell {
 
     func status(_ reply: @Sendable (ClusterStatus) -> Void, now: Moment) {
         var status = core.status(now: now)
-        status.warnings += nameWatch.problems.map { "\($0.subject): \($0.reason)" }
+        status.warnings += nameWatch.problems.map {
+            ClusterWarning(.unresolvedHost, "\($0.subject): \($0.reason)")
+        }
         reply(status)
     }
 

@@ -44,7 +44,7 @@ final class IncomingLink {
     func tick(now: Instant) {
         guard agreement == nil else { return }
         if now.milliseconds(since: openedAt) >= LinkLimits.handshakeMilliseconds {
-            ended("no handshake in time")
+            ended("handshake timed out")
         } else {
             askForAdmission()
         }
@@ -169,7 +169,7 @@ final class IncomingLink {
     /// `why`: `nil` when the other end closed an idle connection.
     private func ended(_ why: String?) {
         let subject =
-            (agreement ?? proposal).map { "link from node \($0.peer.node)" }
+            (agreement ?? proposal).map { "link from node \(shell.label($0.peer.node))" }
             ?? "link from \(remote)"
         let reason = why ?? (agreement == nil ? "it closed during the handshake" : nil)
         close()

@@ -191,7 +191,7 @@ package struct LinkHandshake: Sendable {
         case (.awaitingHello, .refusal): throw .refused(body.first ?? 0)
         case (.awaitingHello, .proof), (.awaitingProof, .hello), (.awaitingAdmission, _),
             (.over, _):
-            throw .malformed("a message out of turn")
+            throw .malformed("an out-of-order message")
         }
     }
 
@@ -251,7 +251,7 @@ package struct LinkHandshake: Sendable {
 
     private func agreeOnKey(peerHello: [UInt8]) throws(HandshakeFailure) -> [UInt8] {
         guard let agreed = Crypto.agree(privateKey: privateKey, with: peerKey) else {
-            throw .malformed("a key that hides nothing")
+            throw .malformed("a weak key")
         }
         return Crypto.deriveKey(
             secret: agreed + secrets[0].linkKey, salt: transcript("seal", peerHello: peerHello),

@@ -46,7 +46,7 @@ final class Listeners {
         for (number, port) in loopPorts.enumerated() {
             let address = Address(host: configuration.clusterListen.host, port: port)
             all.append(
-                try Self.open("loop (listen.loop-step)", address, on: loop, fail) {
+                try Self.open("event loop (listen.loop-step)", address, on: loop, fail) {
                     accept($0, .loop, number)
                 })
         }

@@ -53,6 +53,11 @@ extension LoopShell {
         }
     }
 
+    /// A peer's id and, if known, its name.
+    func label(_ node: NodeID) -> String {
+        links.first { $0.peer.node == node }?.peer.label ?? node.description
+    }
+
     func send(_ frame: PeerFrame, to node: NodeID, _ kind: LinkKind) {
         for link in links where link.kind == kind && link.peer.node == node { link.send(frame) }
     }

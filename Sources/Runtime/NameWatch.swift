@@ -43,7 +43,7 @@ struct NameWatch {
             problems.append(
                 (
                     "\(setting) has \(address)",
-                    "the host name can't be looked up: \(failure.reason)"
+                    "the host name can't be resolved: \(failure.reason)"
                 ))
         }
         return true

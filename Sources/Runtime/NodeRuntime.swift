@@ -42,12 +42,13 @@ package final class NodeRuntime: Sendable {
         if folder.journalCount != configuration.loopCount {
             configuration.log(
                 .warning,
-                "the data folder has \(folder.journalCount) journals, so there are as many loops; "
-                    + "loops = \(configuration.loopCount) counts for new folders only")
+                "the data directory has \(folder.journalCount) journals, so the node runs as many event "
+                    + "loops; loops = \(configuration.loopCount) applies only to new data directories"
+            )
         }
         if folder.journalCount == 1, configuration.loopPortStep > 0 {
             configuration.log(
-                .warning, "listen.loop-step does nothing, since this node has one loop")
+                .warning, "listen.loop-step has no effect with one event loop")
         }
         let promise = PromiseFile(directory: folder.path).renew(
             milliseconds: configuration.raft.electionMilliseconds
@@ -86,10 +87,10 @@ package final class NodeRuntime: Sendable {
         let limit = configuration.limits.memoryByteCount
         let size =
             limit == 0
-            ? "any amount" : limit % (1 << 20) == 0 ? "\(limit >> 20) MB" : "\(limit) bytes"
+            ? "unlimited" : limit % (1 << 20) == 0 ? "\(limit >> 20) MB" : "\(limit) bytes"
         configuration.log(
             .info,
-            "the data may take \(size) of memory, \(origin), unless CONFIG SET has set maxmemory")
+            "data memory limit: \(size), \(origin), unless overridden by CONFIG SET maxmemory")
     }
 
     /// Raises the limit of file descriptors to what the node needs, as far as possible.

@@ -77,7 +77,7 @@ final class OutgoingLink {
             if now >= retryAt { begin(now: now) }
         case .resolving(let since):
             if now.milliseconds(since: since) >= LinkLimits.handshakeMilliseconds {
-                fail("looking up \(peer.address.host) takes too long", now: now)
+                fail("resolving \(peer.address.host) timed out", now: now)
             }
         case .connecting(_, let since):
             if now.milliseconds(since: since) >= LinkLimits.connectMilliseconds {
@@ -85,7 +85,7 @@ final class OutgoingLink {
             }
         case .shakingHands(_, let since):
             if now.milliseconds(since: since) >= LinkLimits.handshakeMilliseconds {
-                fail("no handshake in time", now: now)
+                fail("handshake timed out", now: now)
             }
         case .up, .closed: break
         }
@@ -216,7 +216,7 @@ final class OutgoingLink {
         switch state {
         case .connecting(let current, _), .shakingHands(let current, _), .up(let current):
             guard current === connection else { return }
-            fail(error?.reason ?? "closed by the other end", now: SystemClock.now().boot)
+            fail(error?.reason ?? "closed by the peer", now: SystemClock.now().boot)
         case .idle, .resolving, .closed: break
         }
     }
@@ -256,5 +256,5 @@ enum LinkLimits {
     static let backoffMaxMilliseconds = 1000
     /// How long sent bytes may go unacknowledged before the connection counts as broken.
     static let unacknowledgedMilliseconds = 3000
-    static let noCommonSecret = "it has shown none of the secrets that this node has now"
+    static let noCommonSecret = "it has none of this node's current secrets"
 }

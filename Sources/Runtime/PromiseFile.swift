@@ -19,8 +19,8 @@ struct PromiseFile {
         guard former != milliseconds else { return former }
         if former > milliseconds {
             warn(
-                "raft.election-timeout was lowered from \(former) ms: the start waits "
-                    + "\(former - milliseconds) ms for leases that rest on the old value")
+                "raft.election-timeout was lowered from \(former) ms: startup waits \(former - milliseconds) ms "
+                    + "for leases granted under the old value")
         }
         // Each second is recorded, so that a watchdog's restart doesn't begin the wait again.
         while former > milliseconds {

@@ -28,8 +28,8 @@ package enum StartError: Error, Equatable, Sendable {
 extension StartError {
     /// What to say of a folder that has lost what its node has promised.
     static func lostPromises(_ what: String) -> String {
-        "\(what), and with it what this node has promised; start the node with an empty folder, so that "
-            + "it joins as a new one"
+        "\(what), so this node's votes and log are lost; start the node with an empty data directory to "
+            + "join as a new node"
     }
 }
 
@@ -37,27 +37,27 @@ extension StartError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .folderInUse(let path, let process):
-            "the data folder \(path) is in use by "
+            "the data directory \(path) is in use by "
                 + (process.map { "process \($0)" } ?? "another process")
         case .folderUnusable(let path, let error):
-            "the data folder \(path) can't be used: \(error)"
+            "the data directory \(path) can't be used: \(error)"
         case .portTaken(let listener, let address):
             "the \(listener) listener can't use \(address): another process listens there"
         case .listenerRefused(let listener, let address, let error):
             "the \(listener) listener can't use \(address): \(error.reason)"
         case .noSuchPort(let port):
-            "a loop would have port \(port), and the highest is 65535: make listen.loop-step smaller"
+            "an event loop would have port \(port), and the highest is 65535: make listen.loop-step smaller"
         case .newerFormat(let path, let text):
-            "the data folder \(path) was written by a newer version of Martlet: \(text)"
+            "the data directory \(path) was written by a newer version of Martlet: \(text)"
         case .corrupt(let path, let text):
-            "the data folder \(path) is damaged: \(text)"
+            "the data directory \(path) is corrupt: \(text)"
         case .identity(let path, let text):
-            "the data folder \(path) doesn't fit the configuration: \(text)"
+            "the data directory \(path) doesn't match the configuration: \(text)"
         case .tooFewDescriptors(let count, let needed):
-            "this process may have \(count) file descriptors, and a node needs at least \(needed): allow "
-                + "more (ulimit -n, or LimitNOFILE= of systemd)"
+            "the file descriptor limit is \(count), and a node needs at least \(needed): raise it (ulimit "
+                + "-n, or LimitNOFILE= in systemd)"
         case .system(let error):
-            "the system refuses: \(error)"
+            "system error: \(error)"
         }
     }
 }

@@ -91,7 +91,7 @@ extension NodeSettings {
         let (listened, told) = (Int(clusterListen.port), Int(clusterAdvertise?.port ?? 0))
         if let last = ports(behind: max(listened, told)).last, last > UInt16.max {
             return refuse(
-                "listen.loop-step", "", "\(loopPortStep), which gives a loop port \(last)",
+                "listen.loop-step", "", "\(loopPortStep), which gives an event loop port \(last)",
                 "ports up to 65535, counted from that of \(told > listened ? "advertise" : "listen").cluster"
             )
         }
@@ -99,7 +99,8 @@ extension NodeSettings {
             let address = Address(host: clusterListen.host, port: UInt16(port))
             for other in listeners where collide(address, other.address) {
                 refuse(
-                    "listen.loop-step", "", "\(loopPortStep), which gives a loop port \(port)",
+                    "listen.loop-step", "",
+                    "\(loopPortStep), which gives an event loop port \(port)",
                     "another port than listen.\(other.name)'s")
             }
         }

@@ -5,7 +5,7 @@ package enum SettingsDocuments {
         var text = """
             # Every setting of a Martlet node, with its default. Start a node with
             #     martlet serve --config FILE
-            # or give any setting as a flag: --cluster.name prod. docs/configuration.md says more.
+            # or give any setting as a flag: --cluster.name prod. See docs/configuration.md.
 
             """
         var section = ""
@@ -37,7 +37,7 @@ package enum SettingsDocuments {
                 text +=
                     "\n### \(setting.section.isEmpty ? "Top level" : "`[\(setting.section)]`")\n\n"
                 text += Setting.summary(ofSection: setting.section) + "\n\n"
-                text += "| key | default | takes | what it does |\n|---|---|---|---|\n"
+                text += "| key | default | values | description |\n|---|---|---|---|\n"
             }
             let standard =
                 setting.literal(in: NodeSettings()).map { "`\($0)`" } ?? setting.absence ?? "none"

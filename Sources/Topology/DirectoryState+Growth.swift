@@ -26,9 +26,10 @@ extension DirectoryState {
         guard count >= neededNodeCount else {
             return .refused(
                 count == 0
-                    ? "node \(node) is the last one"
+                    ? "node \(label(node)) is the last one"
                     : "only \(count) \(count == 1 ? "node" : "nodes") would be left, and each shard has "
-                        + "\(neededNodeCount) copies on different nodes. Start another node first")
+                        + "\(neededNodeCount) replicas on different nodes. Start another node first"
+            )
         }
         // A node that was being replaced may have been given up before.
         departures[node] = NodeDeparture(
@@ -37,10 +38,10 @@ extension DirectoryState {
     }
 
     mutating func keep(_ node: NodeID) -> DirectoryOutcome {
-        guard nodes[node] != nil else { return .refused("node \(node) is no member") }
+        guard nodes[node] != nil else { return .refused("node \(node) is not a member") }
         guard let departure = departures[node] else { return .unchanged }
         guard departure.isOrderly else {
-            return .refused("node \(node) was replaced or given up, which can't be taken back")
+            return .refused("node \(label(node)) was replaced or abandoned, which can't be undone")
         }
         departures[node] = nil
         return changed()
@@ -50,10 +51,11 @@ extension DirectoryState {
     mutating func cancelMove(of shard: GroupID, coming: ReplicaID) -> DirectoryOutcome {
         guard var record = shards[shard] else { return .refused("shard \(shard) does not exist") }
         guard let member = record.coming.first(where: { $0.replica == coming }) else {
-            return .refused("replica \(coming) of shard \(shard) is not on its way")
+            return .refused("replica \(coming) of shard \(shard) is not being moved")
         }
         guard !record.isRebuilt(member) else {
-            return .refused("node \(member.node) has given up its old replica of shard \(shard)")
+            return .refused(
+                "node \(label(member.node)) has dropped its old replica of shard \(shard)")
         }
         let others = record.target.filter { $0 != member }
         let staying = record.replicas.filter { old in !others.contains { $0.node == old.node } }
@@ -67,7 +69,7 @@ extension DirectoryState {
         guard nodes[node] != nil else { return .refused("node \(node) is not registered") }
         if let reason = splitObjection(toChanging: shard) { return .refused(reason) }
         guard record.replica(on: node) == nil else {
-            return .refused("node \(node) has another replica of shard \(shard)")
+            return .refused("node \(label(node)) has another replica of shard \(shard)")
         }
         guard record.target.count < replicationFactor else {
             return .refused("shard \(shard) has all its replicas")

@@ -1,8 +1,13 @@
-import Primitives
+package import Primitives
 
 /// Replacing replicas and nodes. The directory holds the plan, the leaders of the shards carry it out, and
 /// the leader of group 0 has it confirmed.
 extension DirectoryState {
+    /// A node's id and name, for messages.
+    package func label(_ node: NodeID) -> String {
+        node.label(named: nodes[node]?.addresses.name ?? "")
+    }
+
     /// Plans a new replica, with an id that was never used, in the place of `leaving`.
     mutating func move(
         _ shard: GroupID, leaving: ReplicaID, to node: NodeID
@@ -10,12 +15,12 @@ extension DirectoryState {
         guard var record = shards[shard] else { return .refused("shard \(shard) does not exist") }
         if let reason = splitObjection(toChanging: shard) { return .refused(reason) }
         guard let old = record.target.first(where: { $0.replica == leaving }) else {
-            return .refused("replica \(leaving) of shard \(shard) has no place to give up")
+            return .refused("replica \(leaving) of shard \(shard) is not a member")
         }
         guard nodes[node] != nil else { return .refused("node \(node) is not registered") }
         let others = record.target.filter { $0 != old }
         guard !others.contains(where: { $0.node == node }) else {
-            return .refused("node \(node) has another replica of shard \(shard)")
+            return .refused("node \(label(node)) has another replica of shard \(shard)")
         }
         let coming = Member(replica: allocateReplica(), node: node)
         record.target = (others + [coming]).sorted()
@@ -27,7 +32,7 @@ extension DirectoryState {
     mutating func confirm(_ shard: GroupID, _ replicas: [ReplicaID]) -> DirectoryOutcome {
         guard var record = shards[shard] else { return .refused("shard \(shard) does not exist") }
         guard record.target.map(\.replica) == replicas else {
-            return .refused("shard \(shard) is to have other replicas by now")
+            return .refused("the placement of shard \(shard) has changed")
         }
         guard record.isMoving else { return .unchanged }
         let known = record.replicas
@@ -46,7 +51,7 @@ extension DirectoryState {
     ) -> DirectoryOutcome {
         guard var record = nodes[node] else { return .refused("node \(node) is not registered") }
         guard record.directoryReplica == leaving else {
-            return .refused("node \(node) has another replica of the directory by now")
+            return .refused("node \(label(node)) has another replica of the metadata group by now")
         }
         record.directoryReplica = allocateReplica()
         nodes[node] = record
@@ -63,13 +68,13 @@ extension DirectoryState {
                 return removedNodes.contains(successor)
                     ? "node \(successor) was removed" : "node \(successor) is not registered"
             }
-            guard node != successor else { return "node \(node) can't replace itself" }
+            guard node != successor else { return "node \(label(node)) can't replace itself" }
             guard departures[successor] == nil else {
-                return "node \(successor) is about to leave itself"
+                return "node \(label(successor)) is itself leaving"
             }
         }
         return departures.first { $0.0 != node && $0.1.successor == node }.map {
-            "node \(node) is taking the place of node \($0.0)"
+            "node \(label(node)) is replacing node \(label($0.0))"
         }
     }
 
@@ -82,7 +87,8 @@ extension DirectoryState {
         }
         if let shard = shared.first {
             return .refused(
-                "node \(successor) has a replica of shard \(shard.id) already, as node \(node) has")
+                "node \(label(successor)) has a replica of shard \(shard.id) already, as node \(label(node)) has"
+            )
         }
         departures[node] = NodeDeparture(successor: successor)
         return changed()
@@ -95,19 +101,20 @@ extension DirectoryState {
         }
         if let departure = departures[node] {
             guard let successor = departure.successor else { return .unchanged }
-            return .refused("node \(node) is being replaced by node \(successor)")
+            return .refused("node \(label(node)) is being replaced by node \(label(successor))")
         }
         let hosted = shards.values.filter { shard in
             (shard.target + shard.replicas).contains { $0.node == node }
         }
         guard hosted.isEmpty else {
             return .refused(
-                "node \(node) has replicas of \(hosted.count) shards; replace it by another node")
+                "node \(label(node)) has replicas of \(hosted.count) shards; replace it by another node"
+            )
         }
         if let other = departures.first(where: { $0.1.successor == node })?.0 {
-            return .refused("node \(node) is taking the place of node \(other)")
+            return .refused("node \(label(node)) is replacing node \(label(other))")
         }
-        guard nodes.count > 1 else { return .refused("node \(node) is the last one") }
+        guard nodes.count > 1 else { return .refused("node \(label(node)) is the last one") }
         departures[node] = NodeDeparture(successor: nil)
         return changed()
     }
@@ -125,7 +132,7 @@ extension DirectoryState {
                 ? .unchanged : .refused("node \(node) is not registered")
         }
         if let shard = shards.values.first(where: { $0.replica(on: node) != nil }) {
-            return .refused("node \(node) has a replica of shard \(shard.id)")
+            return .refused("node \(label(node)) has a replica of shard \(shard.id)")
         }
         nodes[node] = nil
         departures[node] = nil

@@ -10,7 +10,9 @@ extension DirectoryState {
     mutating func split(_ shard: GroupID, at slot: SlotID) -> DirectoryOutcome {
         guard let record = shards[shard] else { return .refused("shard \(shard) does not exist") }
         if let reason = splitObjection(toChanging: shard) { return .refused(reason) }
-        guard !record.isMoving else { return .refused("a copy of shard \(shard) is on its way") }
+        guard !record.isMoving else {
+            return .refused("a replica of shard \(shard) is being moved")
+        }
         guard self.shard(of: slot) == shard,
             slots(of: shard).first?.lowerBound != slot.rawValue
         else { return .refused("shard \(shard) can't be split at slot \(slot)") }

@@ -138,7 +138,7 @@ package struct DirectoryState: Equatable, Sendable {
         }
         guard node.rawValue != 0 else { return .refused("node id 0") }
         guard !removedNodes.contains(node) else {
-            return .refused("node \(node) was removed; start it with an empty data folder")
+            return .refused("node \(node) was removed; start it with an empty data directory")
         }
         let founder = founders.first { $0.node == node }
         let replica = founder?.replica ?? allocateReplica()

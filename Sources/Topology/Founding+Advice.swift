@@ -31,7 +31,7 @@ extension Founding {
     }
 
     static let undecided = Obstacle(
-        "nobody has said yet whether this server stands alone or belongs to a cluster",
+        "this node is configured neither as standalone nor as a cluster member",
         remedy:
             "Set cluster.seeds and cluster.secret, or cluster.standalone = true, and restart it.")
 
@@ -51,14 +51,14 @@ extension Founding {
             }
             return (
                 2,
-                "cluster.seeds leads to several clusters: \(list.joined(separator: ", ")). Keep one of them: stop the "
-                    + "servers of the others, empty their data folders and start them again"
+                "cluster.seeds leads to several clusters: \(list.joined(separator: ", ")). Keep one of them: "
+                    + "stop the nodes of the others, empty their data directories and start them again"
             )
         }
         if let cluster = clusters.first {
             return (
                 3,
-                "cluster \(cluster) has not registered this node yet: has it a leader, and does it serve clients?"
+                "cluster \(cluster) has not registered this node yet: check that it has a leader and serves clients"
             )
         }
         if let other = otherDatabaseZero() { return (9, other) }
@@ -72,9 +72,9 @@ extension Founding {
             let list = silent.map(\.address.description).joined(separator: ", ")
             return (
                 6,
-                "no answer from \(list), \(silent.count) of \(contacts.count) seeds: a cluster is "
-                    + "founded once all are up. If one is gone for good, name another server in its place, in "
-                    + "cluster.seeds of all. If it runs, check that its address has the port of listen.peer"
+                "no answer from \(list), \(silent.count) of \(contacts.count) seeds: bootstrap requires all of "
+                    + "them. If one is permanently lost, replace it in cluster.seeds on every node. If it is running, "
+                    + "check that its address has the port of listen.peer"
             )
         }
         guard contacts.contains(where: { $0.answer?.sender == node }) else {
@@ -94,7 +94,7 @@ extension Founding {
             guard let answer = contact.answer, answer.plainDatabaseZero != own else { continue }
             return
                 "\(contact.address) has plain.database0 = \"\(answer.plainDatabaseZero.kindName)\", and this "
-                + "node \"\(own.kindName)\": the nodes that found a cluster need the same"
+                + "node \"\(own.kindName)\": all initial members need the same value"
         }
         return nil
     }
@@ -107,10 +107,10 @@ extension Founding {
                 let found = contact.answer?.sender, found != seed.node
             else { continue }
             return
-                "\(seed.address) was node \(seed.node) when this node promised to found a cluster "
-                + "with it, and is node \(found) now. If the old node's data folder is gone, the "
-                + "promise can't be kept: stop all seeds, remove the data folders of those that are "
-                + "in no cluster (they hold no data), and start them again"
+                "\(seed.address) was node \(seed.node) when this node agreed to bootstrap a cluster with it, and "
+                + "is node \(found) now. If the old node's data directory is gone, bootstrap can't complete: stop "
+                + "all seeds, remove the data directories of those that are in no cluster (they hold no data), and "
+                + "start them again"
         }
         return nil
     }
@@ -138,10 +138,10 @@ extension Founding {
             return answer.promise == nil
                 ? "\(contact.address) sees other seeds than this node: cluster.seeds must list the "
                     + "same nodes everywhere"
-                : "\(contact.address) has promised to found a cluster of other nodes than those at "
-                    + "cluster.seeds: either the lists differ, or a seed's data folder was "
-                    + "replaced. Stop all seeds, remove the data folders of those that are in no "
-                    + "cluster (they hold no data), and start them again"
+                : "\(contact.address) has agreed to bootstrap a cluster of other nodes than those at "
+                    + "cluster.seeds: either the lists differ, or a seed's data directory was replaced. Stop all "
+                    + "seeds, remove the data directories of those that are in no cluster (they hold no data), and "
+                    + "start them again"
         }
         return missingQuestion(own)
     }
@@ -151,8 +151,8 @@ extension Founding {
         let others = contacts.filter { $0.answer.map { $0.sender != node } ?? false }
         if let deaf = others.first(where: { $0.answer.map { askers[$0.sender] == nil } ?? false }) {
             return
-                "\(deaf.address) doesn't ask for this server: cluster.seeds there lists another one in its place, or "
-                + "leads nowhere"
+                "\(deaf.address) is not contacting this node: its cluster.seeds has a different or unreachable "
+                + "address for it"
         }
         let waiting = others.filter {
             $0.answer.map { $0.promise == nil && $0.seen == nil } ?? false

@@ -131,8 +131,8 @@ extension Founding {
             let address = asker.addresses.peer
             if let other = claims.first(where: { $0.address == address }) {
                 return
-                    "\(label(other.node)) and \(label(node)) both say that others reach them at \(address): "
-                    + "correct advertise.host of one of them, and restart it"
+                    "\(label(other.node)) and \(label(node)) both advertise \(address): correct advertise.host of "
+                    + "one of them, and restart it"
             }
             claims.append((node, address))
         }
@@ -150,8 +150,8 @@ extension Founding {
 
     /// How people know a node: by where it answers, or by its name.
     private func label(_ node: NodeID) -> String {
-        if node == self.node { return "this server" }
-        return contacts.first { $0.answer?.sender == node }.map { "the server at \($0.address)" }
+        if node == self.node { return "this node" }
+        return contacts.first { $0.answer?.sender == node }.map { "the node at \($0.address)" }
             ?? "server \(node.label(named: askers[node]?.addresses.name ?? ""))"
     }
 
@@ -163,16 +163,16 @@ extension Founding {
     {
         guard membership != nil else {
             return isUndecided
-                ? Self.undecided : Obstacle(problem(now: now)?.text ?? "the others are being asked")
+                ? Self.undecided : Obstacle(problem(now: now)?.text ?? "contacting the other nodes")
         }
         switch standing {
-        case .unsure: return Obstacle("the seeds are being asked which cluster they have")
+        case .unsure: return Obstacle("querying the seeds for their cluster id")
         case .yields: return otherClusters(directory, now: now)
         case .serves:
             return nodeAtOwnAddress(now: now).map { other in
                 Obstacle(
-                    "\(label(other)) answers where this server says that others reach it",
-                    remedy: "Correct advertise.host here, and restart this server.")
+                    "\(label(other)) answers at this node's advertised address",
+                    remedy: "Correct advertise.host here, and restart this node.")
             }
         }
     }
@@ -187,15 +187,16 @@ extension Founding {
             if rank == .joint {
                 "Correct cluster.seeds here."
             } else if let better = others.first(where: { $0.rank > rank }) {
-                "To let this server join, stop it, empty \(folder) and start it again, with \(better.address) in cluster.seeds. "
-                    + "That loses its data. If you need them, or it shall stay alone, correct cluster.seeds."
+                "To let this node join, stop it, empty \(folder) and start it again, with \(better.address) in "
+                    + "cluster.seeds. That loses its data. To keep the data, or to keep the node separate, correct "
+                    + "cluster.seeds."
             } else {
-                "If you need none of their data, stop them all, empty their data folders (here \(folder)) and start them "
-                    + "again: they found one cluster. Otherwise do so only with the servers of the clusters that you don't "
-                    + "need, or correct cluster.seeds."
+                "If you need none of their data, stop them all, empty their data directories (here \(folder)) "
+                    + "and start them again: they bootstrap one cluster. Otherwise do so only with the nodes of the "
+                    + "clusters that you don't need, or correct cluster.seeds."
             }
         return Obstacle(
-            "there are other clusters named \"\(settings.name)\": \(list), and this server has "
+            "there are other clusters named \"\(settings.name)\": \(list), and this node has "
                 + "\(membership.clusterID)", remedy: remedy)
     }
 
@@ -205,11 +206,11 @@ extension Founding {
         var texts: [String] = []
         if standing == .serves {
             texts = otherMembers(now: now).map { other in
-                "\(other.address) has another cluster named \"\(settings.name)\", \(other.cluster), and this server has "
-                    + "\(membership.clusterID): "
+                "\(other.address) has another cluster named \"\(settings.name)\", \(other.cluster), and this "
+                    + "node has \(membership.clusterID): "
                     + (other.rank > .alone
                         ? "correct cluster.seeds here or there"
-                        : "if you don't need its data, stop the server there, empty its data folder and start it again, with "
+                        : "if you don't need its data, stop that node, empty its data directory and start it again, with "
                             + "\(settings.addresses.peer) in its cluster.seeds, so that it joins; or correct cluster.seeds")
             }
         }

@@ -132,7 +132,7 @@ package struct Founding: Sendable {
                 contacts.first { $0.address == address } ?? Contact(address: address)
             }
             effects.append(
-                .note("promised to found cluster \(set.clusterID) of \(set.seeds.count) nodes"))
+                .note("agreed to bootstrap cluster \(set.clusterID) of \(set.seeds.count) nodes"))
         case .member(let membership):
             effects.append(.joined(membership))
             return
@@ -349,7 +349,7 @@ package struct Founding: Sendable {
         }
         effects.append(
             .note(
-                "founded cluster \(membership.clusterID), named \"\(settings.name)\", with "
+                "bootstrapped cluster \(membership.clusterID), named \"\(settings.name)\", with "
                     + "\(membership.founders.count) voting nodes"))
         enter(.member(membership), into: &effects)
     }
@@ -361,9 +361,9 @@ package struct Founding: Sendable {
         for answer in answers {
             if answer.founders.contains(where: { $0.node == node }) {
                 let text =
-                    "cluster \(cluster) was founded with this node, and the data folder does not "
-                    + "know of it: an older copy of the folder was put back, or its writes were "
-                    + "lost. Remove the folder to start as a new, empty node"
+                    "cluster \(cluster) was bootstrapped with this node, but the data directory has no record of it: "
+                    + "a stale copy was restored, or writes were lost. Remove the data directory to start as a new, "
+                    + "empty node"
                 effects.append(.stop(text))
                 return
             }

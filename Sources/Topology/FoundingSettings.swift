@@ -12,7 +12,7 @@ package struct FoundingSettings: Equatable, Sendable {
     /// Whether it may: somebody has said so, or started the node by itself.
     package var foundsAlone = true
     /// The path of the node's data folder, for people.
-    package var dataDirectory = "its data folder"
+    package var dataDirectory = "its data directory"
     /// This node's.
     package var addresses: AdvertisedAddresses
     /// What database 0 of the plain listener is in a cluster that this node founds. All founders must want the same.

@@ -145,14 +145,14 @@ package enum IdentityError: Error, Equatable, Sendable, CustomStringConvertible 
     package var description: String {
         switch self {
         case .damaged(let what):
-            "the identity file is damaged: \(what). Remove the data folder to start as a new, empty "
-                + "node"
+            "the identity file is corrupt: \(what). Remove the data directory to start as a new, empty node"
         case .newerVersion(let found, let supported):
             "the identity file has format \(found), and this martlet knows formats up to "
                 + "\(supported): it was written by a later version"
         case .otherCluster(let found, let configured):
-            "the data folder belongs to a cluster named \"\(found)\", and the configured name is "
-                + "\"\(configured)\". Restore the name, or empty the data directory if this node has never joined a cluster"
+            "the data directory belongs to a cluster named \"\(found)\", and the configured name is "
+                + "\"\(configured)\". Restore the name, or empty the data directory if this node has never joined "
+                + "a cluster"
         }
     }
 }

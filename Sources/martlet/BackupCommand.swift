@@ -8,27 +8,27 @@ import Settings
 
 /// How `backup`, `restore` and `import` reach a cluster.
 struct ClusterAccessOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("A node's cluster listener.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("Address of a node's cluster port.", valueName: "host:port"))
     var connect = "127.0.0.1:7000"
 
     @Option(
         help: ArgumentHelp(
-            "A file with the cluster's password. Without it, REDISCLI_AUTH of the environment counts.",
+            "File containing the password (default: the REDISCLI_AUTH variable).",
             valueName: "file"), completion: .file())
     var passwordFile: String?
 
-    @Option(help: "Whose password that is, if not the default user's.")
+    @Option(help: "ACL user name.")
     var user: String?
 
     @OptionGroup(title: "TLS") var tls: TLSOptions
 
     @Option(
         help: ArgumentHelp(
-            "How much to copy a second at most, as 50mb. Without it: as much as goes.",
+            "Bandwidth limit per second, such as 50mb (default: unlimited).",
             valueName: "size"))
     var rate: String?
 
-    @Flag(help: "Say nothing of the progress.")
+    @Flag(help: "Suppress progress output.")
     var quiet = false
 
     func access() throws -> ClusterAccess {
@@ -84,18 +84,17 @@ struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Back up a running cluster to a file.",
         discussion: """
-            The file holds every write that was acknowledged before the command began. The cluster goes on \
-            meanwhile. Each shard is copied as it was at one moment; the shards' moments differ.
+            The backup contains every write acknowledged before the command started. The cluster remains \
+            available. Each shard is a point-in-time snapshot, but shards are captured at different times.
 
-            With --out - the backup goes to standard output, for example through a pipe to another machine. One shard \
-            at a time is kept in the folder of TMPDIR meanwhile.
+            With --out - the backup is written to standard output, staging one shard at a time in TMPDIR.
             """)
 
     @OptionGroup var options: ClusterAccessOptions
 
     @Option(
         help: ArgumentHelp(
-            "The file to write; it must not exist. Standard output: -", valueName: "file"),
+            "Output file, which must not exist, or - for standard output.", valueName: "file"),
         completion: .file())
     var out: String
 
@@ -120,7 +119,7 @@ struct BackupCommand: ParsableCommand {
                 try BackupTaker.stream(
                     access, folder: folder, version: Martlet.version, report: report)
             }
-            if !options.quiet { Console.error("the backup is whole: \(text(of: done))") }
+            if !options.quiet { Console.error("the backup is complete: \(text(of: done))") }
         }
     }
 
@@ -132,10 +131,10 @@ struct BackupCommand: ParsableCommand {
 /// `martlet restore`: writes what a backup holds to a cluster.
 struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Restore a backup into a cluster, or check it.",
+        commandName: "restore", abstract: "Restore a backup into a cluster, or verify it.",
         discussion: """
-            The cluster may have any number of nodes and shards, and must have no keys. Let clients use it \
-            when the command has ended. If it was interrupted, run it again with --replace.
+            The cluster must be empty, and may have any number of nodes and shards. Keep clients disconnected \
+            until the restore finishes. After an interruption, rerun with --replace.
             """)
 
     @Argument(help: "A file that 'martlet backup' wrote.", completion: .file())
@@ -143,20 +142,19 @@ struct RestoreCommand: ParsableCommand {
 
     @OptionGroup var options: ClusterAccessOptions
 
-    @Flag(help: "Check the whole file and show what it holds; no cluster is needed.")
+    @Flag(help: "Verify the file and summarize its contents, without a cluster.")
     var verify = false
 
     @Flag(
         help: """
-            Restore though the cluster has keys. Those that the backup has too are replaced, the others stay. \
-            The same holds for libraries of functions.
+            Restore into a non-empty cluster, overwriting keys and function libraries of the same name.
             """)
     var replace = false
 
     @Flag(
         help: """
-            Restore the backup's users with the passwords that they had, also in the place of others. Without it only a \
-            cluster without keys gets those that it lacks.
+            Restore all users and their passwords, overwriting existing ones. By default only missing users are \
+            restored, and only into an empty cluster.
             """)
     var replaceUsers = false
 
@@ -250,7 +248,7 @@ struct RestoreCommand: ParsableCommand {
         let scripts =
             summary.scripts.isEmpty && summary.libraryCount == 0
             ? ""
-            : ", \(summary.scripts.count) scripts, \(summary.libraryCount) libraries of functions"
+            : ", \(summary.scripts.count) scripts, \(summary.libraryCount) function libraries"
         let time = Date(timeIntervalSince1970: Double(header.time) / 1000)
         return """
             \(file): cluster '\(header.clusterName)', \(time.formatted(.iso8601)), by Martlet \(header.version)

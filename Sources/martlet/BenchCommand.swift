@@ -8,7 +8,7 @@ import Primitives
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Measure a Redis-compatible server or cluster; every reply is checked.",
+        abstract: "Benchmark a Redis-compatible server or cluster, verifying every reply.",
         subcommands: [Load.self, Failover.self],
         defaultSubcommand: Load.self)
 
@@ -25,15 +25,15 @@ struct BenchCommand: ParsableCommand {
                 valueName: "host:port,…"))
         var cluster: String?
 
-        @Option(help: "What to authenticate with.")
+        @Option(help: "Password for AUTH.")
         var password: String?
 
-        @Option(help: "Whose password that is, if not the default user's.")
+        @Option(help: "ACL user name.")
         var user: String?
 
         @OptionGroup(title: "TLS") var tls: TLSOptions
 
-        @Flag(help: "Write JSON and nothing else.")
+        @Flag(help: "Output JSON only.")
         var json = false
 
         func access() throws -> ServerAccess {
@@ -69,40 +69,40 @@ struct BenchCommand: ParsableCommand {
         @Option(help: "Connections, spread over the leaders.")
         var clients = 50
 
-        @Option(help: "Requests that a connection sends before it waits for their replies.")
+        @Option(help: "Pipeline depth per connection.")
         var pipeline = 1
 
         @Option(
             help:
-                "How many keys, drawn at random. With 100 elements each, take 1000: all are written first."
+                "Number of keys, chosen at random. Use 1000 for 100-element workloads, since all keys are preloaded."
         )
         var keys = 100_000
 
-        @Option(help: "Bytes of a value, from 1 to 16777216.")
+        @Option(help: "Value size in bytes, from 1 to 16777216.")
         var size = 64
 
-        @Option(help: "Measure so many requests a round (instead of --seconds).")
+        @Option(help: "Requests per round (instead of --seconds).")
         var requests: Int?
 
-        @Option(help: "Measure for so long a round.")
+        @Option(help: "Duration of a round.")
         var seconds = 5.0
 
-        @Option(help: "Seconds of load before the first round.")
+        @Option(help: "Warm-up time in seconds.")
         var warmup = 1.0
 
-        @Option(help: "How many times to measure; the result is the median.")
+        @Option(help: "Number of rounds; the median is reported.")
         var rounds = 1
 
         @Option(
             help: ArgumentHelp(
-                "The servers' processes, comma-separated: measures their CPU time.",
+                "Server process ids, comma-separated, for measuring CPU time.",
                 valueName: "pid,…"))
         var pids: String?
 
-        @Flag(inversion: .prefixedNo, help: "Write every key before reads are measured.")
+        @Flag(inversion: .prefixedNo, help: "Preload all keys before measuring reads.")
         var fill = true
 
-        @Option(help: "Of the keys' order.")
+        @Option(help: "Random seed for the key order.")
         var seed: UInt64 = 1
 
         func run() throws {
@@ -170,7 +170,7 @@ struct BenchCommand: ParsableCommand {
 
     struct Failover: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "How long writes are delayed when a leader is killed.",
+            abstract: "Measure failover time when a leader is killed.",
             discussion: """
                 Each connection writes a key of a slot that the victim leads, every few milliseconds. \
                 The victim's process is sent SIGKILL; the result is the longest time between two \
@@ -180,13 +180,13 @@ struct BenchCommand: ParsableCommand {
         @OptionGroup var server: ServerOptions
 
         @Option(
-            help: ArgumentHelp("The cluster listener of the victim.", valueName: "host:port"))
+            help: ArgumentHelp("Address of the victim's cluster port.", valueName: "host:port"))
         var victim: String
 
-        @Option(help: "The victim's process; without it, kill it yourself.")
+        @Option(help: "The victim's process id; omit it to kill the process yourself.")
         var pid: Int32?
 
-        @Option(help: "How many connections, each with a key of its own.")
+        @Option(help: "Number of connections, each with its own key.")
         var connections = 8
 
         @Option(help: "Milliseconds between two writes of a key.")

@@ -45,7 +45,7 @@ extension ImportCommand {
                 + (outcome.whyWritable.map {
                     "No key has changed for a second, but writes are not stopped: \($0)."
                 }
-                    ?? "The old server refuses writes.") + " Move your programs to the cluster now."
+                    ?? "The source refuses writes.") + " Move your clients to the cluster now."
         )
         try failIfIncomplete(
             outcome.leftOut, libraryCount: outcome.refusedLibraries.count, "are not in the cluster")
@@ -64,11 +64,11 @@ extension ImportCommand {
             case .following(let removedCount):
                 if removedCount > 0 {
                     Console.print(
-                        "Keys that the old server lacks are removed from the cluster: \(removedCount)."
+                        "Keys that the source lacks are removed from the cluster: \(removedCount)."
                     )
                 }
                 Console.print(
-                    "All keys are in the cluster, and changes follow. Type cutover when your programs are to move."
+                    "Initial sync is complete; replicating changes. Type cutover when your clients are ready to move."
                 )
             case .copied(let count, let waiting):
                 guard !options.quiet, count != copied, Date().timeIntervalSince(copiedAt) >= 10
@@ -80,13 +80,14 @@ extension ImportCommand {
             case .differing(let group):
                 warn(of: group, "are")
                 Console.error(
-                    "martlet: clients have written to the cluster, it has evicted keys, or the old server was emptied or restarted. "
-                        + "Type overwrite to make them as they are on the old server, and cutover after that. Ctrl-C keeps them"
+                    "martlet: clients have written to the cluster, it has evicted keys, or the source was flushed or "
+                        + "restarted. Type overwrite to make the keys match the source, then cutover. Ctrl-C keeps them"
                 )
             case .differingLibraries(let names):
                 Console.error(
-                    "martlet: function libraries are missing or different on the old server: \(names.joined(separator: ", ")). "
-                        + "The cluster keeps them. Load them there again, or type overwrite to discard them"
+                    "martlet: function libraries are missing or different on the source: "
+                        + "\(names.joined(separator: ", ")). The cluster keeps them. Load them there again, or type "
+                        + "overwrite to discard them"
                 )
             case .trouble(let text): Console.error("martlet: \(text)")
             case .stopping(let address, let undo):

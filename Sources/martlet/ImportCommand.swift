@@ -7,69 +7,71 @@ import Primitives
 struct ImportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Import an RDB file of Redis or Valkey, or follow a server that runs.",
+        abstract: "Import a Redis or Valkey RDB file, or migrate from a live server.",
         discussion: """
-            A file is checked first. Then its keys and functions are written, and at the end each key is \
-            compared with what the cluster holds. Keys that Martlet can't take are named, and the others are imported.
+            A file is validated, its keys and functions are written, and each key is then verified. Unsupported \
+            keys are reported and skipped.
 
-            A server, or each primary of a Redis Cluster, is followed as by a replica: first all data, then each \
-            change, while its clients go on. Type cutover when they are to move: all keys are compared, the old \
-            server refuses writes from then on, and the command ends when both are equal.
+            A live server, or each primary of a Redis Cluster, is replicated while it serves clients: a full \
+            sync, then every change. Type cutover to finish: all keys are compared, the source stops accepting \
+            writes, and the command exits when both sides match.
 
-            The cluster must have no keys. Let clients write to it when the command has ended. If it was interrupted, \
-            run it again: with --replace for a file, with --overwrite for a server.
+            The cluster must be empty, and clients must not write to it until the import finishes. After an \
+            interruption, rerun with --replace for a file or --overwrite for a server.
             """)
 
     @Argument(
         help: ArgumentHelp(
-            "A dump.rdb, what 'redis-cli --rdb' has written, or redis://[user:password@]host:port; rediss:// for TLS. valkey:// and valkeys:// are synonyms.",
+            "An RDB file, or redis://[user:password@]host:port; rediss:// for TLS. valkey:// and valkeys:// are synonyms.",
             valueName: "file-or-server"), completion: .file())
     var file: String
 
     @OptionGroup var options: ClusterAccessOptions
 
-    @Flag(help: "Check the whole file and show what it holds; no cluster is needed.")
+    @Flag(help: "Verify the file and summarize its contents, without a cluster.")
     var verify = false
 
     @Flag(
         help: """
-            Import though the cluster has keys. Those that the file has too are replaced, the others stay. \
-            The same holds for libraries of functions.
+            Import a file into a non-empty cluster, overwriting keys and function libraries of the same name.
             """)
     var replace = false
 
     @Flag(
         help: """
-            Follow a server though the cluster has keys. Its databases become what they are on the server: \
-            keys that are not there are removed.
+            Replicate into a non-empty cluster, deleting keys that the source lacks.
             """)
     var overwrite = false
 
     @Option(
         help: ArgumentHelp(
-            "A file with the password of the server that is followed.", valueName: "file"),
+            "File containing the source's password.", valueName: "file"),
         completion: .file())
     var sourcePasswordFile: String?
 
     @Option(
         help: ArgumentHelp(
-            "As --cacert, for a server that is named as rediss://.", valueName: "file"),
+            "Like --cacert, for a rediss:// source.", valueName: "file"),
         completion: .file())
     var sourceCacert: String?
 
-    @Option(help: ArgumentHelp("As --cert, likewise.", valueName: "file"), completion: .file())
+    @Option(
+        help: ArgumentHelp("Like --cert, for a rediss:// source.", valueName: "file"),
+        completion: .file())
     var sourceCert: String?
 
-    @Option(help: ArgumentHelp("As --key, likewise.", valueName: "file"), completion: .file())
+    @Option(
+        help: ArgumentHelp("Like --key, for a rediss:// source.", valueName: "file"),
+        completion: .file())
     var sourceKey: String?
 
-    @Option(help: ArgumentHelp("As --sni, likewise.", valueName: "name"))
+    @Option(help: ArgumentHelp("Like --sni, for a rediss:// source.", valueName: "name"))
     var sourceSni: String?
 
-    @Flag(help: "As --insecure, likewise.")
+    @Flag(help: "Like --insecure, for a rediss:// source.")
     var sourceInsecure = false
 
-    @Flag(help: "Put database 0 where clients of Redis Cluster find it: on the cluster listener.")
+    @Flag(help: "Import database 0 into the sharded keyspace, for Redis Cluster clients.")
     var sharded = false
 
     private var scheme: String? {
@@ -120,9 +122,9 @@ struct ImportCommand: ParsableCommand {
 
     static func text(of progress: Importer.Progress) -> String {
         switch progress {
-        case .receiving(0): "waiting for the old server to save its data"
+        case .receiving(0): "waiting for the source's snapshot"
         case .receiving(let byteCount):
-            "the old server sends its data: \(sizeText(byteCount))"
+            "receiving the source's snapshot: \(sizeText(byteCount))"
         case .checking(let percent): "checking the file: \(percent) %"
         case .writing(let percent, let keyCount): "writing: \(percent) %, \(keyCount) keys"
         case .readingBack(let byteCount): "reading the cluster's keys back: \(sizeText(byteCount))"
@@ -133,7 +135,7 @@ struct ImportCommand: ParsableCommand {
     func show(_ summary: ImportSummary, of name: String) {
         var counts = ["\(summary.keyCount) keys"]
         if !summary.libraries.isEmpty {
-            counts.append("\(summary.libraries.count) libraries of functions")
+            counts.append("\(summary.libraries.count) function libraries")
         }
         if summary.endedCount > 0 { counts.append("\(summary.endedCount) keys that have expired") }
         Console.print("\(name): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")

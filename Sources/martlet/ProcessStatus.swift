@@ -15,17 +15,18 @@ enum ProcessStatus: Int32, CaseIterable, Error {
     /// When it is used.
     var meaning: String {
         switch self {
-        case .success: "done, or stopped as asked"
-        case .usage: "the command line is wrong"
+        case .success: "success, or a requested shutdown"
+        case .usage: "invalid command line"
         case .badData:
-            "the data folder can't be used: damaged, of a newer format, or of another cluster"
+            "the data directory is corrupt, has a newer format, or belongs to another cluster"
         case .unavailable:
-            "a port is taken, a node doesn't answer, or a cluster isn't ready in time"
-        case .internalError: "a defect of Martlet, or the system refuses it a resource"
-        case .folder: "the data folder can't be made or written, or another process has it"
-        case .disk: "a write to disk failed"
-        case .clonedIdentity: "another live node has this folder's identity"
-        case .settings: "a setting is wrong"
+            "a port is in use, a node is unreachable, or the cluster isn't ready in time"
+        case .internalError: "internal error, or a system resource is exhausted"
+        case .folder:
+            "the data directory can't be created or written, or is locked by another process"
+        case .disk: "a disk write failed"
+        case .clonedIdentity: "another live node has the same identity"
+        case .settings: "invalid configuration"
         }
     }
 

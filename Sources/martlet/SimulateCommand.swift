@@ -11,13 +11,12 @@ struct SimulateCommand: ParsableCommand {
         commandName: "simulate",
         abstract: "Run seeds of the deterministic simulator.",
         discussion: """
-            Each seed is a whole life of a cluster: it is founded, works under faults, and heals. The \
-            first seed and each tenth one after it run twice, and both runs must be equal. The exit \
-            status is 0 when nothing was violated; with --bug it is 0 when the planted bug was found, \
-            by a seed that is clean without it, and the batch ends there. Seeds from \
-            \(SimulationPlan.firstMessageSeed) on are about messages, keyspace events and tracking, those \
-            from \(SimulationPlan.firstEvictionSeed) on about eviction, in those from \
-            \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \
+            Each seed bootstraps a cluster, injects faults and lets it recover. The first seed and each tenth \
+            one after it run twice, and both runs must be equal. The exit status is 0 when nothing was \
+            violated; with --bug it is 0 when the planted bug was found, by a seed that is clean without it, \
+            and the batch ends there. Seeds from \(SimulationPlan.firstMessageSeed) on are about messages, \
+            keyspace events and tracking, those from \(SimulationPlan.firstEvictionSeed) on about eviction, in \
+            those from \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \
             \(SimulationPlan.firstSplitSeed) on shards split, and from \(SimulationPlan.firstDrillSeed) on \
             blocked clients disconnect and nodes with different settings hang.
             """)
@@ -45,14 +44,14 @@ struct SimulateCommand: ParsableCommand {
 
     @Option(
         help:
-            "Instead of seeds: found a cluster of so many nodes, measure it idle, and let one more join."
+            "Instead of seeds: bootstrap a cluster of this many nodes, measure it idle, and add a node."
     )
     var nodes: Int?
 
     @Option(help: "The shards of that cluster.")
     var shards = 1024
 
-    @Option(help: "How many threads run seeds.")
+    @Option(help: "Number of threads.")
     var jobs: Int = ProcessInfo.processInfo.activeProcessorCount
 
     func validate() throws {
@@ -102,13 +101,13 @@ struct SimulateCommand: ParsableCommand {
         func show(_ title: String) throws {
             for violation in cluster.violations { Console.print("violated: \(violation)") }
             guard cluster.violations.isEmpty else { throw ExitCode.failure }
-            let parts = [("copies", cluster.copies), ("leaderships", cluster.leaderships)].map {
+            let parts = [("replicas", cluster.copies), ("leaderships", cluster.leaderships)].map {
                 "\($1.least) to \($1.most) \($0) (within \(Int($1.percent.rounded(.up))) % of the mean)"
             }
             Console.print("\(title): each node has " + parts.joined(separator: " and "))
         }
         cluster.found()
-        try show("founded")
+        try show("bootstrapped")
         let (start, seconds) = (clock(), 10)
         cluster.idle(seconds: seconds)
         let share =
@@ -119,7 +118,7 @@ struct SimulateCommand: ParsableCommand {
         let before = cluster.seconds
         cluster.addNode()
         try show(
-            "one node more, \(cluster.moveCount) copies moved, at rest after \(cluster.seconds - before) s"
+            "one node more, \(cluster.moveCount) replicas moved, at rest after \(cluster.seconds - before) s"
         )
     }
 

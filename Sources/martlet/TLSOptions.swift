@@ -3,31 +3,33 @@ import EventLoop
 
 /// How a command speaks TLS with the cluster; the names are those of redis-cli.
 struct TLSOptions: ParsableArguments {
-    @Flag(help: "Speak TLS. Each of the next options says so too.")
+    @Flag(help: "Connect with TLS. Implied by the other TLS options.")
     var tls = false
 
     @Option(
         help: ArgumentHelp(
-            "Who has signed the servers' certificates, if the system doesn't trust them.",
+            "CA bundle for verifying the server (default: the system trust store).",
             valueName: "file"),
         completion: .file())
     var cacert: String?
 
     @Option(
-        help: ArgumentHelp("A certificate to show the servers.", valueName: "file"),
+        help: ArgumentHelp("Client certificate.", valueName: "file"),
         completion: .file())
     var cert: String?
 
-    @Option(help: ArgumentHelp("Its private key.", valueName: "file"), completion: .file())
+    @Option(
+        help: ArgumentHelp("Private key of the client certificate.", valueName: "file"),
+        completion: .file())
     var key: String?
 
     @Option(
         help: ArgumentHelp(
-            "The name that the servers' certificates are for, if not their addresses.",
+            "Server name for SNI and certificate verification.",
             valueName: "name"))
     var sni: String?
 
-    @Flag(help: "Take any certificate (not safe).")
+    @Flag(help: "Skip certificate verification (unsafe).")
     var insecure = false
 
     /// `nil` without TLS.

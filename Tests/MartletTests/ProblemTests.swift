@@ -1,3 +1,5 @@
+import Foundation
+import Node
 import Testing
 
 @testable import martlet
@@ -33,7 +35,7 @@ import Testing
 
     @Test("is a node that doesn't answer, and then a shard that most of its nodes are missing of")
     func silence() throws {
-        let one = "warning: db-2 doesn't answer: if one more node is lost, keys can't be used"
+        let one = "warning: db-2 is unreachable: one more node failure loses quorum"
         #expect(problems { $0.nodes[1].state = "suspect" } == [one])
         var report = healthy()
         report.nodes[1].state = "dead"
@@ -41,15 +43,15 @@ import Testing
         let found = report.findProblems()
         #expect(
             found.map(\.what) == [
-                "No key can be read or written: 2 of 2 shards have lost most of their nodes",
-                "db-2 doesn't answer", "127.0.0.1:7002 is stopped",
+                "No key can be read or written: 2 of 2 shards have lost quorum",
+                "db-2 is unreachable", "127.0.0.1:7002 is stopped",
             ])
         #expect(found.map(\.severity) == [.critical, .warning, .warning])
         #expect(
             found[0].advice
-                == "Start one of these nodes again, or mend the network to it: db-2, 127.0.0.1:7002."
-                + " If they run, this node is the one that is cut off: ask another one."
-                + " Only if they are lost for good: martlet cluster recover")
+                == "Restart one of these nodes, or restore connectivity to it: db-2, 127.0.0.1:7002."
+                + " If they are running, this node is partitioned: check from another node."
+                + " Only if they are permanently lost: martlet cluster recover")
         #expect(
             found[2].advice?.hasSuffix("martlet cluster replace aaaaaa2000000003 NEW-ID") == true)
         report.shards[0].replicas.removeLast(2)
@@ -74,8 +76,7 @@ import Testing
     func afterRecovery() {
         var report = healthy()
         report.leaving = [.init(node: report.nodes[1].id, successor: nil, replicas: 2)]
-        report.warnings = ["node 1 is refused, as they contradict each other: it leads term 3"]
-        let problems = report.findProblems()
+        let problems = report.findProblems(warnings: [ClusterWarning(.logConflict, "text")])
         #expect(problems.map(\.severity) == [.critical, .warning])
         #expect(problems.last?.advice?.hasPrefix("Stop it.") == true)
     }
@@ -121,24 +122,47 @@ import Testing
     @Test("is memory, in time and when writes are refused, with the setting that counts")
     func memory() {
         var report = healthy()
-        report.warnings = [
-            "the memory of node 1 is nearly full: its data takes 93 % of what it may"
-        ]
-        #expect(report.findProblems().map(\.severity) == [.warning])
-        #expect(
-            report.findProblems()[0].advice?.hasSuffix(
-                "with limits.max-memory in the node's settings, and a restart; or at once and for all nodes with "
-                    + "CONFIG SET maxmemory.") == true)
-        report.warnings = ["the memory of node 1 is full: writes that need more are refused"]
-        #expect(report.findProblems().map(\.severity) == [.critical])
-        report.warnings = [
-            "the memory of node 1 has no room for large writes, which are refused: its data takes 80 % of what it may"
-        ]
+        func advice(_ code: ProblemCode) -> String {
+            report.findProblems(warnings: [ClusterWarning(code, "text")]).first?.advice ?? ""
+        }
+        #expect(advice(.memoryLow).contains("set limits.max-memory and restart"))
         report.cluster.maxmemory = 1000
-        #expect(report.findProblems().map(\.severity) == [.critical])
+        #expect(advice(.memoryFull).hasSuffix("currently overrides limits.max-memory."))
+    }
+
+    @Test(
+        "takes its severity from its code, whatever the text says",
+        arguments: [
+            "text", "the memory of node a is full: writes are refused",
+            "they contradict each other",
+        ])
+    func severity(text: String) {
+        let expected: [(ProblemCode, Problem.Severity)] = [
+            (.memoryLow, .warning), (.memoryFull, .critical), (.certificateExpiring, .warning),
+            (.certificateExpired, .critical), (.logConflict, .critical), (.reloadFailed, .warning),
+        ]
+        for (code, severity) in expected {
+            let problem = healthy().findProblems(warnings: [ClusterWarning(code, text)]).first
+            #expect(problem?.severity == severity && problem?.code == code.rawValue)
+        }
+    }
+
+    @Test("is decoded from releases that send no code, or an unknown one")
+    func otherReleases() throws {
+        let json =
+            #"[{"severity":"critical","what":"a"},{"code":"new","severity":"note","what":"b"}]"#
+        let found = try JSONDecoder().decode([Problem].self, from: Data(json.utf8))
+        #expect(found.map(\.code) == [nil, "new"])
+        #expect(found.map(\.severity) == [.critical, .note])
+    }
+
+    @Test("is a removal if the log has its code, or the message of an earlier release")
+    func removal() {
+        #expect(LocalCluster.recordsRemoval("any text [node-removed]\n"))
         #expect(
-            report.findProblems()[0].advice?.hasSuffix(
-                "limits.max-memory doesn't count while that is set.") == true)
+            LocalCluster.recordsRemoval(
+                "node 1 was removed from the cluster; remove the data folder to"))
+        #expect(!LocalCluster.recordsRemoval("a script says: x was removed from the cluster"))
     }
 
     @Test("is what a node knows of itself, though it has just started and heard of nobody")
@@ -158,14 +182,14 @@ import Testing
     func disks() {
         #expect(
             problems { $0.nodes[1].disk = "full" }
-                == ["warning: The disk of db-2 is full: other nodes do its work"])
+                == ["warning: The disk of db-2 is full: other nodes have taken over"])
         #expect(
             problems {
                 $0.nodes[1].disk = "full"
                 $0.nodes[0].disk = "hung"
             } == [
-                "critical: The disk of 127.0.0.1:7000 hangs: writes are refused, as most nodes can't write",
-                "critical: The disk of db-2 is full: writes are refused, as most nodes can't write",
+                "critical: The disk of 127.0.0.1:7000 is stalled: writes are refused because no quorum can write",
+                "critical: The disk of db-2 is full: writes are refused because no quorum can write",
             ])
         func free(_ bytes: Int) -> [String] {
             problems {
@@ -180,13 +204,15 @@ import Testing
             ])
         #expect(
             free(4096) == [
-                "warning: The disk of db-2 is full: the node lives on what it has reserved"
+                "warning: The disk of db-2 is full: the node is using its reserved space"
             ])
     }
 
     @Test("is remembered with its times, and isn't over at once")
     func history() {
-        func problem(_ what: String) -> Problem { Problem(severity: .warning, what: what) }
+        func problem(_ what: String) -> Problem {
+            Problem(.nodeDown, severity: .warning, what: what)
+        }
         var history = ProblemHistory()
         #expect(history.note([problem("a: 1")], now: 1000).map(\.since) == [1000])
         #expect(

@@ -65,23 +65,24 @@ struct StatusTests {
     func table() {
         let expected = """
             cluster prod (00000000000000ff): 2 nodes, 2 shards × 2 replicas, epoch 9; answered by aaaaaa0
-            CRITICAL: Some requests wait: 1 of 2 shards have no leader
-                Their nodes choose one, which takes less than a second. If it lasts, look for packets that get lost between the nodes.
+            CRITICAL: Some requests are delayed: 1 of 2 shards have no leader
+                An election normally takes less than a second. If this persists, check for packet loss between the nodes.
             WARNING: founded by 2 seeds: it survives no failure
-            OVER: b, for 2 s, until 98 s ago
-            NOT READY: no leader is known of shard 2
+            RESOLVED: b, lasted 2 s, ended 98 s ago
+            NOT READY: no known leader for shard 2
 
-            NODE     STATE  DISK  DIRECTORY  CLUSTER         PEER             ADMIN           LEADS  REPLICAS  LEVEL
-            aaaaaa0  alive  ok    voter      127.0.0.1:7000  127.0.0.1:17000  127.0.0.1:7080  1      2         -
-            aaaaaa1  alive  ok    voter      127.0.0.1:7001  127.0.0.1:17001  127.0.0.1:7081  0      2         -
+            NODE     STATE  DISK  METADATA  CLUSTER         PEER             ADMIN           LEADS  REPLICAS  FEATURES
+            aaaaaa0  alive  ok    voter     127.0.0.1:7000  127.0.0.1:17000  127.0.0.1:7080  1      2         -
+            aaaaaa1  alive  ok    voter     127.0.0.1:7001  127.0.0.1:17001  127.0.0.1:7081  0      2         -
 
-            SHARD      SLOTS            KEYS  TERM  LEADER   COMMIT  FOLLOWERS (ENTRIES BEHIND)                   LEVEL
-            directory  -                5     3     aaaaaa0  17      aaaaaa1 learner (7, silent 2 s)              -
-            1          0-8191,8193      5     3     aaaaaa0  17      aaaaaa1 learner (7, silent 2 s)              -
-            2          8192,8194-16383  5     3     none     17      aaaaaa0 (0) aaaaaa1 learner (7, silent 2 s)  -
+            SHARD     SLOTS            KEYS  TERM  LEADER   COMMIT  FOLLOWERS (LAG)                              FEATURES  DATABASES
+            metadata  -                5     3     aaaaaa0  17      aaaaaa1 learner (7, silent 2 s)              -         -
+            1         0-8191,8193      5     3     aaaaaa0  17      aaaaaa1 learner (7, silent 2 s)              -         0,1,2,3,4,5,6,7
+            2         8192,8194-16383  5     3     none     17      aaaaaa0 (0) aaaaaa1 learner (7, silent 2 s)  -         8,9,10,11,12,13,14,15
             """
         var report = sampleReport()
-        report.problems = report.findProblems()
+        report.problems = report.findProblems(
+            warnings: report.warnings.map { ClusterWarning(.noFaultTolerance, $0) })
         let history = HistoryReport(
             milliseconds: 2000, nodes: [], slow: [],
             problems: [
@@ -126,7 +127,7 @@ struct StatusTests {
         report.directory?.leader = nil
         #expect(Readiness(report).ready, "the shards go on without it")
         report.cluster.formed = false
-        #expect(Readiness(report).missing.first == "no leader of the directory is known")
+        #expect(Readiness(report).missing.first == "the metadata group has no known leader")
         #expect(Readiness(report).missing.last == "the shards don't exist yet")
         report.cluster.id = nil
         #expect(Readiness(report).missing.count == 1)
@@ -143,7 +144,7 @@ struct StatusTests {
                 == ["cluster.seeds leads to other clusters: b:17000 has 12. Empty /data"])
         let problem = report.findProblems()[0]
         #expect(problem.severity == .critical && problem.advice == "Empty /data.")
-        #expect(problem.subject == "This server isn't ready")
+        #expect(problem.subject == "This node isn't ready")
         report.cluster.formed = false
         #expect(!report.findProblems().contains { $0.what.contains("The shards") })
         report.cluster.id = nil
@@ -151,15 +152,18 @@ struct StatusTests {
         #expect(report.findProblems()[0].advice == "Empty /data.")
     }
 
-    @Test("shows a node's name beside its id")
+    @Test("shows a node by its name, and by its id where the name is ambiguous")
     func names() {
         var report = sampleReport()
         report.nodes[1].name = "db-2"
         report.cluster.database0 = "sharded"
         let text = StatusTable(report).text
-        #expect(text.contains("epoch 9, plain database 0 is sharded; answered by aaaaaa0\n"))
-        #expect(text.contains("\naaaaaa1/db-2  alive"))
-        #expect(text.contains(" aaaaaa1/db-2 learner (7, silent 2 s)"))
+        #expect(text.contains("epoch 9, database 0 is sharded; answered by aaaaaa0\n"))
+        #expect(text.contains("\ndb-2     alive") && text.contains(" aaaaaa1000000002\n"))
+        #expect(text.contains(" db-2 learner"))
+        #expect(text.contains(" 1,2,3,4,5,6,7\n"), "a sharded database 0 is in no single shard")
+        report.nodes[0].name = "db-2"
+        #expect(StatusTable(report).text.contains(" aaaaaa1/db-2 learner (7, silent 2 s)"))
     }
 
     @Test("names whose absence keeps a shard from having a leader, and what is behind")
@@ -169,7 +173,7 @@ struct StatusTests {
         report.nodes[1].name = "db-2"
         #expect(
             report.missing == [
-                "no leader is known of shard 2; of the nodes that have it, these don't answer: "
+                "no known leader for shard 2; unreachable nodes: "
                     + "aaaaaa1000000002 (db-2)"
             ])
         report.shards[1].replicas.removeFirst()
@@ -180,7 +184,7 @@ struct StatusTests {
         ]
         #expect(
             report.missing == [
-                "this node is behind the leader of the directory, shard 1, 2, by up to 70 entries"
+                "this node is behind the leader of the metadata group, shard 1, 2, by up to 70 entries"
             ])
         report.stopping = true
         #expect(report.missing == ["the node is stopping"])
@@ -202,7 +206,7 @@ struct StatusTests {
         report.nodes[1].state = "dead"
         #expect(
             report.missing == [
-                "this node has no data, and aaaaaa1000000002 doesn't answer; if that is lost for good: "
+                "this node has no data, and aaaaaa1000000002 is unreachable; if it is permanently lost: "
                     + "martlet cluster replace aaaaaa1000000002 aaaaaa2000000003"
             ])
         report.leaving = [
@@ -211,7 +215,7 @@ struct StatusTests {
         report.shards[0].replicas[1].node = new.id
         #expect(
             report.missing == [
-                "this node takes the place of aaaaaa1000000002, and lacks 1 of its replicas"
+                "this node is replacing aaaaaa1000000002, and lacks 1 of its replicas"
             ])
         report.shards[1].replicas[1].node = new.id
         #expect(report.missing == [])
@@ -243,7 +247,7 @@ struct StatusTests {
             let (status, body) = try await client.get("/readyz")
             #expect(status == 503)
             let readiness = try JSONDecoder().decode(Readiness.self, from: body)
-            #expect(readiness.missing == ["no leader is known of shard 2"])
+            #expect(readiness.missing == ["no known leader for shard 2"])
             let live = try await client.get("/livez").status
             #expect(live == 200)
             let metrics = try await client.get("/metrics")
@@ -269,7 +273,7 @@ struct StatusTests {
         }
         #expect(failure?.status == .unavailable)
         #expect(
-            failure?.text.hasPrefix("127.0.0.1:1 can't be reached: nobody listens there") == true)
+            failure?.text.hasPrefix("127.0.0.1:1 can't be reached: connection refused") == true)
     }
 
     @Test("is read only when the whole answer came")

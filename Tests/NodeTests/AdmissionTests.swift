@@ -54,12 +54,16 @@ import Topology
         #expect(world.admission(of: 2, by: 0) == .refused(.oldCopy))
         let node = try #require(world.node(2))
         let warnings = try #require(world.status(0)?.warnings)
-        #expect(warnings.contains { $0.contains("martlet cluster replace \(node) NEW-ID") })
+        #expect(
+            warnings.contains {
+                $0.code == .staleDataDirectory
+                    && $0.text.contains("martlet cluster replace \(node) NEW-ID")
+            })
         // What knows the folder only by a start that the copy has too can't tell. It hears of it as soon as the copy
         // is told that it was refused.
         world.act(on: 2) { $0.refused(by: world.node(0) ?? NodeID(1), now: $1, into: &$2) }
         let refused = try #require(world.status(2)?.warnings)
-        #expect(refused.contains { $0.contains("refuses this node") })
+        #expect(refused.contains { $0.text.contains("refuses this node") })
         #expect(world.machines[2].disconnected == [world.node(0)])
         #expect(world.admission(of: 0, by: 2) == .refused(.mutual))
     }
@@ -118,7 +122,7 @@ import Topology
         let world = try Self.formed()
         let node = try #require(world.node(2))
         func warnings() -> Int {
-            world.status(0)?.warnings.count { $0.contains("security.password of node") } ?? -1
+            world.status(0)?.warnings.count { $0.code == .passwordMismatch } ?? -1
         }
         for isSame in [false, false, true, false] {
             world.act(on: 0) { home, _, effects in
@@ -147,7 +151,10 @@ import Topology
             home.linkEnded(from: node, start, now: now.boot)
         }
         #expect(world.admission(of: 2, by: 0) == .refused(.contradiction))
-        #expect(world.status(0)?.warnings.contains { $0.contains("it lies") } == true)
+        #expect(
+            world.status(0)?.warnings.contains {
+                $0.code == .logConflict && $0.text.contains("it lies")
+            } == true)
         try Self.kill(2, in: world)
         try world.start(2)
         world.run(milliseconds: 500)
@@ -161,7 +168,7 @@ import Topology
         world.run(milliseconds: 1_000)
         for index in 0..<3 {
             let warnings = try #require(world.status(index)?.warnings)
-            #expect(warnings.contains { $0.contains("cluster.secret is another one there") })
+            #expect(warnings.contains { $0.code == .secretMismatch })
         }
         #expect(world.machines[0].warnings.count { $0.contains("cluster.secret") } == 1)
     }

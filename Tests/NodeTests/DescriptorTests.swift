@@ -60,11 +60,11 @@ import Topology
         rig.advance(milliseconds: 3000)
         #expect(rig.refusal(besides: 49) == nil)
         #expect(rig.refusal(besides: 50) == Self.refusal)
-        let lines = rig.log.filter { $0.contains("file descriptors") }
+        let lines = rig.log.filter { $0.contains("file descriptor limit") }
         #expect(lines.count == 1)
         let line = try #require(lines.first)
         for part in [
-            "\(kept + 50) file", "needs \(kept) ", "only 50 clients", "\(kept + 10_000) (",
+            "limit is \(kept + 50) ", "reserves \(kept):", "only 50 clients", "\(kept + 10_000) (",
         ] {
             #expect(line.contains(part), "\(line)")
         }
@@ -114,7 +114,7 @@ import Topology
         #expect(reply.hasPrefix("-MISCONF Errors writing to the journal: Too many open files"))
         #expect(rig.counters().fullDisks == 0)
         #expect(!rig.log.contains { $0.contains("the disk is full") })
-        #expect(rig.log.count { $0.contains("the log waits for a file descriptor") } == 1)
+        #expect(rig.log.count { $0.contains("the WAL is waiting for a file descriptor") } == 1)
         rig.isDiskFull = false
         rig.advance(milliseconds: 300)
         #expect(rig.run([["SET", "{b}", "x"]], on: client) == "+OK\r\n")
@@ -128,7 +128,7 @@ import Topology
         #expect(rig.run([["SET", "{b}", "1"]], on: client) == "")
         rig.advance(milliseconds: 1000)
         #expect(rig.counters().hungDisks == 0)
-        #expect(!rig.log.contains { $0.contains("the disk hangs") })
+        #expect(!rig.log.contains { $0.contains("the disk is stalled") })
         rig.isDiskSlow = false
         rig.finishDisk()
         #expect(rig.takeReceived(client.id) == "+OK\r\n")

@@ -51,7 +51,7 @@ import Testing
         let world = try Self.founded(by: 3, seed: 1)
         let order = try Self.founders(world, 3)
         let nodes = try order.map { try #require(world.node($0)) }
-        let reason = "no other node could take it: with 2 votes left"
+        let reason = "no node can take over its vote: with 2 voters left"
         #expect(world.request(.forget(nodes[0]), of: order[2])?.contains(reason) == true)
         // The other one votes already.
         #expect(

@@ -94,7 +94,7 @@ import Testing
         try Self.restart(rig, 0, [earlier, marks[1], marks[1], marks[0]])
         rig.advance(milliseconds: 2000)
         #expect(rig.inspect(0)?.appliedIndex == rig.inspect(1)?.appliedIndex)
-        #expect(rig.log(0).contains { $0.contains("process ended while it applied entry") })
+        #expect(rig.log(0).contains { $0.contains("crashed while applying entry") })
     }
 
     @Test("goes on behind it with a snapshot of another replica, once it can hold no more")

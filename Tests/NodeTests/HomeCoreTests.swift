@@ -51,8 +51,9 @@ import Topology
         let status = try #require(world.status(0))
         #expect(status.isFormed && status.founderCount == 1)
         #expect(status.shards.allSatisfy { $0.leader == status.node && $0.replicas.count == 1 })
-        #expect(status.warnings.count == 1 && world.machines[0].warnings == status.warnings)
-        #expect(status.warnings[0].contains("founded by one seed"))
+        #expect(
+            status.warnings.count == 1 && world.machines[0].warnings == status.warnings.map(\.text))
+        #expect(status.warnings[0].code == .noFaultTolerance)
     }
 
     @Test("lets a node outside the list join as a learner of the directory", arguments: 0..<6)
@@ -139,7 +140,7 @@ import Topology
         #expect(world.request(.forget(old), of: 3)?.contains("replicas of 16 shards") == true)
         if seed % 2 == 0 {
             let objection = world.request(.replace(new, by: old), of: 3)
-            #expect(objection?.contains("The node that goes is named first") == true)
+            #expect(objection?.contains("The first argument is the node to remove") == true)
         }
         #expect(world.request(.replace(old, by: new), of: 3) == nil)
         world.run(milliseconds: 2000)
@@ -168,7 +169,7 @@ import Topology
                 Issue.record("the node that was replaced goes on")
                 return
             }
-            #expect(text.contains("was removed from the cluster"))
+            #expect(text.contains(StopReason.removalCode))
         }
     }
 
@@ -283,7 +284,7 @@ import Topology
                 guard let status = world.status(index), status.warnings.count < 2 else {
                     return "too many"
                 }
-                return status.warnings.first.map { String($0.suffix(48)) }
+                return status.warnings.first.map { "\($0.text) [\($0.code.rawValue)]" }
             }
         }
         use(80)
@@ -291,18 +292,24 @@ import Topology
         #expect(world.status(0)?.nodes.first { $0.id == world.node(1) }?.memory?.percent == 80)
         // A write may need more than what is left.
         use(80, isRefusing: true)
-        #expect(warnings().count == 3 && warnings()[0].hasSuffix("takes 80 % of what it may"))
-        #expect(world.status(0)?.warnings[0].contains("large writes, which are refused") == true)
+        #expect(
+            warnings().count == 3 && warnings()[0].hasSuffix("uses 80 % of the limit [memory-full]")
+        )
+        #expect(
+            world.status(0)?.warnings[0].text.contains("large writes, which are refused") == true)
         use(93)
-        #expect(warnings().count == 3 && warnings()[0].hasSuffix("takes 93 % of what it may"))
+        #expect(
+            warnings().count == 3 && warnings()[0].hasSuffix("uses 93 % of the limit [memory-low]"))
         use(98)
-        #expect(warnings().allSatisfy { $0.hasSuffix("takes 98 % of what it may") })
+        #expect(warnings().allSatisfy { $0.hasSuffix("uses 98 % of the limit [memory-low]") })
         use(98, isRefusing: true)
         #expect(
-            warnings().count == 3 && warnings()[2].hasSuffix("writes that need more are refused"))
+            warnings().count == 3
+                && warnings()[2].hasSuffix("writes that need more are refused [memory-full]"))
         use(120)
         #expect(
-            warnings().count == 3 && warnings()[0].hasSuffix("writes that need more are refused"))
+            warnings().count == 3
+                && warnings()[0].hasSuffix("writes that need more are refused [memory-full]"))
         use(50)
         #expect(warnings() == [])
         for other in [0, 2] {
@@ -313,7 +320,9 @@ import Topology
         use(101, obtainable: 60)
         #expect(warnings() == [])
         use(100, obtainable: 5)
-        #expect(warnings().count == 3 && warnings()[0].hasSuffix("takes 100 % of what it may"))
+        #expect(
+            warnings().count == 3 && warnings()[0].hasSuffix("uses 100 % of the limit [memory-low]")
+        )
     }
 
     @Test("hands over what it leads before it stops") func draining() throws {
@@ -421,7 +430,10 @@ import Topology
         let slow = try #require(world.node(victim))
         for index in 0..<3 {
             let status = try #require(world.status(index))
-            #expect(status.warnings.contains { $0.hasPrefix("node \(slow) is slow: it takes ") })
+            #expect(
+                status.warnings.contains {
+                    $0.code == .nodeSlow && $0.text.hasPrefix("node \(slow) is slow: ")
+                })
             #expect(status.nodes.filter { $0.health == .slow }.map(\.id) == [slow])
             #expect(
                 world.machines[index].warnings.contains { $0.hasPrefix("node \(slow) is slow") })
@@ -492,7 +504,7 @@ import Topology
             Issue.record("the copy runs on: \(String(describing: world.machines[3].stop))")
             return
         }
-        #expect(text.contains("its data folder was copied"))
+        #expect(text.contains("its data directory was cloned"))
         #expect(world.machines[1].home != nil && world.machines[1].stop == nil)
     }
 
@@ -503,7 +515,7 @@ import Topology
         try world.startAll()
         world.run(milliseconds: 6000)
         let obstacle = try #require(world.status(0)?.obstacle)
-        #expect(obstacle.contains("cluster.secret is another one there"), "\(obstacle)")
+        #expect(obstacle.contains("cluster.secret differs"), "\(obstacle)")
     }
 
     @Test("counts and drops datagrams of another secret") func secrets() throws {
@@ -514,7 +526,7 @@ import Topology
         #expect(world.status(3)?.clusterID == nil)
         #expect((world.machines[0].home?.core.rejectedDatagramCount ?? 0) > 0)
         #expect(world.status(0)?.nodes.count == 3)
-        #expect(world.status(3)?.obstacle?.contains("cluster.secret is another one there") == true)
+        #expect(world.status(3)?.obstacle?.contains("cluster.secret differs") == true)
     }
 
     @Test("takes the place of a seed that lost its folder by a new node", arguments: 0..<4)

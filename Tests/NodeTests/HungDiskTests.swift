@@ -20,7 +20,7 @@ import Testing
         #expect(next != 0)
         #expect(rig.take(client).hasPrefix("-MOVED "), "it was not done")
         #expect(rig.run([["GET", "{b}"]], on: rig.connect(next)) == "$1\r\n1\r\n")
-        #expect(rig.log(0).contains { $0.contains("the disk hangs: to write ") })
+        #expect(rig.log(0).contains { $0.contains("the disk is stalled: to write ") })
         #expect(rig.run([["INFO"]], on: client).contains("martlet_disk:hung\r\n"))
 
         rig.advance(milliseconds: 3000)

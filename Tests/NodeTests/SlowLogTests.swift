@@ -222,7 +222,7 @@ final class FakeStopwatch: Sendable {
         let client = rig.connect()
         #expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("is off"))
         set(rig, "latency-monitor-threshold", "50", number: 1)
-        #expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("50 ms or longer since"))
+        #expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("has reached 50 ms"))
         watch.takes(microseconds: 49_000)
         _ = rig.run([["HGETALL", "{a}"]], on: client)
         watch.takes(microseconds: 60_000)

@@ -103,7 +103,7 @@ import Testing
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 6000)
         #expect(rig.counters(0).damagedSnapshots == 1)
-        #expect(rig.log(0).contains { $0.contains("the snapshot is taken anew") })
+        #expect(rig.log(0).contains { $0.contains("taking a new snapshot") })
         #expect(rig.stateHash(2) == rig.stateHash(0))
         // The leader starts from the snapshot that was taken again.
         rig.crash(0)

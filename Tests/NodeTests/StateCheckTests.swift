@@ -54,7 +54,7 @@ import Testing
             #expect(rig.counters(node).stateDifferences == 1)
             #expect(
                 rig.log(node).contains { line in
-                    line.contains("replica") && line.contains("had another state than the majority")
+                    line.contains("replica") && line.contains("diverged from the majority")
                 })
         }
         let leader = try #require(rig.leader(of: 1))

@@ -25,8 +25,8 @@ import Testing
         #expect(!shortage.isPresent)
         #expect(
             lines.withLock { $0 } == [
-                "no file descriptor is left: open a: too many open files; it is tried again until "
-                    + "there is one", "there are file descriptors again",
+                "out of file descriptors: open a: too many open files; retrying",
+                "file descriptors are available again",
             ])
     }
 

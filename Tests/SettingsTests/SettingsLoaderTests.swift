@@ -188,12 +188,12 @@ struct SettingsLoaderTests {
             ),
             (
                 "[node]\nloops = 2\n[listen]\nloop-step = 40",
-                "node.toml: listen.loop-step: found 40, which gives a loop port 7080, expected another port than "
+                "node.toml: listen.loop-step: found 40, which gives an event loop port 7080, expected another port than "
                     + "listen.admin's"
             ),
             (
                 "[node]\nloops = 64\n[listen]\nloop-step = 1001",
-                "node.toml: listen.loop-step: found 1001, which gives a loop port 71064, expected ports up to 65535, "
+                "node.toml: listen.loop-step: found 1001, which gives an event loop port 71064, expected ports up to 65535, "
                     + "counted from that of listen.cluster"
             ),
             (

@@ -183,12 +183,12 @@ def comes_back_in_clusters_of_other_sizes():
                 run("backup", "--connect", address(nodes, 2), "--out", file)
         said = run("restore", "--verify", file)
         assert "sharded" in said and "partition of a stream" in said, said
-        assert "exists already" in run("backup", "--out", file, status=64)
+        assert "already exists" in run("backup", "--out", file, status=64)
         with cluster(1, [SHARDED, "cluster.shards=3", f"security.password={PASSWORD}"]) as nodes:
             nodes.wait_ready()
             assert "password" in run("restore", file, "--connect", address(nodes), status=64)
             refusal = run("restore", file, "--connect", address(nodes), password="another", status=64)
-            assert "got none or another" in refusal, refusal
+            assert "authentication failed" in refusal, refusal
             run("restore", file, "--connect", address(nodes), password=PASSWORD)
             with plain(nodes, password=PASSWORD) as client:
                 assert client.dbsize() > 700

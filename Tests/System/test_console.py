@@ -15,7 +15,7 @@ from harness import MARTLET, OPTIONS, ROOT, Closed, LocalCluster, RawClient, Ski
 
 CHROMIUM = shutil.which("chromium")
 PICTURES = bool(OPTIONS.get("MARTLET_TEST_PICTURES"))
-WELL = "All is well"
+WELL = "Healthy"
 
 suite = Suite("console")
 
@@ -82,10 +82,11 @@ def healthy(nodes, browser, _disk):
     console = Console(browser, nodes.nodes[0])
     console.wait(lambda: console.health == WELL, WELL)
     rows = console.page.locator("#nodes tbody tr")
-    assert rows.count() == 3 and all("answers" in row for row in rows.all_inner_texts())
+    assert rows.count() == 3 and all("\tup\t" in row for row in rows.all_inner_texts())
     shards = console.page.locator("#shards tbody tr").all_inner_texts()
     assert len(shards) == 16 and not any("none" in row for row in shards), shards
-    console.wait(lambda: "99 of 100 within" in console.page.inner_text("#writes"), "writes")
+    assert sorted(int(row.split("\t")[-1]) for row in shards) == list(range(16)), "each shard shows its database"
+    console.wait(lambda: "p99" in console.page.inner_text("#writes"), "writes")
     paths = {url.removeprefix(console.address) for method, url in console.requests if method == "GET"}
     assert paths == {"", "topology", "history"} and len(console.requests) == 3, console.requests
     assert not console.faults, console.faults
@@ -168,8 +169,8 @@ def full_memory(nodes, browser, _disk):
         begin = time.monotonic()
         client.config_set("maxmemory", 100_000)
         try:
-            console.wait(lambda: console.health == "Clients are affected", "full memory", begin)
-            assert "the memory of node" in console.problems, console.problems
+            console.wait(lambda: console.health == "Critical: clients are affected", "full memory", begin)
+            assert "is out of memory" in console.problems, console.problems
             assert "CONFIG SET maxmemory" in console.problems, console.problems
             table = console.page.locator("#nodes tbody tr")
             console.wait(lambda: all(" MB of 0.1 MB" in row for row in table.all_inner_texts()), "each node's memory")
@@ -206,7 +207,7 @@ def lost_nodes(nodes, browser, _disk):
     console.wait(lambda: console.health == WELL, WELL)
     begin = time.monotonic()
     nodes.kill(2)
-    console.wait(lambda: "node-2 doesn't answer" in console.problems, "a node that is down", begin)
+    console.wait(lambda: "node-2 is unreachable" in console.problems, "a node that is down", begin)
     assert "martlet cluster replace node-2 " in console.problems
     if PICTURES:
         console.page.wait_for_timeout(10_000)
@@ -214,17 +215,17 @@ def lost_nodes(nodes, browser, _disk):
     begin = time.monotonic()
     nodes.kill(3)
     console.wait(lambda: "No key can be read or written" in console.problems, "no majority", begin)
-    assert console.health == "Clients are affected"
+    assert console.health == "Critical: clients are affected"
     if PICTURES:
         console.page.wait_for_timeout(10_000)
     console.take_picture("no-majority", width=390, height=844)
     nodes.restart(2)
     nodes.restart(3)
     console.wait(lambda: console.health == WELL, "the nodes are back")
-    console.wait(lambda: "node-2 doesn't answer" in console.page.inner_text("#past"), "what was wrong")
+    console.wait(lambda: "node-2 is unreachable" in console.page.inner_text("#past"), "what was wrong")
     begin = time.monotonic()
     nodes.kill(1)
-    console.wait(lambda: console.health == "This node doesn't answer", "the loss of the node that is asked", begin)
+    console.wait(lambda: console.health == "This node is unreachable", "the loss of the node that is asked", begin)
     links = console.page.locator("#problems a").evaluate_all("links => links.map(link => link.href)")
     assert sorted(links) == [f"http://127.0.0.1:{node['admin_port']}/" for node in nodes.nodes[1:]], links
     nodes.restart(1)

@@ -81,7 +81,7 @@ def silent_clients():
             wait_until(counted, 10, lambda: f"{answered(client)} of {most}")
             told = readable(crowd)
             assert len(told) == len(crowd) + 1 - most and all(map(is_refused, told))
-            lowered = said(path, "file descriptors")
+            lowered = said(path, "file descriptor limit")
             assert len(lowered) == 1 and f" {DESCRIPTORS} " in lowered[0] and f" {most} " in lowered[0], lowered
             for connection in crowd:
                 connection.close()
@@ -119,7 +119,7 @@ def too_few():
     """a node that can't work with what the process may have says so, and doesn't start"""
     with folder() as path:
         error = refused(SYSTEM_REFUSES, *ports(free_base_port()), cwd=path, descriptors=64)
-        assert " 64 file descriptors" in error and "ulimit -n" in error, error
+        assert "file descriptor limit is 64," in error and "ulimit -n" in error, error
         assert not (path / "martlet-data").exists(), "refused, but a folder was made"
 
 
@@ -255,13 +255,13 @@ def no_segment():
                 replies = [client.run("SET", f"new:{number}", VALUE) for number in range(100)]
                 assert replies[0] == b"+OK\r\n", replies[0]
                 assert replies[-1].startswith(b"-MISCONF"), replies[-1]
-                wait_until(lambda: said(path, "no file descriptor is left"), 10, "it says so")
+                wait_until(lambda: said(path, "out of file descriptors"), 10, "it says so")
                 allow(process, usual)
                 assert late.reply() == b"+PONG\r\n", "who came meanwhile has waited"
             wait_until(lambda: client.run("SET", "key", "1") == b"+OK\r\n", 10, "writes go on")
             write_segments(client, 3)
-            wait_until(lambda: said(path, "file descriptors again"), 10, "it says that it is over")
-            assert len(said(path, "no file descriptor is left")) == 1
+            wait_until(lambda: said(path, "file descriptors are available again"), 10, "it says that it is over")
+            assert len(said(path, "out of file descriptors")) == 1
             for number, reply in enumerate(replies):
                 expected = len(VALUE) if reply == b"+OK\r\n" else 0
                 assert client.run("STRLEN", f"new:{number}") == b":%d\r\n" % expected, number
@@ -282,7 +282,7 @@ def waiting_write(path, base):
         # More than is left of the first, and less than the second has.
         for number in range(25):
             client.send("SET", f"new:{number}", VALUE)
-        wait_until(lambda: said(path, "the log waits for a file descriptor: to write"), 20, "the log waits")
+        wait_until(lambda: said(path, "the WAL is waiting for a file descriptor: to write"), 20, "the log waits")
         yield process, client, 25, usual
 
 

@@ -489,7 +489,7 @@ def replicas_stay_equal(nodes):
     assert figures(nodes, "martlet_state_differences") == [0, 0, 0]
     for node in nodes.nodes:
         log = (nodes.path / f"node-{node['number']}" / "node.log").read_text()
-        assert "state differs" not in log and "had another state" not in log, log[-3000:]
+        assert "state differs" not in log and "diverged from" not in log, log[-3000:]
 
 
 @with_faults.test

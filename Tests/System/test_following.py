@@ -18,7 +18,7 @@ from test_import import BAD_DATA, UNAVAILABLE, USAGE, emptied, plain, raw
 suite = Suite("following")
 
 AT_ONCE = ("--repl-diskless-sync-delay", "0", "--enable-debug-command", "yes")
-FOLLOWS = "changes follow"
+FOLLOWS = "replicating changes"
 
 
 class Import:
@@ -220,7 +220,7 @@ def restart(nodes):
             theirs.mset({"late": 1, "key:1": "new"})
             wait_until(lambda: ours.mget("late", "key:1") == [b"1", b"new"], 30, "the changes are copied")
             os.kill(pid, signal.SIGKILL)
-            running.hear("tries again")
+            running.hear("keeps retrying")
             again = subprocess.Popen(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", path, *AT_ONCE],
                                      stdout=subprocess.DEVNULL)
             try:
@@ -269,7 +269,7 @@ def wrong_order(nodes):
             running.end(BAD_DATA, "no cutover: keys differ")
             assert ours.exists("key:3")
         with Import(nodes, url(port)) as running:
-            running.end(USAGE, "with --overwrite")
+            running.end(USAGE, "--overwrite makes")
         theirs.set("last", 1)
         with Import(nodes, url(port), "--overwrite") as running:
             running.cut_over()
@@ -288,9 +288,9 @@ def refusals(nodes):
         theirs.execute_command(*"ACL SETUSER mover on >word ~* +@read +@connection +select +psync +replconf +info +time +cluster +function".split())
         raw_url = url(port).removeprefix("redis://")
         with redis_server("--replicaof", "127.0.0.1", "1") as (replica, _):
-            for address, status, text in ((url(port), USAGE, "wants another password"), (url(replica), USAGE, "is a replica"),
+            for address, status, text in ((url(port), USAGE, "authentication to the source"), (url(replica), USAGE, "is a replica"),
                                           (f"redis://:wrong@{raw_url}", USAGE, "WRONGPASS"),
-                                          (url(nodes.nodes[0]["plain_port"]), USAGE, "has no replicas"),
+                                          (url(nodes.nodes[0]["plain_port"]), USAGE, "does not support replication"),
                                           (url(nodes.nodes[0]["plain_port"] + 9), UNAVAILABLE, "can't be reached")):
                 with Import(nodes, address) as running:
                     running.end(status, text)
@@ -299,7 +299,7 @@ def refusals(nodes):
         with Import(nodes, f"redis://mover:@{raw_url}", "--source-password-file", path / "password") as running:
             running.hear(FOLLOWS)
             running.type("cutover")
-            wait_until(lambda: theirs.incr("counter") and "Stop the programs that write" in running.said, 30, lambda: running.said)
+            wait_until(lambda: theirs.incr("counter") and "Stop the clients that write" in running.said, 30, lambda: running.said)
             # Keys that expire are no writes.
             for number in range(1, 50):
                 theirs.set(f"session:{number}", 1, px=200 * number)
@@ -338,7 +338,7 @@ def redis_cluster(nodes):
             running.hear(FOLLOWS)
             first.execute_command("CLUSTER", "SETSLOT", 1, "MIGRATING", raw(ports[1]).execute_command("CLUSTER", "MYID"))
             running.type("cutover")
-            running.end(UNAVAILABLE, "slots of the old cluster move")
+            running.end(UNAVAILABLE, "the source cluster is resharding")
         first.execute_command("CLUSTER", "SETSLOT", 1, "STABLE")
         writer = Writer(theirs)
         with Import(nodes, url(ports[1]), "--overwrite") as running:

@@ -102,7 +102,7 @@ def founded_apart() -> None:
             for other in three:
                 if other != server:
                     text = server.wait_unready(f"{other.peer} has ")
-            assert str(server.data) in text and "empty their data folders" in text, text
+            assert str(server.data) in text and "empty their data directories" in text, text
             assert server.run("SET", "who", server.host).startswith(b"-CLUSTERDOWN "), server.host
         for server in three:
             server.empty()
@@ -195,7 +195,7 @@ def copied_host() -> None:
         for server in three:
             server.start(*flags(three), f"--advertise.peer={three[0 if server is three[1] else three.index(server)].peer}")
         for server in three:
-            server.wait_unready(f"both say that others reach them at {three[0].peer}")
+            server.wait_unready(f"both advertise {three[0].peer}")
         three[1].stop()
         three[1].start(*flags(three))
         for server in three:
@@ -224,7 +224,7 @@ def lost_disks() -> None:
             server.start(*stale)
         for server in three[:2]:
             text = server.wait_unready(f"no answer from {gone.peer}")
-            assert "name another server in its place" in text, text
+            assert "replace it in cluster.seeds" in text, text
         for server in three:
             server.stop()
             server.start(*flags(three))

@@ -176,9 +176,9 @@ def absence():
         client = redis.Redis(port=nodes.nodes[0]["plain_port"], decode_responses=True)
         assert client.config_get("cluster-replace-after") == {"cluster-replace-after": "900"}
         nodes.kill(4)
-        wait_until(lambda: "other nodes get its copies in 15 min" in run(nodes, "status"), 30, "the status says what will happen")
+        wait_until(lambda: "its replicas are rebuilt on other nodes in 15 min" in run(nodes, "status"), 30, "the status says what will happen")
         wait_until(lambda: "dead" in [node["state"] for node in topology(nodes)["nodes"]], 30, "it is held dead")
-        assert "too few nodes that answer would be left" in run(nodes, "remove", "node-2", status=UNAVAILABLE)
+        assert "too few live nodes would remain" in run(nodes, "remove", "node-2", status=UNAVAILABLE)
         client.config_set("cluster-balance", "no", "cluster-replace-after", 1)
         time.sleep(4)
         assert "balancing is off" in run(nodes, "status") and shares(topology(nodes))["node-4"][0] == 12
@@ -226,7 +226,7 @@ def recovery():
 
         def stale_replicas_are_gone():
             # A new replica of the same shard may arrive first, and replaces the stale one without a log line.
-            dropped = set(re.findall(r"of shard (\d+) has moved away", log(nodes, 1)))
+            dropped = set(re.findall(r"of shard (\d+) has moved to another node", log(nodes, 1)))
             replaced = set(re.findall(r"shard (\d+) moves from .* to \w+ \(node-1\)", log(nodes, 1) + log(nodes, 4)))
             return dropped and stale <= dropped | replaced
 
@@ -251,9 +251,9 @@ def rate():
         wait_until(lambda: 20 < percent() < 100, 30, "a fifth has come")
         assert percent() / 100 * 12 < time.monotonic() - begin + 1
         status = run(nodes, "status")
-        assert "MOVING" in status and "done in about" in status and "node-3 leaves the cluster" in status, status
+        assert "MOVING" in status and "done in about" in status and "node-3 is leaving the cluster" in status, status
         assert list((nodes.path / "node-3/data").glob("*/snapshot-00000001-*"))
-        assert "wasn't leaving; these are: " in run(nodes, "remove", "--cancel", "node-2")
+        assert "wasn't leaving; leaving: " in run(nodes, "remove", "--cancel", "node-2")
         assert run(nodes, "remove", "--cancel", "node-3").endswith("stays\n")
         assert "cancelled" in removal.communicate(timeout=60)[0] and removal.returncode == UNAVAILABLE
         redis.Redis(port=nodes.nodes[0]["plain_port"]).config_set("cluster-move-rate", "1gb")
@@ -278,7 +278,7 @@ def no_room():
         both = {name: subprocess.Popen(command(nodes, "remove", name, "--detach"), stderr=subprocess.DEVNULL) for name in ("node-2", "node-3")}
         assert sorted(removal.wait(60) for removal in both.values()) == [0, UNAVAILABLE]
         leaving, staying = sorted(both, key=lambda name: both[name].returncode)
-        wait_until(lambda: f"{leaving} can't leave the cluster yet: there is no room for the" in run(nodes, "status"), 30, "it says why")
+        wait_until(lambda: f"{leaving} can't leave the cluster yet: not enough free memory" in run(nodes, "status"), 30, "it says why")
         client.config_set("maxmemory", "100mb")
         wait_for(nodes, lambda found: sorted(found) == ["node-1", staying, "node-4"])
 
@@ -294,10 +294,10 @@ def from_one():
         wait_for(nodes, lambda found: [copies for copies, _ in found.values()] == [4] * 3)
         wait_until(lambda: [node["role"] for node in topology(nodes)["nodes"]] == ["voter"] * 3, 30, "all vote")
         wait_until(lambda: not topology(nodes)["warnings"], 30, "it survives a failure")
-        warned = log(nodes, 2).count("survives no failure")
+        warned = log(nodes, 2).count("tolerates no node failure")
         nodes.restart(2)
         nodes.wait_ready()
-        assert log(nodes, 2).count("survives no failure") == warned
+        assert log(nodes, 2).count("tolerates no node failure") == warned
         nodes.kill(1)
         nodes.nodes = nodes.nodes[1:]
         wait_until(lambda: shares(topology(nodes))["node-1"][1] == 0, 30, "others lead")
@@ -307,7 +307,7 @@ def from_one():
 
 @suite.test
 def votes_before_copies():
-    """a cluster of one node says that it survives no failure while the new nodes vote and have no room for copies"""
+    """a cluster of one node says that it tolerates no node failure while the new nodes vote and have no room for copies"""
     with cluster(1, (*QUICK, "cluster.shards=1")) as nodes:
         nodes.wait_ready()
         fill(nodes, 8)
@@ -317,7 +317,7 @@ def votes_before_copies():
         wait_until(lambda: [node["role"] for node in topology(nodes)["nodes"]] == ["voter"] * 3, 60, "all vote")
         report = topology(nodes)
         assert len(report["shards"][0]["replicas"]) < 3, report["shards"]
-        assert "survives no failure" in str(report["warnings"]), report["warnings"]
+        assert "tolerates no node failure" in str(report["warnings"]), report["warnings"]
 
 
 @suite.test
@@ -339,7 +339,7 @@ def earlier_commands():
         # One of the last three only ends.
         configure(nodes, 4, 'stop = "leave"')
         nodes.restart(4)
-        assert "this node ends without leaving the cluster: only 2 nodes would be left" in log(nodes, 4)
+        assert "this node exits without leaving the cluster: only 2 nodes would be left" in log(nodes, 4)
         # It may have been handed a shard while it stopped.
         wait_node_ready(nodes, 4)
         check()

@@ -243,7 +243,7 @@ def fetched(nodes):
         assert client.get("key") == b"value"
         emptied(nodes).execute_command("FUNCTION", "LOAD", library.replace("return 1", "return 2"))
         assert "already exists" in run(nodes, path / "dump.rdb", status=BAD_DATA) and client.fcall("one", 0) == 2
-        assert "cluster listener" in run(nodes, path / "dump.rdb", "--connect", f"127.0.0.1:{nodes.nodes[0]['plain_port']}", status=UNAVAILABLE)
+        assert "cluster port" in run(nodes, path / "dump.rdb", "--connect", f"127.0.0.1:{nodes.nodes[0]['plain_port']}", status=UNAVAILABLE)
 
 
 @suite.test

@@ -13,7 +13,7 @@ import harness
 from harness import wait_until
 
 AT_ONCE = ("--repl-diskless-sync-delay", "0")
-FOLLOWS = "changes follow"
+FOLLOWS = "replicating changes"
 LIBRARY = "#!lua name=billing\nredis.register_function('rate', function() return 7 end)"
 YEAR_2100 = 4102444800000
 
@@ -160,7 +160,7 @@ def test_a_lost_library_stays_and_blocks_the_cutover(remedy, target, connect, tm
         with LiveImport(source, connect, tmp_path) as running:
             wait_until(target.function_list, 10, "the library is copied")
             source.restart()
-            running.expect("answers again")
+            running.expect("is reachable again")
             wait_until(lambda: "'billing'" in running.log.read_text() or not target.function_list(), 10, "the loss is seen")
             assert target.fcall("rate", 0) == 7
             if remedy == "reload":

@@ -157,7 +157,7 @@ def health(nodes):
     wait_until(misses_leaders, 20, "one node of three isn't ready")
     assert ask(nodes.nodes[0]["admin_port"], "--live").returncode == 0
     done = ask(nodes.nodes[1]["admin_port"], "--live")
-    assert done.returncode == UNAVAILABLE and "nobody listens there" in done.stderr, done
+    assert done.returncode == UNAVAILABLE and "connection refused" in done.stderr, done
     # A variable would be the setting of all of them.
     os.environ["MARTLET_NODE_DATA_DIR"] = "shared"
     try:
@@ -244,7 +244,7 @@ def one_node(nodes):
     with cluster(1) as lone:
         with lone.connect() as client:
             assert client.run("SET", "k", "v") == b"+OK\r\n"
-        assert "surviv" in status(lone.nodes[0]).stdout
+        assert "tolerates no node failure" in status(lone.nodes[0]).stdout
 
 
 @suite.test

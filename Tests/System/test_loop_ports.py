@@ -199,7 +199,7 @@ def local_add(nodes: LocalCluster) -> None:
         assert done.returncode and "nothing was added" in done.stderr, done.stderr
         one.local("stop")
         done = one.local("add", check=False)
-        assert done.returncode and "no node runs" in done.stderr, done.stderr
+        assert done.returncode and "no running node" in done.stderr, done.stderr
         assert len(one.local("start")) == 1
         assert len(one.local("add")) == 2
         done = one.local("start", "--nodes", 1, check=False)

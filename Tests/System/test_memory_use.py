@@ -27,7 +27,7 @@ def default_limit(nodes: LocalCluster) -> None:
     assert 0 < whole["maxmemory"] <= 0.75 * whole["total_system_memory"], whole
     assert 0 < shared <= whole["maxmemory"] / 3, (shared, whole)
     with cluster(1, ["limits.max-memory=0"]) as unlimited:
-        assert "the data may take any amount of memory, by limits.max-memory" in log(unlimited)
+        assert "data memory limit: unlimited, by limits.max-memory" in log(unlimited)
         assert plain(unlimited).info("memory")["maxmemory"] == 0
 
 

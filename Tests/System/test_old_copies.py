@@ -69,7 +69,7 @@ def old_copy(nodes):
     nodes.restart(3)
     lost = nodes.nodes[2]["id"]
     text = wait_until(
-        lambda: next((text for text in warnings(nodes, 2) if "old copy" in text), None), 20,
+        lambda: next((text for text in warnings(nodes, 2) if "is stale" in text), None), 20,
         "node 2 refuses the old copy")
     assert f"martlet cluster replace {lost} NEW-ID" in text, text
     wait_until(lambda: any("refuses this node" in text for text in warnings(nodes, 3)), 20,

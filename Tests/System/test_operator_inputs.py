@@ -144,7 +144,7 @@ def test_a_comment_stays_the_key_is_reported_and_can_be_rotated_out(serve: Serve
         for number in (0, 1):
             write(number, *lines)
         nodes[0].wait_for_warnings(warning, count)
-    assert not any("none of the secrets" in node.ready().log.read_text() for node in nodes)
+    assert not any("none of this node's current secrets" in node.ready().log.read_text() for node in nodes)
 
 
 def test_tools_read_a_password_file_like_the_node(serve: Serve) -> None:

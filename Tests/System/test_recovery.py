@@ -51,7 +51,7 @@ def two_of_three():
         assert ids[1] in done.stdout and ids[2] in done.stdout, done.stdout
         done = recover(first, text="recover\n")
         assert done.returncode == 0, done
-        wait_until(lambda: "was given up" in str(topology(first).get("problems")), 30,
+        wait_until(lambda: "was abandoned" in str(topology(first).get("problems")), 30,
                    lambda: f"the status knows it: {topology(first).get('problems')}")
         with client_of(nodes, 1) as client:
             found = [client.get(f"key:{number}") for number in range(COUNT)]

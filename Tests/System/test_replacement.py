@@ -111,7 +111,7 @@ def a_lost_node_is_replaced():
                 time.sleep(1)
                 nodes.restart(coordinator)
             output = finished(process)
-            assert f"node {ids[3]} has left" in output, output
+            assert "node node-3 has left" in output, output
             assert "replicas are left" in output, output
             # What a node shows of shards that others lead is what it last heard of them.
             wait_until(lambda: is_out(ids[3], {ids[1], ids[2], extra["id"]}, nodes.nodes[0]), 10,

@@ -69,7 +69,7 @@ def a_state_that_differs_is_made_anew():
                        30, "the node finds its replica to differ")
             assert sum(log(nodes, number).count("is quarantined: after entry")
                        for number in numbers(nodes)) == 1, "another replica was given up"
-            wait_until(lambda: "had another state than the majority" in log(nodes, leader),
+            wait_until(lambda: "diverged from the majority" in log(nodes, leader),
                        10, "the leader names who differs")
 
             place = topology(nodes.nodes[spoilt - 1])["node"]

@@ -131,7 +131,7 @@ def old_secret():
             file.write_text("\n".join(lines))
             wait_until(lambda: logs(nodes).count(" is used, and ") == 2 * count, 15, "two nodes take the file")
         wait_until(lambda: logs(nodes).count("is down") == breaks + 4, 15, "the links to and from the third node end")
-        assert "it has shown none of the secrets" in logs(nodes)
+        assert "it has none of this node's current secrets" in logs(nodes)
         wait_until(lambda: [node["state"] for node in status(nodes)["nodes"]].count("alive") == 2, 30, "it is left out")
 
 

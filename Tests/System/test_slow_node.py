@@ -48,7 +48,7 @@ def handover(nodes):
     with stuttering(nodes.nodes[1]["pid"]):
         wait_until(lambda: nodes.slots_led_by(2) == 0, 60, "node 2 leads nothing any more")
         # A leader that stands still for longer loses an election, before anybody knows it to be slow.
-        wait_until(lambda: "is slow: it takes" in str(answer(nodes, "/readyz").get("warnings")), 60,
+        wait_until(lambda: "is slow: network and disk latency" in str(answer(nodes, "/readyz").get("warnings")), 60,
                    lambda: f"/readyz says so: {answer(nodes, '/readyz')}")
         wait_until(lambda: states(nodes) == ["alive", "alive", "slow"], 60, lambda: f"one is slow: {states(nodes)}")
         # What the others lead needs no answer of the slow one.

@@ -172,7 +172,7 @@ def tools(nodes, authority):
                       ["health", "--connect", operators], ["cluster", "status", "--connect", operators]):
             done = martlet(*words, *options)
             assert done.returncode == 0, (words, done.stderr)
-            for wrong, text in ((["--tls"], "(--cacert names"), ([*options, "--sni", "elsewhere"], "hostname mismatch (--sni"),
+            for wrong, text in ((["--tls"], "(--cacert specifies"), ([*options, "--sni", "elsewhere"], "hostname mismatch (--sni"),
                                 (["--cacert", path / "none"], "can't be read")):
                 done = martlet(*[path / "second" if word == path / "file" and words[0] == "backup" else word for word in words], *wrong)
                 assert done.returncode != 0 and text in done.stderr, (words, wrong, done.stderr)

@@ -214,7 +214,7 @@ def node_by_node(release):
         check(nodes, loads, expected)
         for number in (1, 2, 3):
             log = (nodes.path / f"node-{number}" / "node.log").read_text()
-            assert "state differs" not in log and "had another state" not in log, log[-3000:]
+            assert not any(text in log for text in ("state differs", "had another state", "diverged from")), log[-3000:]
 
 
 @suite.test_each(*RELEASES)
@@ -260,7 +260,7 @@ def newer_backup(release):
         with cluster(1) as nodes, client_of(nodes, 1) as client:
             done = run(nodes, "restore", path / "file")
             assert client.dbsize() == 0
-            assert done.returncode and "level 3" in done.stderr, done.stderr
+            assert done.returncode and "feature version 3" in done.stderr, done.stderr
 
 
 @suite.test_each(*RELEASES)

@@ -70,7 +70,8 @@ import Topology
         #expect(directory.apply(.removeNode(spare)) == .unchanged)
         #expect(directory.nodes[spare] == nil && directory.removedNodes == [spare])
         let again = directory.apply(.registerNode(spare, Samples.addresses(7)))
-        #expect(again == .refused("node \(spare) was removed; start it with an empty data folder"))
+        #expect(
+            again == .refused("node \(spare) was removed; start it with an empty data directory"))
     }
 
     @Test("has the highest level that all nodes have known, and it never falls") func levels() {

@@ -32,9 +32,9 @@ import Topology
         world.run(milliseconds: 25_000)
         #expect(world.clusters.isEmpty)
         let expected =
-            "no answer from machine2:17000, 1 of 3 seeds: a cluster is founded once all are up. "
-            + "If one is gone for good, name another server in its place, in cluster.seeds of all. "
-            + "If it runs, check that its address has the port of listen.peer"
+            "no answer from machine2:17000, 1 of 3 seeds: bootstrap requires all of them. "
+            + "If one is permanently lost, replace it in cluster.seeds on every node. "
+            + "If it is running, check that its address has the port of listen.peer"
         #expect(world.machines[0].problems == [expected])
         world.run(milliseconds: 10_000)
         #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
@@ -45,7 +45,7 @@ import Topology
         world.set(.sharded, at: 2)
         world.run(milliseconds: 10_000)
         #expect(world.clusters.isEmpty)
-        let ending = "and this node \"whole\": the nodes that found a cluster need the same"
+        let ending = "and this node \"whole\": all initial members need the same value"
         #expect(
             world.machines[0].problems
                 == ["machine2:17000 has plain.database0 = \"sharded\", " + ending])
@@ -91,7 +91,7 @@ import Topology
         if !stuck.isEmpty {
             // A promise that can't be kept any more. The log says what to do: do it.
             let problems = world.machines.flatMap(\.problems)
-            #expect(problems.contains { $0.contains("remove the data folders") })
+            #expect(problems.contains { $0.contains("remove the data directories") })
             for index in stuck { world.wipe(index, downMilliseconds: 100) }
             world.run(milliseconds: 8000)
         }
@@ -169,7 +169,7 @@ import Topology
         world.run(milliseconds: 12_000)
         #expect(world.clusters.isEmpty)
         let problems = world.machines.map(\.problems)
-        let text = "\(addresses[2]) doesn't ask for this server"
+        let text = "\(addresses[2]) is not contacting this node"
         #expect(problems[1].contains { $0.hasPrefix(text) }, "\(problems)")
         #expect(
             problems[0].contains { $0.hasPrefix("not all seeds find each other") }, "\(problems)")
@@ -206,6 +206,6 @@ import Topology
             Issue.record("no stop in \(effects)")
             return
         }
-        #expect(text.contains("an older copy of the folder was put back"))
+        #expect(text.contains("a stale copy was restored"))
     }
 }

@@ -14,7 +14,7 @@ import Topology
         #expect(
             cluster.apply(.leaveNode(Self.node(3), successor: nil))
                 == .refused(
-                    "only 2 nodes would be left, and each shard has 3 copies on different nodes. Start another node first"
+                    "only 2 nodes would be left, and each shard has 3 replicas on different nodes. Start another node first"
                 ))
         #expect(cluster.apply(.keepNode(Self.node(2))) == .applied)
         #expect(cluster.apply(.leaveNode(Self.node(3), successor: nil)) == .applied)

@@ -98,7 +98,7 @@ import Topology
             (.forgetNode(node(9)), "node 0000000000000009 is not registered"),
             (
                 .moveReplica(GroupID(1), leaving: ReplicaID(999), to: node(4)),
-                "replica 999 of shard 1 has no place to give up"
+                "replica 999 of shard 1 is not a member"
             ),
         ])
     func refusals(command: DirectoryCommand, reason: String) {

@@ -16,7 +16,7 @@ import Topology
                 let cluster = try #require(world.members[other]?.clusterID)
                 #expect(obstacle.text.contains("machine\(other):17000 has \(cluster)"))
             }
-            #expect(obstacle.remedy?.contains("empty their data folders") == true)
+            #expect(obstacle.remedy?.contains("empty their data directories") == true)
         }
         // A restart takes less than it takes to be forgotten.
         for index in 1...2 { world.wipe(index, downMilliseconds: 10_000) }
@@ -44,14 +44,15 @@ import Topology
         world.run(milliseconds: 3000)
         #expect(world.standing(2) == .yields)
         #expect(
-            world.obstacle(2)?.remedy?.hasPrefix("To let this server join, stop it, empty") == true)
+            world.obstacle(2)?.remedy?.hasPrefix("To let this node join, stop it, empty") == true)
         #expect(world.obstacle(2)?.remedy?.contains("That loses its data") == true)
         for index in 0..<2 {
             #expect(world.standing(index) == .serves && world.obstacle(index) == nil)
             let warning = try #require(world.warnings(index).first)
             #expect(warning.contains("if you don't need its data"))
             #expect(warning.hasPrefix("machine2:17000 has another cluster named \"demo\""))
-            #expect(warning.contains("empty its data folder") && world.warnings(index).count == 1)
+            #expect(
+                warning.contains("empty its data directory") && world.warnings(index).count == 1)
         }
         // Two of three addresses may go wrong so: the cluster of several goes on.
         world.wipe(1, downMilliseconds: 0)
@@ -232,7 +233,7 @@ import Topology
 
 @Suite("Two servers with one host") struct ClaimedAddressTests {
     private static let remedy =
-        "both say that others reach them at machine0:17000: correct advertise.host of one of them, and restart it"
+        "both advertise machine0:17000: correct advertise.host of one of them, and restart it"
 
     @Test("found nothing, and each says why") func founding() {
         var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 1)
@@ -259,7 +260,7 @@ import Topology
         world.run(milliseconds: 3000)
         #expect(
             world.obstacle(1)?.text
-                == "the server at machine0:17000 answers where this server says that others reach it"
+                == "the node at machine0:17000 answers at this node's advertised address"
         )
         for index in [0, 2] {
             #expect(world.obstacle(index) == nil)

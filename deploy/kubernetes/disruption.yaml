@@ -1,4 +1,4 @@
-# Hosts are emptied one at a time: two of three servers must be there for the cluster to work.
+# Hosts are drained one at a time: two of three nodes must be there for the cluster to work.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

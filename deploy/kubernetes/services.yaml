@@ -1,4 +1,4 @@
-# Gives each server its name, such as martlet-0.martlet. They need each other's before they are ready.
+# Gives each node its name, such as martlet-0.martlet. They need each other's before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,7 +15,7 @@ spec:
     - {name: peer-udp, port: 17000, protocol: UDP}
     - {name: metrics, port: 7081}
 ---
-# Where clients begin: any server that is ready.
+# Where clients begin: any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:

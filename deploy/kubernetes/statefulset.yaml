@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: martlet
   replicas: 3
-  # A new cluster is founded when all three see each other.
+  # A new cluster is bootstrapped when all three see each other.
   podManagementPolicy: Parallel
   # One after the other, each when the last one has been ready for a while.
   updateStrategy: {type: RollingUpdate}
@@ -23,7 +23,7 @@ spec:
       # Variables that Kubernetes makes for services would look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Time for a server that stops to hand its work over.
+      # Time for a node that stops to transfer leadership.
       terminationGracePeriodSeconds: 45
       topologySpreadConstraints:
         - maxSkew: 1
@@ -54,17 +54,17 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: MARTLET_ADVERTISE_HOST, value: $(POD_NAME).martlet.$(POD_NAMESPACE).svc}
             - {name: MARTLET_NODE_NAME, value: $(POD_NAME)}
-            # The servers that found the cluster. It stays like this when there are more replicas later.
+            # The nodes that bootstrap the cluster. It stays like this when there are more replicas later.
             - name: MARTLET_CLUSTER_SEEDS
               value: "martlet-0.martlet.$(POD_NAMESPACE).svc:17000,\
                 martlet-1.martlet.$(POD_NAMESPACE).svc:17000,\
                 martlet-2.martlet.$(POD_NAMESPACE).svc:17000"
             - {name: MARTLET_CLUSTER_SECRET, value: "file:/run/secrets/martlet/secret"}
             - {name: MARTLET_SECURITY_PASSWORD, value: "file:/run/secrets/martlet/password"}
-            # What the data may take of the memory limit below; three quarters without this line. The process needs more:
+            # The data memory limit, within the memory limit below; three quarters without this line. The process needs more:
             # docs/configuration.md, Memory.
             - {name: MARTLET_LIMITS_MAX_MEMORY, value: 600mb}
-          # A server that starts reads its log first, which may take a while.
+          # A node that starts replays its WAL first, which may take a while.
           startupProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 2

@@ -1,5 +1,5 @@
 # Alerts of a Martlet cluster, each with what to do. Check: promtool check rules alerts.yml
-# They expect that the job which asks the servers is called martlet, as in prometheus.yml.
+# They expect the scrape job to be named martlet, as in prometheus.yml.
 groups:
   - name: martlet
     rules:
@@ -8,40 +8,39 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} doesn't answer"
+          summary: "{{ $labels.instance }} is down"
           description: >-
-            The others have taken over its keys, but one more loss can stop the cluster. Look at its log, and start it
-            again. If its disk is lost, start a new server with an empty folder and let it take the place:
-            martlet cluster replace OLD-ID NEW-ID.
+            Its shards have failed over, but one more failure can lose quorum. Check its log and restart it. If its
+            disk is lost, start a node with an empty data directory and run: martlet cluster replace OLD NEW.
 
       - alert: MartletNotReady
         expr: martlet_ready == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can't serve all of its shards"
+          summary: "{{ $labels.instance }} is not ready"
           description: >-
-            Ask it why: martlet health, or /readyz. While it is not ready, the cluster may survive one failure less.
+            martlet health or /readyz gives the reason. Fault tolerance may be reduced until the node is ready.
 
       - alert: MartletServerUnheard
         expr: sum by (instance) (martlet_peers{state=~"dead|unknown"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} doesn't hear {{ $value }} of the other servers"
+          summary: "{{ $labels.instance }} can't reach {{ $value }} of its peers"
           description: >-
-            martlet cluster status names them. Look whether they run, then at the network between them. Replace what is
-            lost for good.
+            martlet cluster status names them. Check that they are running, then check the network. Replace nodes that
+            are permanently lost.
 
       - alert: MartletNoLeader
         expr: sum(rate(martlet_refusals_total[3m])) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Requests are refused: some keys have no leader"
+          summary: "Requests are refused: some shards have no leader"
           description: >-
-            Most of the servers that hold these keys are down, or don't reach each other. martlet cluster status names
-            the shards without a leader and the servers that are not alive. Start these, or mend their network.
+            These shards have lost quorum. martlet cluster status lists them and the unreachable nodes. Restart those
+            nodes, or restore connectivity.
 
       - alert: MartletDiskFull
         expr: martlet_disk_full > 0 or increase(martlet_disk_refusals_total[5m]) > 0
@@ -49,8 +48,8 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
           description: >-
-            Writes are refused with MISCONF when most servers are full; reads go on. Make room on the disk of the data
-            folder, or enlarge it. The server goes on by itself. Never delete files in the data folder.
+            Writes fail with MISCONF when no quorum has disk space; reads continue. Free disk space or enlarge the
+            volume, and the node recovers automatically. Never delete files in the data directory.
 
       - alert: MartletDiskFills
         expr: martlet_disk_free_bytes / martlet_disk_size_bytes < 0.15
@@ -59,17 +58,17 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} free"
           description: >-
-            Make room, or enlarge the disk, before writes are refused. docs/operating.md says what the data folder's size
-            comes from. Never delete files in it.
+            Free disk space or enlarge the volume before writes are refused. docs/operating.md explains disk usage.
+            Never delete files in the data directory.
 
       - alert: MartletDiskHangs
         expr: martlet_disk_hung > 0 or increase(martlet_hung_disks_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} didn't answer for a while"
+          summary: "The disk of {{ $labels.instance }} stalled"
           description: >-
-            Other servers lead its keys until the disk works again. Look for errors of the disk in the kernel's log
-            (dmesg). If it comes back, replace the disk or the machine.
+            Other nodes lead its shards until the disk recovers. Check the kernel log (dmesg) for I/O errors. If this
+            recurs, replace the disk or the host.
 
       - alert: MartletMemoryFull
         expr: >-
@@ -79,11 +78,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses writes for lack of memory"
           description: >-
-            Writes that need more memory are answered with OOM; reads and deletions go on. martlet cluster status names
-            the full servers, and the setting that limits them. Delete keys or let them expire, choose a maxmemory-policy
-            that evicts keys, or raise the limit if the machine has the memory.
+            Writes that need memory fail with OOM; reads and deletes continue. martlet cluster status names the full
+            nodes and the limiting setting. Delete or expire keys, enable eviction with maxmemory-policy, or raise the
+            limit if the host has free memory.
 
-      # A full cache is well while it can evict keys.
+      # A full cache is healthy while it can evict keys.
       - alert: MartletMemoryFills
         expr: >-
           martlet_used_memory_bytes / (martlet_max_memory_bytes > 0) > 0.9
@@ -91,21 +90,20 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The data of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory"
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
           description: >-
-            Too little of it can be evicted. When it takes all that maxmemory or limits.max-memory allows, writes are
-            refused. Delete keys or let them expire, choose a maxmemory-policy that evicts keys, or raise the limit if the
-            machine has the memory.
+            Too little data is evictable. Writes are refused at maxmemory or limits.max-memory. Delete or expire keys,
+            enable eviction with maxmemory-policy, or raise the limit if the host has free memory.
 
       - alert: MartletWritesWaitForMemory
         expr: rate(martlet_memory_waits_total[2m]) > 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Writes on {{ $labels.instance }} have waited for evictions for 15 minutes"
+          summary: "Eviction has delayed writes on {{ $labels.instance }} for 15 minutes"
           description: >-
-            Keys come faster than others are evicted, so writes take longer. Raise maxmemory if the machine has the memory,
-            write less at once, or see whether a server is slow: each eviction waits for the disks of most servers.
+            Writes are outpacing eviction. Raise maxmemory if the host has free memory, reduce the write rate, or look
+            for a slow node: each eviction is committed by a quorum.
 
       - alert: MartletSlowDisk
         expr: >-
@@ -113,49 +111,49 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "1 of 100 writes to the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "p99 WAL fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: >-
-            Each write waits for the disks of most servers. See what else uses this disk (iostat -x 1), and give the
-            data folder a disk of its own, best an SSD that keeps its cache when the power fails.
+            Each write waits for fsync on a quorum. Check for I/O contention (iostat -x 1), and put the data directory
+            on a dedicated disk, ideally an SSD with power-loss protection.
 
       - alert: MartletReplicaBehind
         expr: max by (instance, node) (martlet_replication_lag_entries) > 10000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Server {{ $labels.node }} is {{ $value }} entries behind"
+          summary: "Node {{ $labels.node }} is {{ $value }} entries behind"
           description: >-
-            It doesn't protect the newest writes. martlet cluster status shows whether it is alive. If it is, its disk,
-            its processor or its network is too slow: compare them with those of the others.
+            Recent writes are under-replicated. Check in martlet cluster status that the node is alive, then compare
+            its disk, CPU and network with those of its peers.
 
       - alert: MartletReplicaHalted
         expr: martlet_groups{state="halted"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has stopped {{ $value }} of its shards"
+          summary: "{{ $labels.instance }} has halted {{ $value }} of its replicas"
           description: >-
-            The same write crashed it twice, so it no longer applies that shard. This is a defect of Martlet: keep the
-            server's log and report it. The other servers may have stopped the shard too: martlet cluster status.
-            docs/operating.md, Recover, says how to go on.
+            The same log entry crashed the node twice, so it no longer applies that shard's log. This is a bug in
+            Martlet: keep the node's log and report it. martlet cluster status shows whether other replicas have
+            halted too. See docs/operating.md, Recover.
 
       - alert: MartletReplicasDiffer
         expr: increase(martlet_state_differences_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "A copy on {{ $labels.instance }} differed from the others"
+          summary: "A replica on {{ $labels.instance }} diverged from the majority"
           description: >-
-            It has been deleted and copied again, so clients are not affected. But it must not happen: test the
-            machine's memory (memtester) and its disk, and report it if both are sound.
+            The replica is rebuilt automatically. Divergence indicates corruption or a bug: test the host's memory
+            (memtester) and disk, and report it if both are healthy.
 
       - alert: MartletLeadersChange
         expr: sum(increase(martlet_elections_won_total[10m])) > 100
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Leaders change again and again"
+          summary: "Frequent leader elections"
           description: >-
-            Each change costs some keys up to half a second. The servers lose sight of each other: look for machines
-            that are overloaded or paused, and for packets that get lost. On slow networks raise raft.election-timeout.
+            Each election pauses one shard for up to half a second. Look for overloaded or paused hosts, and for
+            packet loss. On high-latency networks, raise raft.election-timeout.
 
       - alert: MartletCertificateExpires
         expr: martlet_tls_certificate_days < 14
@@ -164,24 +162,24 @@ groups:
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} expires in {{ $value }} days"
           description: >-
-            Then clients refuse to connect. Put a new one into tls.cert-file and tls.key-file: it is used within seconds.
-            If you have, martlet cluster status says why it isn't.
+            Clients reject an expired certificate. Replace tls.cert-file and tls.key-file; they are reloaded within
+            seconds. martlet cluster status reports a failed reload.
 
       - alert: MartletClientsAtLimit
         expr: martlet_clients > 0.9 * martlet_max_clients
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} clients, and soon refuses more"
+          summary: "{{ $labels.instance }} has {{ $value }} clients, close to its limit"
           description: >-
-            See who they are (CLIENT LIST), and whether programs open connections that they don't close. Raise
-            limits.max-clients, and LimitNOFILE of the service, if all are needed.
+            Check CLIENT LIST for connection leaks. If all connections are needed, raise limits.max-clients and the
+            service's LimitNOFILE.
 
       - alert: MartletDescriptorsRunOut
         expr: process_open_fds{job="martlet"} > 0.9 * process_max_fds{job="martlet"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has nearly as many files and connections open as it may"
+          summary: "{{ $labels.instance }} is close to its file descriptor limit"
           description: >-
-            Soon no new client can connect. Raise LimitNOFILE of the service, or ulimit -n.
+            New connections will soon fail. Raise the service's LimitNOFILE, or ulimit -n.

@@ -89,10 +89,10 @@ package final class Follower {
         let keyCount = try caller.totals().keyCount
         guard keyCount == 0 || overwrites else {
             throw .refused(
-                "the cluster has \(keyCount) keys already: with --overwrite its databases become what they are on the old "
-                    + "server, and keys that are not there are removed")
+                "the cluster has \(keyCount) keys already: --overwrite makes its databases match the source, "
+                    + "deleting keys that the source lacks")
         }
-        try caller.checkCollections(else: "nothing was imported: the old server perhaps")
+        try caller.checkCollections(else: "nothing was imported: the source possibly")
         let servers = try SourceServer.find(source)
         let zero =
             isSharded || servers[0].leaders != nil
@@ -106,7 +106,7 @@ package final class Follower {
                 Mirror.Source(server: server, link: try ReplicaLink(server.access, folder: folder)))
         }
         return try explaining(
-            "The import is not complete. Mend the cause, and run it again with --overwrite."
+            "The import is not complete. Fix the cause, and run it again with --overwrite."
         ) {
             () throws(BackupFailure) in
             try copyAll(mirror)
@@ -143,7 +143,7 @@ package final class Follower {
                     if orders.areOver {
                         let what = mirror.disputedLibraries.isEmpty ? "keys" : "libraries"
                         throw .badImport(
-                            "no cutover: \(what) differ. The old server takes writes as before")
+                            "no cutover: \(what) differ. The source still accepts writes")
                     }
                 case .overwrite:
                     let comparison = try mirror.compare(
@@ -161,7 +161,7 @@ package final class Follower {
                 }
                 if order == .cutover, orders.areOver { throw .unavailable("no cutover: \(text)") }
                 if let order {
-                    tell(.trouble("no \(order.rawValue): \(text). The import goes on"))
+                    tell(.trouble("no \(order.rawValue): \(text). The import continues"))
                 } else {
                     note(text)
                 }
@@ -203,7 +203,7 @@ package final class Follower {
             note(text)
         } else if troubles.isEmpty, lastTrouble != nil {
             lastTrouble = nil
-            tell(.trouble("the old server answers again"))
+            tell(.trouble("the source is reachable again"))
         }
         return glances
     }
@@ -219,7 +219,7 @@ package final class Follower {
 
     private func note(_ trouble: String) {
         if lastTrouble == nil {
-            tell(.trouble("\(trouble). The import tries again until it answers"))
+            tell(.trouble("\(trouble). The import keeps retrying"))
         }
         lastTrouble = trouble
     }
@@ -372,12 +372,13 @@ package final class Follower {
         }
         throw .sourceLost(
             "keys still change" + (whyWritable.map { ", and \($0)" } ?? "")
-                + ". Stop the programs that write")
+                + ". Stop the clients that write")
     }
 
     private func checkLinks() throws(BackupFailure) {
         guard try states().allSatisfy(\.isWhole) else {
-            throw .sourceLost("the old server has emptied a database meanwhile, or its link broke")
+            throw .sourceLost(
+                "the source flushed a database meanwhile, or the replication link broke")
         }
     }
 

@@ -25,7 +25,7 @@ final class Mirror {
         var removedCount = 0
         /// Keys that are still different, and are disputed from now on.
         var differing = ImportSummary.KeyGroup(
-            reason: "not the same in the cluster and on the old server")
+            reason: "not the same in the cluster and on the source")
     }
 
     /// A key from this size on is read again after a pause, of a second for each MB: `DUMP` stops its server meanwhile.

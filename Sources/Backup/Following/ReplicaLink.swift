@@ -88,7 +88,9 @@ final class ReplicaLink: @unchecked Sendable {
         throw stalled
     }
 
-    var stalled: BackupFailure { .sourceLost("the changes of \(access.address) don't arrive") }
+    var stalled: BackupFailure {
+        .sourceLost("the replication stream of \(access.address) has stalled")
+    }
 
     private func run() {
         while !use({ $0.isEnded }) {
@@ -168,7 +170,8 @@ final class ReplicaLink: @unchecked Sendable {
             case .incomplete?: return isAsked
             case .empty(let count)?: byteCount = count
             case .inline?, nil:
-                throw .badImport("\(access.address) sends its replicas what is no command")
+                throw .badImport(
+                    "the replication stream of \(access.address) contains an invalid command")
             case .complete(let count)?:
                 byteCount = count
                 let request = Request(bytes: bytes, frame: frame)
@@ -202,7 +205,7 @@ final class ReplicaLink: @unchecked Sendable {
         case .slots: throw SourceConnection.slotsHaveMoved
         case .script:
             throw .badImport(
-                "\(access.address) sends its replicas scripts, and not what they write. Stop its clients and import a file"
+                "\(access.address) replicates scripts instead of their effects. Stop its clients and import a file"
             )
         }
         let name = request[0]

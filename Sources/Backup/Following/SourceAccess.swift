@@ -27,7 +27,7 @@ package struct SourceAccess: Sendable {
                 "import takes all databases and no options: leave out what follows the port")
         }
         guard let address = Address(String(rest)) ?? Address("\(rest):6379") else {
-            throw .refused("the old server must be named as redis://host:port")
+            throw .refused("the source must be given as redis://host:port")
         }
         self.address = address
     }

@@ -46,7 +46,7 @@ extension SourceConnection {
                 throw failure(String(answer.dropFirst()), to: "PSYNC")
             }
             throw .refused(
-                "\(address) has no replicas: it is a managed service, a proxy or no Redis. Import an RDB file of it instead"
+                "\(address) does not support replication: it is a managed service, a proxy or not Redis. Import an RDB file of it instead"
             )
         }
         let file = try receiveFile(in: folder, report: report)
@@ -79,7 +79,7 @@ extension SourceConnection {
         guard let total = mark.count == Self.markByteCount ? .max : Int(header.dropFirst()),
             total >= 0
         else {
-            throw .sourceLost("\(address) sends no file: \(header)")
+            throw .sourceLost("\(address) sent no RDB file: \(header)")
         }
         let path = "\(folder)/martlet-import-\(UInt64.random(in: 0...UInt64.max))"
         let file = try keeping(in: folder) { () throws(SystemError) in
@@ -112,7 +112,7 @@ extension SourceConnection {
             return try body()
         } catch {
             throw .file(
-                "the data of \(address) can't be kept in \(folder): \(error.reason). TMPDIR names another folder"
+                "the data of \(address) can't be stored in \(folder): \(error.reason). Set TMPDIR to another directory"
             )
         }
     }

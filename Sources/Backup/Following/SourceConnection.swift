@@ -118,7 +118,7 @@ final class SourceConnection {
         guard try receive(milliseconds: Self.silenceMilliseconds) else { throw silence }
     }
 
-    var silence: BackupFailure { .sourceLost("\(address) has said nothing for a minute") }
+    var silence: BackupFailure { .sourceLost("\(address) has not responded for a minute") }
 
     /// The next reply; an error is one too.
     func reply() throws(BackupFailure) -> Reply {
@@ -128,7 +128,8 @@ final class SourceConnection {
                 if let reply = try ReplyDecoder.decode(bytes.span, at: &position) { return reply }
             } catch {
                 throw .badImport(
-                    "\(address) is no Redis, or answers with a value of more than 512 MB: \(error)")
+                    "\(address) is not Redis, or replied with a value of more than 512 MB: \(error)"
+                )
             }
             try receive()
         }
@@ -158,12 +159,12 @@ final class SourceConnection {
         if word == "MOVED" || word == "ASK" { return Self.slotsHaveMoved }
         if word == "NOAUTH" || word == "WRONGPASS" || command == "AUTH" {
             return .refused(
-                "the old server \(address) wants another password, by --source-password-file or as "
-                    + "redis://user:password@host:port. It answers: \(error)")
+                "authentication to the source \(address) failed; use --source-password-file or "
+                    + "redis://user:password@host:port. It replied: \(error)")
         }
-        return .refused("the old server \(address) refuses \(command): \(error)")
+        return .refused("the source \(address) refuses \(command): \(error)")
     }
 
     static let slotsHaveMoved = BackupFailure.unavailable(
-        "slots of the old cluster move or have another primary now, which an import can't follow")
+        "the source cluster is resharding or has failed over, which an import can't follow")
 }

@@ -25,7 +25,7 @@ final class SourceServer {
             return [try first.checked()]
         }
         guard let leaders = try first.slotLeaders(), leaders.isComplete else {
-            throw .refused("not all slots of the old cluster have a primary")
+            throw .refused("not all slots of the source cluster have a primary")
         }
         var servers: [SourceServer] = []
         for address in leaders.addresses {
@@ -161,7 +161,7 @@ final class SourceServer {
                 guard case .bulk(let payload) = value, time != -2 else { continue }
                 guard values.add(key, payload: payload, deadline: time < 0 ? nil : before &+ time)
                 else {
-                    throw .badImport("\(access.address) answers DUMP with what is no value")
+                    throw .badImport("\(access.address) sent an invalid reply to DUMP")
                 }
             }
             return (values, again, try place(on: connection))

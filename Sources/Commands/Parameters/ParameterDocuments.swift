@@ -3,18 +3,18 @@ package enum ParameterDocuments {
     /// For `docs/configuration.md`: the parameters that do something.
     package static var effective: String {
         table { $0 == .works }
-            + "\nThese hold on the node that is asked, until it is restarted or gets SIGHUP. Each stands for the setting of its name "
-            + "in `[tls]`.\n" + table { $0 == .ofNode }
+            + "\nThese apply only to the node that receives the command, until restart or SIGHUP. Each "
+            + "overrides the `[tls]` setting of the same name.\n" + table { $0 == .ofNode }
     }
 
     /// For `docs/parameters.md`: all others.
     package static var withoutEffect: String {
-        "\n## Can be set, and change nothing\n" + table { $0 == .kept }
-            + "\n## Can't be changed\n" + table { ![.works, .ofNode, .kept].contains($0) }
+        "\n## Accepted without effect\n" + table { $0 == .kept }
+            + "\n## Read-only\n" + table { ![.works, .ofNode, .kept].contains($0) }
     }
 
     private static func table(_ takes: (Parameter.Effect) -> Bool) -> String {
-        var text = "\n| parameter | default | takes | |\n|---|---|---|---|\n"
+        var text = "\n| parameter | default | values | description |\n|---|---|---|---|\n"
         for parameter in ParameterTable.all where takes(parameter.effect) {
             let alias = parameter.alias.map { ", `\($0)`" } ?? ""
             text +=
@@ -38,8 +38,8 @@ extension ParameterKind {
         case .saveTimes: "pairs of seconds and changes"
         case .eventClasses: "letters of `Ag$lshzxeKEtmdn`"
         case .percentiles: "numbers from 0 to 100"
-        case .databaseRules: "DATABASE:POLICY or DATABASE:POLICY:QUOTA; once or more"
-        case .outputLimits: "a class of clients, two sizes and seconds; once or more"
+        case .databaseRules: "DATABASE:POLICY or DATABASE:POLICY:QUOTA; repeatable"
+        case .outputLimits: "a client class, two sizes and seconds; repeatable"
         }
     }
 

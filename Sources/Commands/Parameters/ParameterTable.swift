@@ -32,16 +32,15 @@ package enum ParameterTable {
     private static let limits = [
         Parameter(
             "proto-max-bulk-len", .memory(1 << 20...UInt64(Int64.max)), "536870912", .works,
-            note: "One argument of a command, instead of `limits.max-bulk-length`. A write as a "
-                + "whole, and on the plain listener a read too, is bounded by "
-                + "`limits.max-write-size` besides."),
+            note:
+                "Maximum size of one argument. Overrides `limits.max-bulk-length`; `limits.max-write-size` also "
+                + "applies."),
         Parameter(
             "client-query-buffer-limit", .memory(1 << 20...UInt64(Int64.max)), "1073741824", .works,
-            note: "Bytes that one client may have sent and that are not executed yet, instead of "
-                + "`limits.query-buffer`."),
+            note: "Maximum unprocessed input per client. Overrides `limits.query-buffer`."),
         Parameter(
             "timeout", .integer(count), "0", .works,
-            note: "Seconds after which a client that asks for nothing is closed; 0: never."),
+            note: "Idle client timeout in seconds; 0 disables it."),
         Parameter(
             "tcp-keepalive", .integer(count), "300", .works,
             note:
@@ -50,38 +49,38 @@ package enum ParameterTable {
         Parameter(
             "maxclients", .integer(1...Int64(UInt32.max)), "10000", .works,
             note:
-                "Clients of each node at a time, instead of `limits.max-clients`. A node shows how many it "
-                + "takes: fewer where its process may not have the file descriptors."),
+                "Maximum clients per node. Overrides `limits.max-clients`. The reported value is capped by the "
+                + "file descriptor limit."),
         Parameter(
             "client-output-buffer-limit", .outputLimits,
             "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", .works,
             note:
-                "The class `pubsub` bounds the messages, invalidations and lines of `MONITOR` that a client "
-                + "leaves unread. `limits.client-output-close` bounds replies."),
+                "Class `pubsub` limits unread messages, invalidations and `MONITOR` output. "
+                + "`limits.client-output-close` limits replies."),
         Parameter(
             "tracking-table-max-keys", .integer(size), "1000000", .works,
             note:
-                "How many keys a node tracks for its clients; beyond it some are invalidated. 0: no limit."
+                "Maximum tracked keys per node; excess keys are invalidated. 0: no limit."
         ),
     ]
 
     private static let observed = [
         Parameter(
             "slowlog-log-slower-than", .integer(-1...Int64.max), "10000", .works,
-            note: "Microseconds from which a command's execution is noted in `SLOWLOG`; -1: never. "
-                + "From 1000 on, up to 16 small commands of a pipeline or a batch count as taking their "
-                + "mean."),
+            note:
+                "`SLOWLOG` threshold in microseconds; -1 disables it. At 1000 or more, up to 16 small commands "
+                + "of a pipeline or batch are timed by their mean."),
         Parameter(
             "slowlog-max-len", .integer(size), "128", .works,
-            note: "How many entries `SLOWLOG` keeps on each node (at most 100000)."),
+            note: "`SLOWLOG` entries per node (at most 100000)."),
         Parameter(
             "latency-monitor-threshold", .integer(size), "0", .works,
-            note: "Milliseconds from which `LATENCY` notes an event; 0: never."),
+            note: "`LATENCY` threshold in milliseconds; 0 disables it."),
         Parameter(
             "latency-tracking", .yesNo, "yes", .works,
-            note: "Whether calls are added to `LATENCY HISTOGRAM`, `INFO latencystats` and the "
-                + "histograms of commands in `/metrics`. The times in `INFO commandstats` go on "
-                + "without."),
+            note:
+                "Enables per-command histograms in `LATENCY HISTOGRAM`, `INFO latencystats` and `/metrics`. Does "
+                + "not affect `INFO commandstats`."),
         Parameter(
             "latency-tracking-info-percentiles", .percentiles, "50 99 99.9", .works,
             note: "The percentiles in `INFO latencystats`."),
@@ -94,34 +93,37 @@ package enum ParameterTable {
         Parameter(
             "hash-max-listpack-entries", alias: "hash-max-ziplist-entries", .integer(size), "512",
             .works,
-            note: "Up to so many fields a hash is kept in one block, if it has no field with a "
-                + "deadline; at most 1024, and 128 KiB in all."),
+            note:
+                "Maximum fields of a compact hash (capped at 1024 and 128 KiB). A hash with field TTLs is never "
+                + "compact."),
         Parameter(
             "hash-max-listpack-value", alias: "hash-max-ziplist-value", .memory(bytes), "64",
             .works,
-            note: "Bytes of a name or value that such a hash may have; at most 4096."),
+            note: "Maximum bytes per field or value of a compact hash (capped at 4096)."),
         Parameter(
             "set-max-intset-entries", .integer(size), "512", .works,
-            note: "Up to so many members a set of integers is kept in one block; at most 1024."),
+            note: "Maximum members of a compact integer set (capped at 1024)."),
         Parameter(
             "set-max-listpack-entries", .integer(size), "128", .works,
-            note: "The same for other sets; at most 1024, and 32 KiB in all. From Redis 7.2."),
+            note:
+                "Maximum members of other compact sets (capped at 1024 and 32 KiB). From Redis 7.2."
+        ),
         Parameter(
             "set-max-listpack-value", .memory(bytes), "64", .works,
-            note: "Bytes of a member that such a set may have; at most 4096. From Redis 7.2."),
+            note: "Maximum bytes per member of a compact set (capped at 4096). From Redis 7.2."),
         Parameter(
             "zset-max-listpack-entries", alias: "zset-max-ziplist-entries", .integer(size), "128",
             .works,
-            note: "Up to so many members a sorted set is kept in one block; at most 1024, and "
-                + "32 KiB in all."),
+            note: "Maximum members of a compact sorted set (capped at 1024 and 32 KiB)."),
         Parameter(
             "zset-max-listpack-value", alias: "zset-max-ziplist-value", .memory(bytes), "64",
-            .works, note: "Bytes of a member that such a sorted set may have; at most 4096."),
+            .works, note: "Maximum bytes per member of a compact sorted set (capped at 4096)."),
         Parameter(
             "list-max-listpack-size", alias: "list-max-ziplist-size",
             .integer(Int64(Int32.min)...Int64(Int32.max)), "-2", .works,
-            note: "Up to so many elements a list is kept in one block; -1 stands for 4 KiB, -2 for "
-                + "8 KiB and so on. At most 32 KiB."),
+            note:
+                "Maximum elements of a compact list; -1 means 4 KiB, -2 8 KiB and so on (capped at 32 KiB)."
+        ),
         Parameter("list-compress-depth", .integer(count), "0"),
         Parameter("stream-node-max-bytes", .memory(bytes), "4096"),
         Parameter("stream-node-max-entries", .integer(size), "100"),
@@ -133,16 +135,16 @@ package enum ParameterTable {
         Parameter(
             "maxmemory", .memory(0...UInt64.max), "0", .works,
             note:
-                "Memory that the data of each node may take, instead of `limits.max-memory`; 0: no limit. "
-                + "At the limit keys are evicted, or writes that may need more are refused."),
+                "Data memory limit per node; 0: no limit. At the limit, keys are evicted or writes that need "
+                + "memory are refused. Overrides `limits.max-memory`."),
         Parameter(
             "maxmemory-policy",
             .choice(EvictionPolicy.names), "noeviction", .works,
-            note: "Which keys go when memory is short, instead of `limits.eviction-policy`."),
+            note: "Eviction policy. Overrides `limits.eviction-policy`."),
         Parameter(
             "maxmemory-databases", .databaseRules, "", .works,
             note:
-                "Martlet's own: other policies and quotas for single databases, instead of `limits.databases`."
+                "Per-database eviction policies and quotas. Overrides `limits.databases`. Martlet only."
         ),
         Parameter("maxmemory-samples", .integer(1...Int64(Int32.max)), "5"),
         Parameter("maxmemory-eviction-tenacity", .integer(0...100), "10"),
@@ -162,7 +164,7 @@ package enum ParameterTable {
     private static let events = [
         Parameter(
             "notify-keyspace-events", .eventClasses, "", .works,
-            note: "Which keyspace events there are."),
+            note: "Enabled classes of keyspace notifications."),
         Parameter(
             "lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000",
             note: "`script-work-limit` ends a script."),
@@ -172,29 +174,30 @@ package enum ParameterTable {
         [
             Parameter(
                 "acllog-max-len", .integer(size), "128", .works,
-                note: "How many entries `ACL LOG` keeps on each node (at most 10000)."),
+                note: "`ACL LOG` entries per node (at most 10000)."),
             Parameter(
                 "acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels",
                 .works,
-                note: "Which channels a new user or selector begins with."),
+                note: "Default channel permissions of a new user or selector."),
             Parameter(
                 "requirepass", .text, "", .works,
                 note:
-                    "Replaces all passwords of the user `default`; empty: any will do. It is shown as `(redacted)`, and setting that changes nothing."
+                    "Replaces all passwords of the `default` user; empty accepts any. Reads as `(redacted)`; setting that value has no effect."
             ),
             Parameter(
-                "aclfile", .text, "", Parameter.immutable, note: "The cluster keeps its users."),
+                "aclfile", .text, "", Parameter.immutable,
+                note: "Users are stored in the cluster metadata."),
             Parameter(
                 "tls-mode", .choice(TLSSettings.Mode.allCases.map(\.rawValue)), "off",
                 .settled,
-                note: "`tls.mode`. Redis has no such parameter."),
+                note: "Overrides `tls.mode`. Martlet only."),
             Parameter(
                 "tls-port", .text, "0",
                 .fixed(refusal: "TLS is on the ports that there are: set tls.mode"),
-                note: "TLS has no port of its own."),
+                note: "TLS uses the regular ports."),
             Parameter("tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .ofNode),
             Parameter("tls-prefer-server-ciphers", .yesNo, "no", .ofNode),
-            Parameter("tls-key-file-pass", .text, "", .ofNode, note: "It is never shown."),
+            Parameter("tls-key-file-pass", .text, "", .ofNode, note: "Never displayed."),
         ]
         + [
             "cert-file", "key-file", "ca-cert-file", "ca-cert-dir", "protocols", "ciphers",
@@ -203,9 +206,10 @@ package enum ParameterTable {
         .map { Parameter("tls-" + $0, .text, "", .ofNode) }
 
     private static let persistence = [
-        Parameter("save", .saveTimes, "", note: "Every write is in the journal."),
+        Parameter("save", .saveTimes, "", note: "Every write goes to the write-ahead log (WAL)."),
         Parameter(
-            "appendonly", .yesNo, "yes", .settled, note: "Every write is in the journal."),
+            "appendonly", .yesNo, "yes", .settled,
+            note: "Every write goes to the write-ahead log (WAL)."),
         Parameter(
             "appendfsync", .choice(["everysec", "always", "no"]), "always", .settled,
             note: "`always` for `durability = \"sync\"`, `everysec` for `\"periodic\"`."),
@@ -216,7 +220,8 @@ package enum ParameterTable {
         Parameter("rdbcompression", .yesNo, "yes"),
         Parameter("stop-writes-on-bgsave-error", .yesNo, "yes"),
         Parameter(
-            "dir", .text, "", Parameter.protected, note: "Empty: `node.data-dir` is not told."),
+            "dir", .text, "", Parameter.protected,
+            note: "Always empty; `node.data-dir` is not disclosed."),
         Parameter("dbfilename", .text, "", Parameter.protected),
     ]
 
@@ -224,44 +229,43 @@ package enum ParameterTable {
         Parameter(
             "hold-level", .yesNo, "no", .works,
             note:
-                "Whether the cluster stays at its level once all nodes run a newer release, so that they can go back to the "
-                + "earlier one. Redis has no such parameter."),
+                "Pins the feature version during an upgrade, so that nodes can be rolled back. Martlet only."
+        ),
         Parameter(
             "cluster-balance", .yesNo, "yes", .works,
             note:
-                "Whether copies and leaderships move by themselves, instead of `cluster.balance`. Redis has no such parameter."
+                "Enables automatic rebalancing. Overrides `cluster.balance`. Martlet only."
         ),
         Parameter(
             "cluster-move-rate", .memory(1 << 20...UInt64(1 << 30)), "33554432", .works,
             note:
-                "Bytes that each node sends a second for copies that move, instead of `cluster.move-rate`. Redis has no such "
-                + "parameter."),
+                "Rebalancing bandwidth per node, in bytes per second. Overrides `cluster.move-rate`. Martlet only."
+        ),
         Parameter(
             "cluster-replace-after", .integer(1...2_592_000), "900", .works,
             note:
-                "Seconds after which a node that is away loses its copies, instead of `cluster.replace-after`. Redis has no "
-                + "such parameter."),
+                "Seconds before an unreachable node's replicas are rebuilt elsewhere. Overrides "
+                + "`cluster.replace-after`. Martlet only."),
         Parameter(
             "cluster-shards-per-node", .integer(0...64), "3", .works,
             note:
-                "Shards split until there are so many for each node, instead of `cluster.shards-per-node`. Redis has no such "
-                + "parameter."),
+                "Target shards per node. Overrides `cluster.shards-per-node`. Martlet only."),
         Parameter(
             "cluster-split-size", .memory(1 << 20...UInt64(1 << 40)), "536870912", .works,
             note:
-                "A shard splits whose data takes more memory, instead of `cluster.split-size`. Redis has no such parameter."
+                "Memory size above which a shard splits. Overrides `cluster.split-size`. Martlet only."
         ),
         Parameter(
             "cluster-split-requests", .integer(100...100_000_000), "50000", .works,
             note:
-                "A shard splits that gets more requests a second, instead of `cluster.split-requests`. Redis has no such "
-                + "parameter."),
+                "Requests per second above which a shard splits. Overrides `cluster.split-requests`. Martlet only."
+        ),
         Parameter(
             "failover-errors", .choice(["reply", "close"]), "reply", .works,
             note:
-                "With `close` the plain listener closes a connection instead of answering `UNCERTAIN`, `TRYAGAIN`, "
-                + "`CLUSTERDOWN` or `LOADING`, for libraries that repeat a command after a lost connection only. Redis has "
-                + "no such parameter."),
+                "With `close`, the standalone port disconnects instead of replying `UNCERTAIN`, `TRYAGAIN`, "
+                + "`CLUSTERDOWN` or `LOADING`, for libraries that retry only on connection loss. Martlet only."
+        ),
         Parameter(
             "script-work-limit", .integer(1000...100_000_000), "\(ScriptTerms.usualWorkLimit)",
             .works,
@@ -270,7 +274,7 @@ package enum ParameterTable {
                 + "parameter."),
         Parameter(
             "min-replicas-to-write", alias: "min-slaves-to-write", .integer(count), "0",
-            note: "A majority of a shard's replicas has every write that is acknowledged."),
+            note: "Every acknowledged write is on a quorum of replicas."),
         Parameter("min-replicas-max-lag", alias: "min-slaves-max-lag", .integer(count), "10"),
         Parameter("replica-read-only", alias: "slave-read-only", .yesNo, "yes"),
         Parameter("replica-serve-stale-data", alias: "slave-serve-stale-data", .yesNo, "yes"),
@@ -298,15 +302,16 @@ package enum ParameterTable {
         Parameter("hz", .integer(Int64(Int32.min)...Int64(Int32.max)), "10"),
         Parameter("dynamic-hz", .yesNo, "yes"),
         Parameter(
-            "cluster-enabled", .yesNo, "yes", Parameter.immutable, note: "By the listener."),
+            "cluster-enabled", .yesNo, "yes", Parameter.immutable, note: "Depends on the port."),
         Parameter("databases", .integer(1...Int64(Int32.max)), "16", Parameter.immutable),
         Parameter(
             "port", .integer(0...65535), "0", .settled,
-            note: "Of the cluster listener, as it is advertised."),
-        Parameter("bind", .text, "", .settled, note: "Empty: `listen` decides."),
+            note: "The advertised cluster port."),
+        Parameter("bind", .text, "", .settled, note: "Always empty; see `[listen]`."),
         Parameter("protected-mode", .yesNo, "no", .settled, note: "`security` decides."),
         Parameter(
-            "io-threads", .integer(1...128), "1", Parameter.immutable, note: "The number of loops."),
+            "io-threads", .integer(1...128), "1", Parameter.immutable,
+            note: "The number of event loops."),
         Parameter(
             "enable-debug-command", .choice(["no", "yes", "local"]), "no", Parameter.immutable,
             note: "`security.debug-commands` decides."),

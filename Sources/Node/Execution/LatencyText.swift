@@ -9,11 +9,10 @@ enum LatencyText {
         }
         guard !monitor.seen.isEmpty else {
             return
-                "Nothing on this node has taken \(thresholdMilliseconds) ms or longer since the "
-                + "monitoring began.\n"
+                "No event on this node has reached \(thresholdMilliseconds) ms since monitoring began.\n"
         }
         var text =
-            "Since the monitoring began, this took \(thresholdMilliseconds) ms or longer:\n\n"
+            "Events of \(thresholdMilliseconds) ms or longer since monitoring began:\n\n"
         for (event, series) in monitor.seen {
             let total = series.samples.reduce(0) { $0 + $1.milliseconds }
             let average = total / Int64(series.samples.count)
@@ -31,13 +30,13 @@ enum LatencyText {
         case .command:
             "SLOWLOG GET names the commands; one that looks at many keys or fields holds up all others."
         case .fastCommand:
-            "Such commands are only slow on values that are large, or when the machine has no time for the process."
+            "These commands are slow only on large values, or when the process is starved of CPU."
         case .commit:
-            "A majority was slow to write or to answer: compare disk-sync here and on the other nodes, then the network."
+            "Slow quorum commit: compare disk-sync on all nodes, then check the network."
         case .diskSync:
-            "The disk is slow or busy with something else; durability = \"periodic\" doesn't wait for it."
+            "Slow fsync: the disk is slow or contended. durability = \"periodic\" does not wait for fsync."
         case .turn:
-            "A loop did much between two looks at its clients; see command, and the machine's load."
+            "Slow event-loop iteration: check the command event and the host's load."
         }
     }
 

@@ -25,7 +25,7 @@ package struct ClusterStatus: Equatable, Sendable {
     package var isBalancing: Bool
     /// What the data of each node may take in memory by `CONFIG SET maxmemory`; `nil` where the nodes go by their settings.
     package var maxMemory: Int?
-    package var warnings: [String]
+    package var warnings: [ClusterWarning]
     /// Registered nodes, and others that gossip knows; sorted by id.
     package var nodes: [NodeStatus]
     /// Group 0; `nil` until this node knows of it.

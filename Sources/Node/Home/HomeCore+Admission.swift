@@ -252,8 +252,8 @@ extension HomeCore {
     }
 
     private var conflictText: String {
-        "another live process has this node's identity, \(label(nodeID)): its data folder was copied. The one that "
-            + "other nodes don't let in stops. Start it with an empty folder"
+        "another live process has this node's identity, \(label(nodeID)): its data directory was cloned. "
+            + "The process that peers reject exits; restart it with an empty data directory"
     }
 
     // MARK: Nodes that can't be trusted
@@ -283,18 +283,24 @@ extension HomeCore {
     // MARK: What operators see
 
     /// Of nodes that refuse each other, a line each.
-    func refusalTexts(now: Instant) -> [String] {
-        linkBook.refused.compactMap { node, refusal in
-            now.milliseconds(since: refusal.at) < Self.refusalMilliseconds
-                ? text(ofRefused: node, refusal.reason) : nil
+    func refusalWarnings(now: Instant) -> [ClusterWarning] {
+        var warnings: [ClusterWarning] = linkBook.refused.compactMap { node, refusal in
+            guard now.milliseconds(since: refusal.at) < Self.refusalMilliseconds,
+                let message = text(ofRefused: node, refusal.reason)
+            else { return nil }
+            return ClusterWarning(
+                refusal.reason == .contradiction ? .logConflict : .staleDataDirectory, message)
         }
-            + linkBook.refusers.keys.filter { isRefused(by: $0, now: now) }.map {
-                text(ofRefuser: $0)
-            }
-            + linkBook.otherPasswords.filter { linkBook.open[$0] != nil }.map {
-                text(ofOtherPassword: $0)
-            }
-            + (strangerText(now: now).map { [$0] } ?? [])
+        for node in linkBook.refusers.keys where isRefused(by: node, now: now) {
+            warnings.append(ClusterWarning(.staleDataDirectory, text(ofRefuser: node)))
+        }
+        for node in linkBook.otherPasswords where linkBook.open[node] != nil {
+            warnings.append(ClusterWarning(.passwordMismatch, text(ofOtherPassword: node)))
+        }
+        if let message = strangerText(now: now) {
+            warnings.append(ClusterWarning(.secretMismatch, message))
+        }
+        return warnings
     }
 
     /// Says that another server was heard lately that has another secret.
@@ -308,31 +314,31 @@ extension HomeCore {
     private func text(ofRefused node: NodeID, _ reason: LinkRefusal) -> String? {
         switch reason {
         case .oldCopy:
-            "node \(label(node)) is refused, because its data folder is an old copy: it lacks what the node "
-                + "has written since. Stop that node, remove its data folder, start it again as a new "
-                + "node, and then: martlet cluster replace \(node) NEW-ID"
+            "node \(label(node)) is refused because its data directory is stale: it lacks the node's later "
+                + "writes. Stop that node, remove its data directory, start it as a new node, then run: martlet "
+                + "cluster replace \(node) NEW-ID"
         case .contradiction:
-            "node \(label(node)) is refused until it is started again. One of the two has lost data, as "
-                + "they contradict each other: \(linkBook.contradictions[node]?.text ?? ""). If nodes were "
-                + "given up by martlet cluster recover, stop those at once: both sides may confirm writes. "
-                + "Otherwise replace the node that several others refuse"
+            "node \(label(node)) is refused until it restarts. Its Raft log conflicts with this node's, so "
+                + "one of them has lost data: \(linkBook.contradictions[node]?.text ?? ""). Stop any nodes "
+                + "abandoned by martlet cluster recover immediately: in a split brain both sides may acknowledge "
+                + "writes. Otherwise replace the node that several peers refuse"
         // The one is over soon, or the node ends by itself; the other has a line of its own.
         case .otherProcess, .mutual: nil
         }
     }
 
     private func text(ofOtherPassword node: NodeID) -> String {
-        "security.password of node \(label(node)) is another one than this node's, so clients can't use both: set the same "
-            + "on all, and restart those that were wrong"
+        "security.password of node \(label(node)) differs from this node's: set the same password on all "
+            + "nodes and restart those that changed"
     }
 
     private func text(ofStranger address: Address) -> String {
-        "what \(address) sends can't be read: cluster.secret is another one there than on this node. Give all the same, and restart those that were wrong"
+        "messages from \(address) can't be decrypted: cluster.secret differs from this node's. Set the same secret on all nodes and restart those that changed"
     }
 
     private func text(ofRefuser node: NodeID) -> String {
-        "node \(label(node)) refuses this node, because one of their data folders is an old copy: this one's, if "
-            + "other nodes refuse it too. Then stop this node, remove its data folder, start it again as a "
-            + "new node, and then: martlet cluster replace \(nodeID) NEW-ID"
+        "node \(label(node)) refuses this node because one of their data directories is stale: this "
+            + "node's, if other peers refuse it too. In that case stop this node, remove its data directory, "
+            + "start it as a new node, then run: martlet cluster replace \(nodeID) NEW-ID"
     }
 }

@@ -68,8 +68,8 @@ extension HomeCore {
             effects.append(
                 .log(
                     .info,
-                    "moving the leadership of shard \(move.shard) from node \(label(move.from)) "
-                        + "to \(label(move.to)), to spread the load"))
+                    "moving the leadership of shard \(move.shard) from node \(label(move.from)) to \(label(move.to)) "
+                        + "to rebalance load"))
             if move.from == nodeID, let report = ownReports[move.shard] {
                 effects.append(
                     .post(.transferLeadership(move.shard, to: move.to), to: .loop(report.loop)))
@@ -137,7 +137,11 @@ extension HomeCore {
         memories[nodeID] = (memory, now)
         let condition = HomeMessage.condition(delays, isSlow: isSlow, memory: memory)
         for link in links { send(condition, to: link.node, into: &effects) }
-        for line in slowNodes.compare(now: now) {
+        // `label` reads this core, so the comparison can't mutate it in place.
+        var compared = slowNodes
+        let lines = compared.compare(now: now) { label($0) }
+        slowNodes = compared
+        for line in lines {
             effects.append(.log(line.level, line.text))
         }
         guard slowLead.isToEnd(isSlow: isSlow, now: now), drain == nil else { return }

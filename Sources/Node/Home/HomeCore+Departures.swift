@@ -61,11 +61,11 @@ extension HomeCore {
                 continue
             }
             if let reason = objection ?? shortageObjection(to: command) { return reason }
-            return submit(command, into: &effects) ? nil : "no leader of the directory is known"
+            return submit(command, into: &effects) ? nil : "the metadata group has no known leader"
         }
         return refusal
-            ?? "level \(ApplyLevel.growth) is needed for that, and the cluster has level \(directory.level): it rises "
-            + "once every server runs this release and hold-level is off (see martlet cluster status)"
+            ?? "this requires feature version \(ApplyLevel.growth), and the cluster is at \(directory.level): "
+            + "it advances once every node runs this release and hold-level is off (see martlet cluster status)"
     }
 
     /// Sends a command to the leader of group 0.
@@ -90,8 +90,8 @@ extension HomeCore {
     private func silenceObjection(to successor: NodeID, replacing node: NodeID) -> String? {
         guard isGone(successor) else { return nil }
         return
-            "node \(label(successor)) doesn't answer, so it can't take the place of node \(label(node)). The node that "
-            + "goes is named first"
+            "node \(label(successor)) is unreachable, so it can't replace node \(label(node)). The first "
+            + "argument is the node to remove"
     }
 
     /// Why a node that works can't leave: too many of the others are gone. Perhaps one of those was meant.
@@ -103,7 +103,7 @@ extension HomeCore {
         let gone = staying.filter { isGone($0) }
         guard staying.count - gone.count < directory.neededNodeCount else { return nil }
         return
-            "too few nodes that answer would be left for \(directory.neededNodeCount) copies of each shard; these don't: "
+            "too few live nodes would remain for \(directory.neededNodeCount) replicas per shard; unreachable: "
             + gone.map { label($0) }.joined(separator: ", ")
     }
 
@@ -139,8 +139,8 @@ extension HomeCore {
 
     func stopAsRemoved(into effects: inout [HomeEffect]) {
         let text =
-            "node \(label(nodeID)) \(StopReason.removalPhrase); remove the data folder to start it as a "
-            + "new, empty node"
+            "node \(label(nodeID)) was removed from the cluster; remove the data directory to start it as a "
+            + "new, empty node \(StopReason.removalCode)"
         // Not a process that was started after the removal, and has only read of the plan in its folder.
         guard growth.leavesInOrder, progresses[.directory]?.currentAt != nil else {
             return effects.append(.stop(.unusable(text)))
@@ -153,7 +153,8 @@ extension HomeCore {
         effects.append(
             .log(
                 .info,
-                "this node leaves the cluster before it ends; a second signal ends it at once"))
+                "this node is leaving the cluster before it exits; a second signal stops it immediately"
+            ))
         ownDeparture = OwnDeparture(since: now.boot)
         continueLeaving(now: now.boot, into: &effects)
     }
@@ -174,20 +175,21 @@ extension HomeCore {
             obstacle = isOverdue ? found : nil
             if obstacle != nil { _ = submit(.keepNode(nodeID), into: &effects) }
         } else if departure.isPlanned {
-            obstacle = "an operator has taken that back"
+            obstacle = "an operator cancelled the removal"
         } else {
             obstacle =
-                isOverdue ? "the directory doesn't answer" : askToRemove(nodeID, into: &effects)
+                isOverdue
+                ? "the metadata group is not responding" : askToRemove(nodeID, into: &effects)
         }
         guard let obstacle else { return }
-        effects.append(.log(.warning, "this node ends without leaving the cluster: \(obstacle)"))
+        effects.append(.log(.warning, "this node exits without leaving the cluster: \(obstacle)"))
         ownDeparture = nil
     }
 
     private func obstacleToLeaving(now: Instant) -> String? {
         guard let report = leaderReports[.directory], isFresh(report, now) else {
             return
-                "the directory has no leader. It removes this node later, unless: martlet cluster remove --cancel \(nodeID)"
+                "the metadata group has no leader. This node will be removed later; to prevent that: martlet cluster remove --cancel \(nodeID)"
         }
         return balancePlan(now: now).obstacles[nodeID].map { sentence(of: $0) }
     }

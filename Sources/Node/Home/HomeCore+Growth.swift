@@ -167,7 +167,7 @@ extension HomeCore {
             effects.append(
                 .log(
                     .info,
-                    "the copy of shard \(shard) that is on its way to node \(label(coming.node)) is given up"
+                    "cancelled the move of shard \(shard) to node \(label(coming.node))"
                 ))
             propose(cancellation(of: coming, in: shard), into: &effects)
         }
@@ -203,13 +203,14 @@ extension HomeCore {
     private func line(of move: ReplicaMove) -> String {
         let reason =
             switch move.reason {
-            case .replacement, .departure: "the first one leaves"
-            case .absence: "the first one has been of no use for too long"
-            case .lack: "the shard has too few"
-            case .zone: "the shard has too many in one zone"
-            case .share: "that evens out their shares"
+            case .replacement, .departure: "the source node is leaving"
+            case .absence: "the source node has been unavailable for too long"
+            case .lack: "the shard is under-replicated"
+            case .zone: "the shard has too many replicas in one zone"
+            case .share: "rebalancing"
             }
-        let way = move.leaving.map { "moves from node \(label($0.node)) to" } ?? "is made on node"
-        return "a copy of shard \(move.shard) \(way) \(label(move.to)): \(reason)"
+        let way =
+            move.leaving.map { "moves from node \(label($0.node)) to" } ?? "is created on node"
+        return "a replica of shard \(move.shard) \(way) \(label(move.to)): \(reason)"
     }
 }

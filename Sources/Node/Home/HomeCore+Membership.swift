@@ -50,8 +50,8 @@ extension HomeCore {
                 || directory.shards.values.contains(where: { $0.replicas.count < copyCount })
         else { return nil }
         return
-            "this cluster was founded by \(count == 1 ? "one seed" : "two seeds"), and survives no "
-            + "failure of a node: it needs at least three, each with its copies"
+            "this cluster was bootstrapped with \(count == 1 ? "one seed" : "two seeds") and tolerates no "
+            + "node failure: it needs at least three nodes with replicas"
     }
 
     /// A warning, if the cluster has another kind of database 0 than this node's setting says.
@@ -59,8 +59,8 @@ extension HomeCore {
         let (own, cluster) = (settings.plainDatabaseZero, directory.plainDatabaseZero)
         guard directory.isCreated, own != cluster else { return nil }
         return
-            "plain.database0 = \"\(own.kindName)\" of node \(label(nodeID)) is of no effect: the cluster was founded "
-            + "with \"\(cluster.kindName)\", and that can't be changed"
+            "plain.database0 = \"\(own.kindName)\" of node \(label(nodeID)) has no effect: the cluster was "
+            + "bootstrapped with \"\(cluster.kindName)\", which can't be changed"
     }
 
     // MARK: Gossip
@@ -78,8 +78,8 @@ extension HomeCore {
                 effects.append(
                     .log(
                         .debug,
-                        "node \(node) has the directory's epoch \(epoch), this one "
-                            + "\(directory.epoch)"))
+                        "node \(label(node)) is at metadata epoch \(epoch), this node at \(directory.epoch)"
+                    ))
             case .identityConflict(let isOursLater):
                 noteConflict(isOursLater: isOursLater, into: &effects)
             }
@@ -100,8 +100,8 @@ extension HomeCore {
         let name = "node \(label(member.id)) at \(member.addresses.peer)"
         switch member.status {
         case .alive: effects.append(.log(.info, "\(name) is alive"))
-        case .suspect: effects.append(.log(.info, "\(name) does not answer"))
-        case .dead: effects.append(.log(.warning, "\(name) is held dead"))
+        case .suspect: effects.append(.log(.info, "\(name) is suspected down"))
+        case .dead: effects.append(.log(.warning, "\(name) is declared dead"))
         case .left: effects.append(.log(.info, "\(name) has left"))
         }
     }

@@ -27,7 +27,7 @@ extension HomeCore {
         var delay: String?
         if moves.isEmpty, plan.starting.isEmpty {
             let areSplitting = !plan.splits.isEmpty || !directory.splits.isEmpty
-            delay = areSplitting ? "shards split first" : self.delay(of: plan.moves[0])
+            delay = areSplitting ? "shard splits must finish first" : self.delay(of: plan.moves[0])
         }
         return ClusterStatus.Movement(
             moves: moves, waitingCount: plan.moves.count, byteCount: byteCount,
@@ -56,8 +56,9 @@ extension HomeCore {
                 return nil
             }
             return
-                "the split of shard \(shard) hasn't ended, and its slots from \(split.firstSlot) on may be out of use until "
-                + "shard \(split.child) has a leader. That needs most of these nodes, with room on their disks: "
+                "the split of shard \(shard) is stalled, and slots from \(split.firstSlot) may be unavailable "
+                + "until shard \(split.child) has a leader. That needs a quorum of these nodes, with free disk "
+                + "space: "
                 + split.replicas.map { label($0.node) }.joined(separator: ", ")
         }
     }
@@ -66,10 +67,10 @@ extension HomeCore {
     private func delay(of move: ReplicaMove) -> String {
         let seconds = secondsUntilFit(move.to)
         guard seconds > 0, move.reason != .replacement else {
-            return "a copy of shard \(move.shard) has to catch up first"
+            return "a replica of shard \(move.shard) has to catch up first"
         }
         return
-            "node \(label(move.to)) has just come, and gets copies in \(seconds) s (cluster.join-delay)"
+            "node \(label(move.to)) joined recently, and receives replicas in \(seconds) s (cluster.join-delay)"
     }
 
     private func secondsUntilFit(_ node: NodeID) -> Int {
@@ -109,15 +110,15 @@ extension HomeCore {
         case .shardIsDown(let shard):
             "shard \(shard) has no leader or is halted, and can't be copied"
         case .noNode(let shard):
-            "each other node that works has a copy of shard \(shard) already"
+            "every other healthy node already has a replica of shard \(shard)"
                 + (unable.isEmpty
                     ? ""
-                    : "; these don't answer, or their disks don't work: "
+                    : "; unreachable or with a failed disk: "
                         + unable.map { label($0) }.joined(separator: ", "))
         case .noRoom(let shard, let byteCount):
-            "there is no room for the \((byteCount + (1 << 20) - 1) >> 20) MB of shard \(shard), since too little "
-                + "memory (maxmemory) or disk space would stay free"
-        case .away(let node): "node \(label(node)) doesn't answer"
+            "not enough free memory (maxmemory) or disk space for the \((byteCount + (1 << 20) - 1) >> 20) "
+                + "MB of shard \(shard)"
+        case .away(let node): "node \(label(node)) is unreachable"
         }
     }
 }

@@ -23,10 +23,10 @@ extension HomeCore {
     private func objection(toLosing lost: [NodeID], now: Instant) -> String? {
         let known = knownDirectory
         guard known.isCreated else {
-            return "this node has no data of a cluster: ask one that has"
+            return "this node has no cluster data: connect to one that has"
         }
         if let node = lost.first(where: { !isSilent($0) }) {
-            return "node \(label(node)) answers, so it isn't lost"
+            return "node \(label(node)) is reachable, so it isn't lost"
         }
         if !lost.isEmpty, !lost.contains(where: { known.nodes[$0] != nil }) {
             return "there is no node \(lost.map { label($0) }.joined(separator: ", "))"
@@ -35,15 +35,15 @@ extension HomeCore {
         guard others.isEmpty else {
             let names = others.map { label($0) }.joined(separator: ", ")
             return
-                "these nodes don't answer either: \(names). Start them, for they may have what the others lack; or "
-                + "name them too"
+                "these nodes are also unreachable: \(names). Start them, since they may hold newer data, or "
+                + "declare them lost too"
         }
         let groups = [GroupID.directory] + known.shards.keys + known.splits.values.map(\.child)
         let leaderless = groups.filter { !hasLeader($0, now: now) }
         if leaderless.isEmpty { return "every shard has a leader: there is nothing to recover" }
         guard !lost.isEmpty || unusable.contains(where: { leaderless.contains($0.group) }) else {
             return
-                "every node answers, and its copies can be used: the shards without a leader should elect one soon"
+                "every node is reachable and its replicas are usable: the leaderless shards should elect leaders soon"
         }
         return nil
     }
@@ -107,7 +107,7 @@ extension HomeCore {
         effects.append(
             .log(
                 .warning,
-                "an operator lets shards without a leader go on with the copies that are left"
+                "an operator forced recovery of leaderless shards from the surviving replicas"
                     + (givenUp.isEmpty ? "" : ", without \(names)")))
         let message = CoreMessage.goOn(
             without: givenUp, unusable: unusable, outdated: outdated.map(\.group))

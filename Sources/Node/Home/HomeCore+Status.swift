@@ -11,7 +11,7 @@ extension HomeCore {
             obstacle = Obstacle(
                 text,
                 remedy:
-                    "Set the same cluster.secret on all servers, and restart those that were wrong."
+                    "Set the same cluster.secret on all nodes and restart those that changed."
             )
         }
         let plan = balancePlan(now: now.boot)
@@ -26,10 +26,7 @@ extension HomeCore {
                 ? directory.plainDatabaseZero : settings.plainDatabaseZero,
             isBalancing: growthSettings.isBalancing,
             maxMemory: directory.number(ofParameter: "maxmemory"),
-            warnings: [foundingWarning, databaseZeroWarning, directoryWarning].compactMap { $0 }
-                + seedWarnings + refusalTexts(now: now.boot) + slowNodes.warnings
-                + memoryWarnings(now: now.boot) + splitWarnings(now: now.boot)
-                + credentialWarnings(now: now),
+            warnings: warnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
             directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,
             shards: directory.shards.values.map {
@@ -47,54 +44,84 @@ extension HomeCore {
             isStopping: drain != nil)
     }
 
+    private func warnings(now: Moment) -> [ClusterWarning] {
+        var all: [ClusterWarning] = []
+        if let foundingWarning { all.append(.init(.noFaultTolerance, foundingWarning)) }
+        if let databaseZeroWarning { all.append(.init(.databaseZeroIgnored, databaseZeroWarning)) }
+        if let directoryWarning { all.append(.init(.noMetadataLeader, directoryWarning)) }
+        all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
+        all += refusalWarnings(now: now.boot)
+        all += slowNodes.warnings(label: { label($0) }).map { ClusterWarning(.nodeSlow, $0) }
+        all += memoryWarnings(now: now.boot)
+        all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
+        return all + credentialWarnings(now: now)
+    }
+
     /// The shards go on without the directory, so this makes no node unready.
     private var directoryWarning: String? {
         directory.isFormed && directoryLeader == nil
-            ? "no leader of the directory is known: until there is one, no node can be replaced and no parameter changed"
+            ? "the metadata group has no known leader: membership and parameter changes are unavailable"
             : nil
     }
 
-    private func credentialWarnings(now: Moment) -> [String] {
-        activities.keys.flatMap { node -> [String] in
+    private func credentialWarnings(now: Moment) -> [ClusterWarning] {
+        activities.keys.flatMap { node -> [ClusterWarning] in
             guard let credentials = activity(of: node, now: now.boot)?.credentials else {
                 return []
             }
-            var warnings = credentials.warnings.map { "node \(label(node)), \($0)" }
+            var warnings = credentials.warnings.map {
+                ClusterWarning(.suspiciousSetting, "node \(label(node)), \($0)")
+            }
             if let days = credentials.certificateDayCount(now: now),
                 days < Credentials.warningDayCount
             {
                 let when = days < 0 ? "has expired" : "expires within \(days + 1) days"
-                warnings.append("the TLS certificate of node \(label(node)) \(when)")
+                warnings.append(
+                    ClusterWarning(
+                        days < 0 ? .certificateExpired : .certificateExpiring,
+                        "the TLS certificate of node \(label(node)) \(when)"))
             }
             if !credentials.problem.isEmpty {
                 warnings.append(
-                    "node \(label(node)) goes on with the certificate and secrets that it had before: \(credentials.problem)"
+                    ClusterWarning(
+                        .reloadFailed,
+                        "node \(label(node)) keeps its previous certificate and secrets: \(credentials.problem)"
+                    )
                 )
             }
             if credentials.isUnlocked {
                 warnings.append(
-                    "node \(label(node)) runs with security.unlock: there the user default may do everything"
+                    ClusterWarning(
+                        .aclUnlocked,
+                        "node \(label(node)) runs with security.unlock: the default user has all permissions there"
+                    )
                 )
             }
             return warnings
         }
     }
 
-    private func memoryWarnings(now: Instant) -> [String] {
+    private func memoryWarnings(now: Instant) -> [ClusterWarning] {
         let uses = directory.nodes.keys.compactMap { node in
             memory(of: node, now: now).map { (node: node, use: $0) }
         }
         let isRefusing = uses.contains { $0.use.isRefusing }
         guard uses.contains(where: \.use.isScarce) else {
             return uses.filter(\.use.isRefusing).map { node, use in
-                "the memory of node \(label(node)), or of one with copies of its data, has no room for large writes, "
-                    + "which are refused: its data takes \(use.percent) % of what it may"
+                ClusterWarning(
+                    .memoryFull,
+                    "node \(label(node)), or a node that shares its shards, lacks memory for large writes, which are "
+                        + "refused: data uses \(use.percent) % of the limit")
             }
         }
         return uses.filter(\.use.isScarce).map { node, use in
             use.isFull || isRefusing
-                ? "the memory of node \(label(node)) is full: writes that need more are refused"
-                : "the memory of node \(label(node)) is nearly full: its data takes \(use.percent) % of what it may"
+                ? ClusterWarning(
+                    .memoryFull,
+                    "node \(label(node)) is out of memory: writes that need more are refused")
+                : ClusterWarning(
+                    .memoryLow,
+                    "node \(label(node)) is low on memory: data uses \(use.percent) % of the limit")
         }
     }
 

@@ -159,7 +159,7 @@ extension HomeCore {
         }
         guard rest.count < Self.leastVoterCount else { return nil }
         return
-            "node \(node) has a vote on the directory, and no other node could take it: with \(rest.count) votes "
-            + "left, the next failure would stop the cluster. Start another node first"
+            "node \(label(node)) is a metadata voter and no node can take over its vote: with \(rest.count) "
+            + "voters left, the next failure would lose quorum. Start another node first"
     }
 }

@@ -113,7 +113,9 @@ struct SlowNodes: Sendable {
     /// Compares the nodes, once a second.
     ///
     /// - Returns: A line for the log about each node that has become slow, or is no longer.
-    mutating func compare(now: Instant) -> [(level: LogLevel, text: String)] {
+    mutating func compare(now: Instant, label: (NodeID) -> String) -> [(
+        level: LogLevel, text: String
+    )] {
         reports.removeAll { _, report in
             now.milliseconds(since: report.at) > staleMilliseconds
         }
@@ -136,7 +138,7 @@ struct SlowNodes: Sendable {
             let others = usual.filter { $0.node != delay.node }.map(\.milliseconds).sorted()
             // Where half of the others are slow too, nobody stands out.
             guard !others.isEmpty else { continue }
-            if let line = judge(delay, others: others[others.count / 2], now: now) {
+            if let line = judge(delay, others: others[others.count / 2], now: now, label: label) {
                 lines.append(line)
             }
         }
@@ -144,7 +146,7 @@ struct SlowNodes: Sendable {
     }
 
     private mutating func judge(
-        _ delay: NodeDelay, others: Int, now: Instant
+        _ delay: NodeDelay, others: Int, now: Instant, label: (NodeID) -> String
     ) -> (level: LogLevel, text: String)? {
         var standing = standings[delay.node] ?? Standing(delay: delay)
         defer { standings[delay.node] = standing }
@@ -174,13 +176,13 @@ struct SlowNodes: Sendable {
                     ? recovery : min(2 * recovery, mostRecoveryMilliseconds))
         }
         return standing.isSlow
-            ? (.warning, Self.text(standing) + "; it gets no leadership until that is over")
-            : (.info, "node \(delay.node) is no longer slow")
+            ? (.warning, Self.text(standing, label) + "; it leads no shards until it recovers")
+            : (.info, "node \(label(delay.node)) is no longer slow")
     }
 
-    private static func text(_ standing: Standing) -> String {
-        "node \(standing.delay.node) is slow: it takes \(standing.delay.milliseconds) ms to answer and write, "
-            + "others \(standing.usualMilliseconds) ms"
+    private static func text(_ standing: Standing, _ label: (NodeID) -> String) -> String {
+        "node \(label(standing.delay.node)) is slow: network and disk latency is "
+            + "\(standing.delay.milliseconds) ms, against \(standing.usualMilliseconds) ms on other nodes"
     }
 
     /// Whether a node is slow, by what this one knows or by its own word: else one node would give back what the other
@@ -192,8 +194,10 @@ struct SlowNodes: Sendable {
 
     /// Who is slow and by how much, a line for each. One that is fast again still gets no leadership for a while, but
     /// nobody has to do anything.
-    var warnings: [String] {
-        standings.values.filter { $0.isSlow && $0.contradictedSince == nil }.map(Self.text)
+    func warnings(label: (NodeID) -> String) -> [String] {
+        standings.values.filter { $0.isSlow && $0.contradictedSince == nil }.map {
+            Self.text($0, label)
+        }
     }
 }
 

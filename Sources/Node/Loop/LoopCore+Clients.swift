@@ -114,8 +114,8 @@ extension LoopCore {
             administration.lastBrowserWarningAt = now.boot
             services.outbox.log(
                 .warning,
-                "closed a connection of \(services.connections.address(of: index)) that sent HTTP (POST or Host:): maybe a web page that "
-                    + "tries to have a browser send commands")
+                "closed a connection of \(services.connections.address(of: index)) that sent HTTP (POST or "
+                    + "Host:): possible cross-protocol scripting attack")
         }
         services.connections.close(index, into: &services.outbox)
         return .close
@@ -204,8 +204,8 @@ extension LoopCore {
             services.statistics.stalledClients += 1
             services.outbox.log(
                 .warning,
-                "client \(clientID) is closed: it has taken none of the "
-                    + "\(byteCount) bytes that wait for it for \(milliseconds / 1000) s"
+                "client \(clientID) is closed: it has read none of its \(byteCount) pending bytes for "
+                    + "\(milliseconds / 1000) s"
             )
             drop(index, now: now)
         }
@@ -272,9 +272,9 @@ extension LoopCore {
         guard clientLimit < wanted else { return }
         services.outbox.log(
             .warning,
-            "this process may have \(plan.count) file descriptors, and the node needs "
-                + "\(plan.reservedCount) itself: only \(clientLimit) clients can connect at a time, not "
-                + "\(wanted); allow the process \(wanted + plan.reservedCount) (ulimit -n, or LimitNOFILE= "
-                + "of systemd), or fewer clients (limits.max-clients)")
+            "the file descriptor limit is \(plan.count) and the node reserves \(plan.reservedCount): only "
+                + "\(clientLimit) clients can connect at a time, not \(wanted); raise the limit to "
+                + "\(wanted + plan.reservedCount) (ulimit -n, or LimitNOFILE= in systemd), or lower "
+                + "limits.max-clients")
     }
 }

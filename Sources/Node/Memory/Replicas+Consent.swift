@@ -73,8 +73,8 @@ extension Replicas {
         guard case (let database, isLogged: false)? = memory.outvoted else { return }
         memory.outvoted = (database, isLogged: true)
         warnOfRules(
-            "this node has \(memory.rules[database].policy.rawValue) for \(database.prose), but most nodes with a copy "
-                + "haven't agreed to that, so it evicts nothing there", using: &services)
+            "this node has \(memory.rules[database].policy.rawValue) for \(database.prose), but a quorum of "
+                + "replicas has not agreed, so it evicts nothing there", using: &services)
     }
 
     /// Logs once that a leader has evicted keys which this node would keep.

@@ -344,9 +344,9 @@ extension Replicas {
             memory.isScarce = true
             services.outbox.log(
                 .warning,
-                "memory is \(memory.obtainable > 0 ? "nearly " : "")full: maxmemory or limits.max-memory allows the data "
-                    + "\(memory.limit) bytes. When they are used, the shards that this node has a copy of refuse writes "
-                    + "that need more"
+                "memory is \(memory.obtainable > 0 ? "nearly " : "")full: the limit (maxmemory or "
+                    + "limits.max-memory) is \(memory.limit) bytes. At the limit, shards with a replica on this node "
+                    + "refuse writes that need more"
             )
             warnOfKeeping(now: now, using: &services)
         } else if memory.isScarce, memory.obtainable > memory.limit / 7 {

@@ -94,8 +94,8 @@ extension Subscribers {
         guard count > 0 else { return }
         services.outbox.log(
             .info,
-            "\(count) subscribers are disconnected: they may have missed messages of shard \(group), "
-                + "whose leader was lost or could not be heard")
+            "\(count) subscribers are disconnected: they may have missed messages of shard \(group), whose "
+                + "leader was lost or unreachable")
     }
 
     /// - Returns: How many clients they were.
@@ -324,9 +324,8 @@ extension Subscribers {
         services.statistics.stalledClients += 1
         services.outbox.log(
             .warning,
-            "the client at \(services.connections.address(of: index)) is closed: more than "
-                + "\(limit) bytes of messages wait for it "
-                + "(client-output-buffer-limit, class pubsub)")
+            "the client at \(services.connections.address(of: index)) is closed: more than \(limit) bytes of "
+                + "messages are pending (client-output-buffer-limit, class pubsub)")
         services.connections.doom(index)
     }
 }

@@ -322,7 +322,7 @@ extension LoopCore {
         if rules != replicas.memory.rules, services.settings.loopIndex == 0 {
             services.outbox.log(
                 .info,
-                "eviction goes by the policy \(value(ofParameter: "maxmemory-policy")), and for single databases by "
+                "the eviction policy is \(value(ofParameter: "maxmemory-policy")), with per-database overrides "
                     + "\"\(value(ofParameter: "maxmemory-databases"))\"")
         }
         replicas.adopt(memoryLimit: number("maxmemory"), rules)

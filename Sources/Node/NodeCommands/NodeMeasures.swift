@@ -64,8 +64,8 @@ extension MetricsText {
     static func add(_ node: NodeMeasures, to page: inout MetricsPage) {
         page.gauge(
             "ready", node.isReady ? 1 : 0,
-            "Whether /readyz answers 200: this node can serve its shards.")
-        page.metric("peers", "gauge", "Other nodes of the cluster, as this one sees them.") {
+            "1 if the node is ready (/readyz returns 200).")
+        page.metric("peers", "gauge", "Peer nodes by state, as seen by this node.") {
             for peer in node.peers {
                 $0.sample(UInt64(peer.count), [("state", peer.state.rawValue)])
             }
@@ -73,12 +73,13 @@ extension MetricsText {
         if let folder = node.folder {
             page.gauge(
                 "data_folder_bytes", folder.byteCount,
-                "What the data folder takes of the disk, with the room that is reserved there.")
+                "Disk usage of the data directory, including reserved space.")
             page.gauge(
                 "disk_free_bytes", folder.freeByteCount,
-                "What is free on the disk of the data folder.")
+                "Free space on the data directory's file system.")
             page.gauge(
-                "disk_size_bytes", folder.diskByteCount, "The size of the disk of the data folder.")
+                "disk_size_bytes", folder.diskByteCount, "Size of the data directory's file system."
+            )
         }
         if let days = node.certificateDayCount {
             page.gauge(
@@ -92,17 +93,19 @@ extension MetricsText {
     private static func add(_ process: ProcessMeasures, to page: inout MetricsPage) {
         page.prefix = "process_"
         defer { page.prefix = MetricsPage.ownPrefix }
-        page.metric("cpu_seconds_total", "counter", "Processor time of the process.") {
+        page.metric("cpu_seconds_total", "counter", "Process CPU time.") {
             $0.seconds(
                 microseconds: process.usage.userMicroseconds + process.usage.systemMicroseconds, [])
         }
         page.gauge(
-            "resident_memory_bytes", process.usage.residentByteCount, "Memory of the process.")
+            "resident_memory_bytes", process.usage.residentByteCount, "Resident memory size.")
         page.gauge(
-            "virtual_memory_bytes", process.virtualByteCount, "Address space of the process.")
+            "virtual_memory_bytes", process.virtualByteCount, "Virtual memory size.")
         page.gauge("open_fds", process.descriptorCount, "Open file descriptors.")
-        page.gauge("max_fds", process.descriptorLimit, "How many there may be.")
-        page.metric("start_time_seconds", "gauge", "When the process started, since 1970.") {
+        page.gauge("max_fds", process.descriptorLimit, "File descriptor limit.")
+        page.metric(
+            "start_time_seconds", "gauge", "Process start time in seconds since the Unix epoch."
+        ) {
             $0.seconds(microseconds: Int(process.startMilliseconds) * 1000, [])
         }
     }

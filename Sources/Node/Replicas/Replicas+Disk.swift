@@ -99,7 +99,7 @@ extension Replicas {
         services.outbox.add(
             .stop(
                 .diskFailure(
-                    "\(DiskError(code: code, operation: operation)); what is on disk is not known any more"
+                    "\(DiskError(code: code, operation: operation)); the on-disk state is unknown"
                 )))
     }
 

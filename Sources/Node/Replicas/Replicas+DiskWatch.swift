@@ -56,17 +56,17 @@ extension Replicas {
         if let since = diskWatch.fullSince, !journal.lacksRoom {
             diskWatch.fullSince = nil
             let time = now.boot.milliseconds(since: since)
-            services.outbox.log(.info, "there is room for the log again, after \(time) ms")
+            services.outbox.log(.info, "the WAL is writable again after \(time) ms")
         } else if let refusal = diskWatch.refusal, diskWatch.fullSince == nil, journal.lacksRoom {
             diskWatch.fullSince = now.boot
             if !refusal.isOutOfDescriptors { services.statistics.fullDisks += 1 }
             let what =
                 refusal.isOutOfDescriptors
-                ? "the log waits for a file descriptor" : "the disk is full"
+                ? "the WAL is waiting for a file descriptor" : "the disk is full"
             services.outbox.log(
                 .warning,
-                "\(what): \(refusal); leaderships are handed over where others have "
-                    + "room, and writes refused where none have")
+                "\(what): \(refusal); leadership moves to nodes with free space, and writes are refused if there "
+                    + "are none")
         }
     }
 
@@ -94,15 +94,15 @@ extension Replicas {
             if !diskWatch.isOutOfDescriptors { services.statistics.hungDisks += 1 }
             let who =
                 diskWatch.isOutOfDescriptors
-                ? "the log waits for a file descriptor" : "the disk hangs"
+                ? "the WAL is waiting for a file descriptor" : "the disk is stalled"
             let what = requestsUnderWay.first.map(\.summary) ?? ""
             services.outbox.log(
                 .warning,
-                "\(who): \(what) has taken \(quiet) ms so far; leaderships are handed over")
+                "\(who): \(what) has taken \(quiet) ms so far; transferring leadership")
         } else if quiet < limit, let since = diskWatch.stalledSince {
             diskWatch.stalledSince = nil
             let time = now.boot.milliseconds(since: since)
-            services.outbox.log(.info, "the disk answers again, after \(time) ms")
+            services.outbox.log(.info, "the disk recovered after \(time) ms")
         }
         watchRoom(now: now, using: &services)
         updateHindrance(now: now, using: &services)

@@ -41,8 +41,8 @@ extension Replicas {
         shards[index].viewTurn = 0
         services.outbox.log(
             .error,
-            "group \(shards[index].group) is halted before entry \(entry.index), which a later release has written: "
-                + "\(unknown). It goes on once this node is upgraded")
+            "group \(shards[index].group) is halted before entry \(entry.index), which a later release has "
+                + "written: \(unknown). It resumes once this node is upgraded")
     }
 
     // MARK: Crashes
@@ -61,17 +61,16 @@ extension Replicas {
             let entryName = "entry \(crash.index) of group \(crash.group)"
             guard count >= CrashMark.limit else {
                 services.outbox.log(
-                    .warning, "this node's process ended while it applied \(entryName)")
+                    .warning, "this node crashed while applying \(entryName)")
                 continue
             }
             let earlier = shards[index].haltIndex
             shards[index].haltIndex = earlier == .zero ? crash.index : min(earlier, crash.index)
             services.outbox.log(
                 .error,
-                "group \(crash.group) is halted before \(entryName): this node's process ended "
-                    + "\(count) times while it applied that. A later version tries again; so "
-                    + "does this one once the file \(CrashMark.fileName) is removed from the "
-                    + "node's folder")
+                "group \(crash.group) is halted before \(entryName): this node crashed \(count) times while "
+                    + "applying it. To retry, upgrade or remove the file \(CrashMark.fileName) from the data directory"
+            )
         }
     }
 

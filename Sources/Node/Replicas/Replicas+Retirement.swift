@@ -164,7 +164,7 @@ extension Replicas {
                 >= shards[index].raft.leaderMissedAt.advanced(
                     milliseconds: closeSilenceMilliseconds)
         else { return }
-        services.outbox.log(.info, "replica \(replica) of shard \(group) has moved away")
+        services.outbox.log(.info, "replica \(replica) of shard \(group) has moved to another node")
         retire(index, as: .movedAway, now: now, using: &services)
     }
 }

@@ -136,11 +136,13 @@ extension Replicas {
             services.statistics.stateDifferences +=
                 dissenters.count - shards[index].check.namedCount
             shards[index].check.namedCount = dissenters.count
-            let names = dissenters.map { "replica \($0.replica) on node \($0.node)" }
+            let names = dissenters.map {
+                "replica \($0.replica) on node \(services.cluster.directory.label($0.node))"
+            }
             services.outbox.log(
                 .error,
-                "after entry \(entryIndex) of group \(group), \(names.joined(separator: " and ")) "
-                    + "had another state than the majority, which this node is of")
+                "after entry \(entryIndex) of group \(group), \(names.joined(separator: " and ")) diverged from "
+                    + "the majority, which includes this node")
         case .minority:
             services.statistics.stateDifferences += 1
             shards[index].differsAfter = entryIndex
@@ -151,8 +153,8 @@ extension Replicas {
             services.statistics.stateDifferences += 1
             services.outbox.log(
                 .error,
-                "after entry \(entryIndex) of group \(group) its replicas had different states, "
-                    + "and no majority agrees: which one is right can't be told")
+                "after entry \(entryIndex) of group \(group) the replicas diverged, and no majority agrees on "
+                    + "the state")
         }
     }
 
@@ -164,7 +166,7 @@ extension Replicas {
             else { continue }
             quarantine(
                 shards[index].group,
-                reason: "after entry \(entryIndex) its state differs from that of the majority",
+                reason: "after entry \(entryIndex) \(QuarantinedReplica.divergence)",
                 now: now, using: &services)
         }
     }

@@ -273,7 +273,7 @@ extension Replicas {
             if !diskWatch.isSnapshotRefused {
                 diskWatch.isSnapshotRefused = true
                 let refusal = DiskError(code: code, operation: operation)
-                services.outbox.log(.warning, "no room for a snapshot: \(refusal)")
+                services.outbox.log(.warning, "no disk space for a snapshot: \(refusal)")
             }
             journal.giveBackSpares(into: &diskRequests)
             if let file = purpose.writtenFile {

@@ -180,8 +180,8 @@ extension Replicas {
             let file = JournalFile.snapshot(group, snapshotIndex)
             services.outbox.log(
                 .error,
-                "damage in \(file) at offset \(damage.offset): no readable \(damage.what); "
-                    + "the snapshot is taken anew")
+                "corruption in \(file) at offset \(damage.offset): no readable \(damage.what); taking a new snapshot"
+            )
         }
         for member in members { startTransfer(of: index, to: member, now: now, using: &services) }
     }

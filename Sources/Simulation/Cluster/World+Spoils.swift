@@ -50,7 +50,7 @@ extension World {
     /// A replica of a group of which none was spoilt must not be found to differ.
     func checkDifferences(_ replicas: [QuarantinedReplica], _ node: Int) {
         for replica in replicas
-        where replica.reason.contains("differs from that of the majority")
+        where replica.reason.contains(QuarantinedReplica.divergence)
             && !spoiltGroups.contains(replica.group)
         {
             // The comparison may find a learner with lost entries before its next leader does.

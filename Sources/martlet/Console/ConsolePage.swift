@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-91QzBpnBL8GS3j7/7gQRFhRU7PhiF5ymm0mrD2bQ1jg='; style-src 'sha256-tBkOffa6p5O5L3LWYmrfA0iIcLT+IahYmYTQ/eML7to='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-2u03mq8JmnVjB+Ta0rSjFYGEcfzEz/ieEQORW/J/8Nw='; style-src 'sha256-tBkOffa6p5O5L3LWYmrfA0iIcLT+IahYmYTQ/eML7to='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -80,7 +80,7 @@ progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--
 </head>
 <body>
 <header>
-  <h1 id="health" role="status">Asking this node …</h1>
+  <h1 id="health" role="status">Connecting …</h1>
   <p id="cluster" class="faint"></p>
   <div id="problems"></div>
 </header>
@@ -108,7 +108,7 @@ let silentSince = null;
 
 // MARK: Words
 
-const count = (number, one, many = one + "s") => `${format(number)} ${number === 1 ? one : many}`;
+const count = (number, noun) => `${format(number)} ${noun}${number === 1 ? "" : "s"}`;
 const format = number => Math.round(number).toLocaleString("en");
 const clock = milliseconds => new Date(milliseconds).toLocaleTimeString("en-GB");
 
@@ -137,8 +137,8 @@ function size(bytes) {
 }
 
 const STATES = {
-  alive: ["answers", "good"], slow: ["is slow", "warning"], suspect: ["doesn't answer", "critical"],
-  dead: ["doesn't answer", "critical"], left: ["is stopped", "warning"], unknown: ["was never heard", "critical"],
+  alive: ["up", "good"], slow: ["slow", "warning"], suspect: ["unreachable", "critical"],
+  dead: ["unreachable", "critical"], left: ["stopped", "warning"], unknown: ["never seen", "critical"],
 };
 
 // MARK: Elements
@@ -187,10 +187,10 @@ function showHealth() {
   const problems = topology.problems ?? [];
   const worst = problems[0]?.severity;
   const [text, color] = silentSince
-    ? ["This node doesn't answer", "critical"]
-    : worst === "critical" ? ["Clients are affected", "critical"]
-    : worst === "warning" ? ["Clients are served, but something is wrong", "warning"]
-    : ["All is well", "good"];
+    ? ["This node is unreachable", "critical"]
+    : worst === "critical" ? ["Critical: clients are affected", "critical"]
+    : worst === "warning" ? ["Degraded: clients are still served", "warning"]
+    : ["Healthy", "good"];
   const title = document.getElementById("health");
   if (title.textContent !== text) title.textContent = text;
   title.className = color;
@@ -198,7 +198,7 @@ function showHealth() {
   const { name, replicas } = topology.cluster;
   document.getElementById("cluster").textContent =
     `Cluster ${name}: ${count(topology.nodes.length, "node")}, ${count(topology.shards.length, "shard")}, ` +
-    `${count(replicas, "copy", "copies")} of each. As ${nodeName(topology.node)} sees it` +
+    `${count(replicas, "replica")} each. Reported by ${nodeName(topology.node)}` +
     (silentSince ? `, at ${clock(silentSince)}.` : ".");
   show("problems", silentSince ? [silentSince, problems] : [null, problems], () => [
     ...(silentSince ? [silence()] : []),
@@ -215,10 +215,10 @@ function silence() {
   const others = topology.nodes.filter(node => node.id !== topology.node);
   const links = others.flatMap(node => [" ", consoleOf(node)]);
   return make(
-    "div", "problem critical", make("strong", "", `${nodeName(topology.node)} doesn't answer this page`), " ",
+    "div", "problem critical", make("strong", "", `${nodeName(topology.node)} is not responding`), " ",
     make("span", "faint", `since ${clock(silentSince)}`),
-    make("p", "", "What you see below is old. See whether the node runs",
-         ...(others.length ? [", and ask another one:", ...links] : ["."])));
+    make("p", "", "The data below is stale. Check that the node is running",
+         ...(others.length ? [", or open another node's console:", ...links] : ["."])));
 }
 
 // A console on another machine can't be linked to while it listens on that machine only.
@@ -228,7 +228,7 @@ function consoleOf(node) {
   const name = node.name ?? node.cluster;
   if (node.admin === own?.admin || (isLocal(node.admin) && !isLocal(node.cluster))) {
     const text = make("span", "", name);
-    text.title = `Its console is open on its own machine only: ${node.admin}`;
+    text.title = `Its console listens on loopback only: ${node.admin}`;
     return text;
   }
   const link = make("a", "", name);
@@ -245,7 +245,7 @@ function showNodes() {
     const copies = topology.shards.filter(shard => shard.replicas.some(replica => replica.node === node.id));
     const lags = copies.map(shard => shard.replicas.find(replica => replica.node === node.id).lag ?? 0);
     const [state, color] = STATES[node.state] ?? [node.state, ""];
-    const disk = { full: "disk is full", hung: "disk hangs" }[node.disk];
+    const disk = { full: "disk full", hung: "disk stalled" }[node.disk];
     const { requests, long, free, hits, misses, evictions } = node.activity ?? {};
     return [
       make("span", "", node.id === topology.node ? nodeName(node.id) : consoleOf(node),
@@ -260,10 +260,10 @@ function showNodes() {
   });
   show("nodes", rows.map(row => row.map(cell => cell.outerHTML ?? cell)), () => [
     make("h2", "", "Nodes"),
-    table([["Node", "name"], ["State", ""], ["Leads shards", "number"], ["Has copies", "number wide"],
-           ["Requests a second", "number"], ["99 of 100 writes within", "number wide"],
-           ["Entries behind", "number wide"], ["Data in memory", "number"], ["Evictions a second", "number wide"],
-           ["Hit ratio", "number wide"], ["Free on disk", "number wide"]], rows),
+    table([["Node", "name"], ["State", ""], ["Shards led", "number"], ["Replicas", "number wide"],
+           ["Requests/s", "number"], ["Write p99", "number wide"],
+           ["Lag (entries)", "number wide"], ["Memory", "number"], ["Evictions/s", "number wide"],
+           ["Hit ratio", "number wide"], ["Disk free", "number wide"]], rows),
   ]);
 }
 
@@ -279,7 +279,7 @@ function memory({ memory }) {
 function showMoves() {
   document.getElementById("moves").hidden = !topology.moving?.copies.length;
   show("moves", topology.moving?.copies ?? [], copies => [
-    make("h2", "", "Copies on their way"),
+    make("h2", "", "Rebalancing"),
     table([["Shard", "number"], ["From", "name"], ["To", "name"], ["Size", "number"], ["Copied", ""]],
           copies.map(({ shard, from, to, bytes, percent }) => [
             format(shard), from ? nodeName(from) : "–", nodeName(to), size(bytes),
@@ -293,13 +293,13 @@ function showShards() {
     const here = others.filter(replica => isPresent(replica.node));
     const names = here.map(({ node, lag }) => nodeName(node) + (lag > 1000 ? ` (${format(lag)} entries behind)` : ""));
     const silent = others.filter(replica => !here.includes(replica)).map(replica => nodeName(replica.node));
-    if (silent.length) names.push(`silent: ${silent.join(", ")}`);
+    if (silent.length) names.push(`unreachable: ${silent.join(", ")}`);
     return [format(shard.id), isPresent(shard.leader) ? nodeName(shard.leader) : make("span", "critical", "none"),
-            names.join(", "), format(shard.keys)];
+            names.join(", "), format(shard.keys), shard.databases?.join(", ") || "–"];
   });
   show("shards", rows.map(row => row.map(cell => cell.textContent ?? cell)), () => [
     make("h2", "", "Shards"),
-    table([["Shard", "number"], ["Leader", "name"], ["Followers", "key"], ["Keys", "number"]], rows),
+    table([["Shard", "number"], ["Leader", "name"], ["Followers", "key"], ["Keys", "number"], ["Databases", ""]], rows),
   ]);
 }
 
@@ -310,19 +310,19 @@ const keyName = ({ key, database }) =>
 
 function showBusyKeys() {
   show("streams", topology.streams ?? [], streams => [
-    make("h2", "", "Streams with the most to do"),
+    make("h2", "", "Stream backlog"),
     streams.length
-      ? table([["Stream", "key"], ["Group", "key"], ["Lag", "number"], ["Pending", "number"],
+      ? table([["Stream", "key"], ["Consumer group", "key"], ["Lag", "number"], ["Pending", "number"],
                ["Dead letters", "number"]],
               streams.map(stream => [
                 keyName(stream), stream.group, format(stream.lag), format(stream.pending),
                 stream.dead ? make("span", "warning", format(stream.dead)) : "0"]))
-      : make("p", "faint", "No group of consumers is behind."),
+      : make("p", "faint", "No consumer group is lagging."),
   ]);
   show("locks", topology.locks ?? [], locks => [
-    make("h2", "", "Locks that are held"),
+    make("h2", "", "Held locks"),
     locks.length
-      ? table([["Lock", "key"], ["Holders", "number"], ["Requests that wait", "number"], ["Until", "number"]],
+      ? table([["Lock", "key"], ["Holders", "number"], ["Waiters", "number"], ["Expires", "number"]],
               locks.map(lock => [
                 keyName(lock), format(lock.holders),
                 lock.waiting ? make("span", "warning", format(lock.waiting)) : "0", clock(lock.until)]))
@@ -391,7 +391,7 @@ function chart(title, now, lines, top) {
   const ago = seconds => seconds < 120 ? `${seconds} s ago` : `${seconds / 60} min ago`;
   return [
     make("h2", "", `${title} `, make("span", "faint", ...now)),
-    make("div", "axis faint", make("span", "", `at most ${top(ceiling)}`)),
+    make("div", "axis faint", make("span", "", `max ${top(ceiling)}`)),
     make("div", "chart", draw(lines, marks, ceiling)),
     make("div", "axis faint", make("span", "", ago(seconds)), make("span", "", ago(seconds / 2)),
          make("span", "", "now")),
@@ -412,36 +412,36 @@ function showHistory() {
   const requests = join("requests", sum), failures = join("failures", sum);
   const typical = join("typical", values => Math.max(...values)), long = join("long", values => Math.max(...values));
   show("requests", [requests, failures, recent.problems], () => chart(
-    "Requests a second",
+    "Throughput (requests/s)",
     [make("span", "accent", `${format(requests.at(-1) ?? 0)} now`),
      ...(failures.at(-1) ? [", ", make("span", "critical", `${format(failures.at(-1))} failed`)] : [])],
     [{ values: requests, color: "var(--accent)", isFilled: true },
      { values: failures.map(value => value || null), color: "var(--critical)", isFilled: true }],
     ceiling => format(ceiling)));
   show("writes", [typical, long, recent.problems], () => chart(
-    "Time to confirm a write", long.at(-1)
-      ? [make("span", "good", `half within ${duration(typical.at(-1))}`), ", ",
-         make("span", "accent", `99 of 100 within ${duration(long.at(-1))}`)]
+    "Write latency", long.at(-1)
+      ? [make("span", "good", `p50 ${duration(typical.at(-1))}`), ", ",
+         make("span", "accent", `p99 ${duration(long.at(-1))}`)]
       : ["no writes now"],
     [{ values: long.map(value => value || null), color: "var(--accent)", isFilled: true },
      { values: typical.map(value => value || null), color: "var(--good)" }],
     ceiling => duration(ceiling)));
   const past = recent.problems.filter(problem => problem.until).reverse().slice(0, 20);
   show("past", past, () => [
-    make("h2", "", "Problems that are over"),
-    past.length ? table([["Began", "number"], ["Lasted", "number"], ["What was wrong", "key"]],
+    make("h2", "", "Resolved problems"),
+    past.length ? table([["Started", "number"], ["Duration", "number"], ["Problem", "key"]],
                         past.map(({ from, until, what }) => [clock(from), span(until - from), what]))
-      : make("p", "faint", "Nothing was wrong since this node started."),
+      : make("p", "faint", "None since this node started."),
   ]);
   show("slow", recent.slow, () => [
-    make("h2", "", "Slow commands of the last ten minutes"),
+    make("h2", "", "Slow commands (last 10 minutes)"),
     recent.slow.length
-      ? table([["Took", "number"], ["Command", "key"], ["At", "number"], ["On", "name wide"], ["From", "key wide"]],
+      ? table([["Duration", "number"], ["Command", "key"], ["Time", "number"], ["Node", "name wide"], ["Client", "key wide"]],
               recent.slow.map(slow => [
                 duration(slow.microseconds),
                 make("code", "", slow.command + (slow.key === undefined ? "" : ` ${slow.key}`)),
                 clock(slow.at * 1000), nodeName(slow.node), slow.client ?? "–"]))
-      : make("p", "faint", "None. CONFIG SET slowlog-log-slower-than says what is slow."),
+      : make("p", "faint", "None. CONFIG SET slowlog-log-slower-than sets the threshold."),
   ]);
 }
 
@@ -471,7 +471,7 @@ async function refresh() {
     showHistory();
     document.getElementById("main").hidden = false;
   } else if (!topology) {
-    document.getElementById("health").textContent = "This node doesn't answer";
+    document.getElementById("health").textContent = "This node is unreachable";
   }
   setTimeout(refresh, 500);
 }

@@ -46,7 +46,7 @@ struct LocalCluster {
         do {
             try FileSystem.makeFolder(path)
         } catch {
-            throw CommandFailure(.folder, "\(path) can't be made: \(error.reason)")
+            throw CommandFailure(.folder, "\(path) can't be created: \(error.reason)")
         }
         lock = try FolderLock(path + "/local.lock")
         try writeSecret()
@@ -117,7 +117,7 @@ struct LocalCluster {
         guard seeds.contains(where: { process($0.number)?.state ?? .gone != .gone }) else {
             throw CommandFailure(
                 .unavailable,
-                "no node runs that could let a new one in; first: martlet local start --dir \(folder)"
+                "no running node to join; first run: martlet local start --dir \(folder)"
             )
         }
         try state.checkPorts(of: Array(numbers), beside: seeds.map(\.number))
@@ -150,7 +150,7 @@ struct LocalCluster {
         let process = try running(number)
         process.signal(SIGKILL)
         guard process.wait(seconds: Self.stopSeconds, until: { $0 == .gone }) else {
-            throw CommandFailure(.unavailable, "node \(number) (pid \(process.pid)) doesn't end")
+            throw CommandFailure(.unavailable, "node \(number) (pid \(process.pid)) did not exit")
         }
     }
 
@@ -206,7 +206,7 @@ struct LocalCluster {
     private func running(_ number: Int) throws -> NodeProcess {
         try check(number)
         guard let process = process(number), process.state != .gone else {
-            throw CommandFailure(.unavailable, "node \(number) doesn't run")
+            throw CommandFailure(.unavailable, "node \(number) is not running")
         }
         return process
     }
@@ -251,7 +251,13 @@ struct LocalCluster {
     /// Whether a node's process has ended because it was removed, or another one has taken its place.
     private func wasRemoved(_ number: Int) -> Bool {
         // It goes on to tell of each link that closes.
-        logEnd(number).firstRange(of: StopReason.removalPhrase) != nil
+        Self.recordsRemoval(logEnd(number))
+    }
+
+    /// Whether a log contains the removal code, or the message that releases before 0.3.0 wrote instead.
+    static func recordsRemoval(_ log: String) -> Bool {
+        [StopReason.removalCode, "was removed from the cluster; remove the data folder"]
+            .contains { log.firstRange(of: $0) != nil }
     }
 
     // MARK: Readiness
@@ -290,7 +296,7 @@ struct LocalCluster {
     private func readiness(of number: Int, path: String) throws -> String? {
         guard let process = process(number) else { return "was never started" }
         guard process.state != .gone else {
-            let end = process.reap() ?? "how is unknown"
+            let end = process.reap() ?? "cause unknown"
             throw CommandFailure(
                 .unavailable,
                 "node \(number) ended (\(end)); the end of \(logPath(number)):\n"

@@ -6,10 +6,9 @@ struct LocalCommand: ParsableCommand {
         commandName: "local",
         abstract: "Run a cluster of processes on this machine.",
         discussion: """
-            Each node is a `martlet serve` process of its own, detached, with its folder, ports and \
-            log file under --dir. Node i of base port P has its plain port at P+39+i, that for clients of Redis Cluster \
-            at P+i-1, the admin port at P+79+i, and the one for its peers at P+9999+i. Unless \
-            limits.max-memory is set, each node that starts gets an equal share of the machine's memory.
+            Each node is a detached `martlet serve` process with its data directory and log under --dir. With \
+            base port P, node i has standalone port P+39+i, cluster port P+i-1, admin port P+79+i and peer port \
+            P+9999+i. Unless limits.max-memory is set, nodes get equal shares of the host's memory.
             """,
         subcommands: [
             Start.self, Add.self, Status.self, Kill.self, Pause.self, Resume.self, Restart.self,
@@ -17,10 +16,10 @@ struct LocalCommand: ParsableCommand {
         ])
 
     struct FolderOptions: ParsableArguments {
-        @Option(help: "The cluster's folder.", completion: .directory)
+        @Option(help: "The cluster's directory.", completion: .directory)
         var dir: String
 
-        @Flag(help: "Write JSON and nothing else.")
+        @Flag(help: "Output JSON only.")
         var json = false
 
         func show(_ report: LocalReport) throws {
@@ -49,18 +48,18 @@ struct LocalCommand: ParsableCommand {
     struct Start: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Start the cluster, or what doesn't run of it, and wait until all nodes are ready.",
+                "Start the cluster or its stopped nodes, and wait until all are ready.",
             discussion: ProcessStatus.help)
 
         @OptionGroup var folder: FolderOptions
 
         @Option(
             help:
-                "How many nodes the cluster shall have; an old one grows (default: 3 for a new one)."
+                "Number of nodes; an existing cluster grows to it (default: 3 for a new cluster)."
         )
         var nodes: Int?
 
-        @Option(help: "The port that a new cluster's are counted from (default: 7000).")
+        @Option(help: "Base port of a new cluster (default: 7000).")
         var basePort: Int?
 
         @Option(
@@ -121,10 +120,10 @@ struct LocalCommand: ParsableCommand {
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Start a further node, which joins the cluster.",
+            abstract: "Add a node to the cluster.",
             discussion: """
-                After a minute it takes its share of the copies. To let a node go again: martlet cluster remove node-4 \
-                --connect 127.0.0.1:7080
+                Rebalancing starts after a minute. To remove a node: martlet cluster remove node-4 --connect \
+                127.0.0.1:7080
                 """)
         @OptionGroup var folder: FolderOptions
         func run() throws { try folder.change { cluster in try cluster.add(1) } }
@@ -137,14 +136,14 @@ struct LocalCommand: ParsableCommand {
     }
 
     struct Kill: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "End a node with SIGKILL.")
+        static let configuration = CommandConfiguration(abstract: "Kill a node with SIGKILL.")
         @OptionGroup var folder: FolderOptions
         @OptionGroup var node: NodeOptions
         func run() throws { try folder.change { cluster in try cluster.kill(node.number) } }
     }
 
     struct Pause: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Stop a node with SIGSTOP.")
+        static let configuration = CommandConfiguration(abstract: "Pause a node with SIGSTOP.")
         @OptionGroup var folder: FolderOptions
         @OptionGroup var node: NodeOptions
         func run() throws { try folder.change { cluster in try cluster.pause(node.number) } }
@@ -152,7 +151,7 @@ struct LocalCommand: ParsableCommand {
 
     struct Resume: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let a paused node go on (SIGCONT).")
+            abstract: "Resume a paused node with SIGCONT.")
         @OptionGroup var folder: FolderOptions
         @OptionGroup var node: NodeOptions
         func run() throws { try folder.change { cluster in try cluster.resume(node.number) } }
@@ -160,7 +159,7 @@ struct LocalCommand: ParsableCommand {
 
     struct Restart: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "End a node with SIGTERM if it runs, start it, and wait until it answers.")
+            abstract: "Restart a node gracefully, and wait until it responds.")
         @OptionGroup var folder: FolderOptions
         @OptionGroup var node: NodeOptions
         func run() throws { try folder.change { cluster in try cluster.restart(node.number) } }
@@ -168,7 +167,7 @@ struct LocalCommand: ParsableCommand {
 
     struct Stop: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "End all nodes with SIGTERM; start brings them back with their data.")
+            abstract: "Stop all nodes with SIGTERM, keeping their data.")
         @OptionGroup var folder: FolderOptions
         func run() throws { try folder.change { cluster in cluster.stop() } }
     }

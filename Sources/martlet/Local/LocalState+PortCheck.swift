@@ -26,7 +26,7 @@ extension LocalState {
         {
             throw CommandFailure(
                 .settings,
-                "listen.loop-step gives a loop port \(port), which another node needs; "
+                "listen.loop-step gives an event loop port \(port), which another node needs; "
                     + (present.isEmpty
                         ? "take 100" : "more nodes need a new cluster, with a step of 100"))
         }

@@ -159,7 +159,7 @@ final class CredentialWatch: @unchecked Sendable {
         switch settings {
         case .failure(let error):
             let text = error.description.split(separator: "\n").joined(separator: " ")
-            problems.settings = report("the settings can't be read again: \(text)")
+            problems.settings = report("the settings can't be reloaded: \(text)")
         case .success(let settings):
             (problems.settings, tls, secretPath) = (nil, settings.tls, settings.secretFile?.path)
             logChangesNeedingRestart(in: settings)
@@ -185,7 +185,7 @@ final class CredentialWatch: @unchecked Sendable {
 
     private func report(_ problem: String) -> String {
         if credentials.problem.firstRange(of: problem) == nil {
-            log(.error, "the node goes on with what it had before: \(problem)")
+            log(.error, "keeping the previous credentials: \(problem)")
         }
         return problem
     }

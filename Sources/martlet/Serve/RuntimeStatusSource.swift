@@ -20,7 +20,8 @@ struct RuntimeStatusSource: StatusSource {
     struct NoAnswer: Error {}
 
     func report() async throws -> StatusReport {
-        var report = StatusReport(try await answer { reply in runtime.status { reply($0) } })
+        let status = try await answer { reply in runtime.status { reply($0) } }
+        var report = StatusReport(status)
         let age = SystemClock.now().boot.milliseconds(since: startedAt.boot)
         // What is wrong during every start is shown, and not kept in the history.
         if age < Self.startMilliseconds, report.cluster.id == nil {
@@ -33,12 +34,13 @@ struct RuntimeStatusSource: StatusSource {
         }
         if age < Self.startMilliseconds, !report.missing.isEmpty {
             let start = Problem(
-                severity: .critical,
+                .starting, severity: .critical,
                 what:
                     "This node has just started, and isn't ready yet: "
                     + report.missing.joined(separator: "; "),
                 since: startedAt.wallMilliseconds)
-            report.problems = [start] + report.findProblems(isStarting: true)
+            report.problems =
+                [start] + report.findProblems(warnings: status.warnings, isStarting: true)
             return report
         }
         let found = problems.note(report.problems ?? [])

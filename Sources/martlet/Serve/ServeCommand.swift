@@ -16,9 +16,9 @@ struct ServeCommand: ParsableCommand {
         usage:
             "martlet serve [--config FILE] [--check] [--insecure] [--service] [--KEY VALUE | --KEY=VALUE]...",
         discussion: """
-            Without a configuration: a durable single-node cluster in ./martlet-data, on loopback. \
-            Any setting of the file can be given as a variable of the environment, which overrides it \
-            (MARTLET_CLUSTER_NAME for cluster.name), and as a flag, which overrides both.
+            Without a configuration, runs a durable single-node cluster in ./martlet-data, on loopback. \
+            Environment variables (MARTLET_CLUSTER_NAME for cluster.name) override the file, and flags override \
+            both.
 
             SETTINGS
             \(SettingsDocuments.flags)
@@ -27,16 +27,16 @@ struct ServeCommand: ParsableCommand {
             """)
 
     @Option(
-        help: ArgumentHelp("The file of settings (TOML).", valueName: "file"), completion: .file())
+        help: ArgumentHelp("Configuration file (TOML).", valueName: "file"), completion: .file())
     var config: String?
 
-    @Flag(help: "Only check the settings, for example before a restart, and start nothing.")
+    @Flag(help: "Validate the configuration and exit.")
     var check = false
 
-    @Flag(help: "Allow client listeners off loopback without a password.")
+    @Flag(help: "Allow non-loopback client ports without a password.")
     var insecure = false
 
-    @Flag(help: "Found a cluster of this node alone only if cluster.standalone says so.")
+    @Flag(help: "Bootstrap a single-node cluster only if cluster.standalone is set.")
     var service = false
 
     @Argument(
@@ -113,7 +113,8 @@ private struct NodeServer {
         }
         let credentials = try watchCredentials(of: settings, log: log)
         logger.info(
-            "martlet \(Martlet.version) starts in \(settings.dataDirectory), pid \(getpid())")
+            "martlet \(Martlet.versionAndCommit) starts in \(settings.dataDirectory), pid \(getpid())"
+        )
         for warning in credentials.current.warnings { log(.warning, warning) }
         let runtime: NodeRuntime
         do {
@@ -157,8 +158,7 @@ private struct NodeServer {
                     logger.info(
                         """
                         node \(label) listens: cluster \(runtime.listeners.cluster), plain \
-                        \(runtime.listeners.plain.map { "\($0)" } ?? "off")\
-                        \(ports.isEmpty ? "" : ", loops on ports \(ports)")
+                        \(runtime.listeners.plain.map { "\($0)" } ?? "off")\(ports.isEmpty ? "" : ", loops on ports \(ports)")
                         """)
                 case .readyAgain: logger.info("node \(label) is ready again")
                 case .notReady(let reasons):
@@ -224,7 +224,7 @@ private struct NodeServer {
         case .requested:
             logger.info("stopped")
         case .stopTimedOut:
-            logger.warning("stopped before the disk had finished; the next start recovers")
+            logger.warning("stopped with disk writes pending; the next start recovers from the WAL")
         case .stopped(.diskFailure(let text)):
             throw failure(.disk, text)
         case .stopped(.clonedIdentity(let text)):

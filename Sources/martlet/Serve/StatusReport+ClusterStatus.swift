@@ -12,7 +12,7 @@ extension StatusReport {
                 founders: status.founderCount, replicas: status.replicationFactor,
                 database0: status.plainDatabaseZero.kindName, maxmemory: status.maxMemory,
                 level: Int(status.level), balance: status.isBalancing ? nil : false),
-            warnings: status.warnings,
+            warnings: status.warnings.map(\.text),
             nodes: status.nodes.map { node in
                 Node(
                     id: node.id.description,
@@ -70,7 +70,8 @@ extension StatusReport {
                 ? nil : status.busyKeys.streams.map(Stream.init),
             locks: status.busyKeys.locks.isEmpty ? nil : status.busyKeys.locks.map(Lock.init),
             stopping: status.isStopping ? true : nil)
-        let found = findProblems()
+        for index in shards.indices { shards[index].databases = databases(of: shards[index]) }
+        let found = findProblems(warnings: status.warnings)
         problems = found.isEmpty ? nil : found
     }
 }

@@ -87,7 +87,7 @@ struct AdminClient: Sendable {
         guard status != 404 else {
             throw CommandFailure(
                 .unavailable,
-                "the release that runs at \(address) can't do this: upgrade that server first")
+                "the release that runs at \(address) can't do this: upgrade that node first")
         }
         guard status == 202 else { throw failure(path, status, body) }
     }

@@ -105,7 +105,7 @@ final class AdminConnections {
             return TLSOffer(credentials.context)
         }
         let outcome = AdminOutcome(
-            error: "from other machines this listener takes only connections with TLS: use --tls")
+            error: "remote connections require TLS: use --tls")
         let answer = AdminRoutes.json(outcome, .forbidden).encode(hasBody: true)
         return TLSOffer(credentials.context, refusal: String(decoding: answer, as: UTF8.self))
     }
@@ -114,7 +114,7 @@ final class AdminConnections {
         guard connections.count >= AdminLimits.connectionCount else { return }
         say(
             listenerName,
-            "\(connections.count) connections are open, and new ones take the places of the oldest")
+            "\(connections.count) connections are open, and new ones displace the oldest")
         // Many may be accepted at once, before any of them is read.
         let silent = connections.first { !$0.isBeingAnswered && !$0.socket.hasUnread }
         end(silent ?? connections[0])
@@ -134,14 +134,14 @@ final class AdminConnections {
         let milliseconds = AdminLimits.requestMilliseconds
         refuse(
             connection,
-            HTTPRefusal(.requestTimeout, "the request wasn't whole within \(milliseconds) ms"))
+            HTTPRefusal(.requestTimeout, "the request wasn't complete within \(milliseconds) ms"))
     }
 
     /// Asks the node, whose answer comes through the mailbox.
     private func ask(_ request: HTTPRequest, for connection: AdminConnection) throws(HTTPRefusal) {
         guard let answers, unansweredCount < AdminLimits.connectionCount else {
             throw HTTPRefusal(
-                .unavailable, "\(unansweredCount) requests wait for the node, and no more may")
+                .unavailable, "too many pending requests (\(unansweredCount))")
         }
         unansweredCount += 1
         connection.isBeingAnswered = true
@@ -173,7 +173,7 @@ final class AdminConnections {
 
     private func refuse(_ connection: AdminConnection, _ refusal: HTTPRefusal) {
         let request = connection.reader.request
-        let sender = connection.socket.remoteAddress?.host ?? "a client that has gone"
+        let sender = connection.socket.remoteAddress?.host ?? "a disconnected client"
         say(
             "\(listenerName), status \(refusal.status.rawValue)",
             "\(HTTPRefusal.quote("\(request.method) \(request.path)")) from \(sender): \(refusal.reason)"

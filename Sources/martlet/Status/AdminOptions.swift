@@ -3,7 +3,7 @@ import Primitives
 
 /// How a command reaches an admin listener.
 struct AdminOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("A node's admin listener.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("Address of a node's admin port.", valueName: "host:port"))
     var connect = "127.0.0.1:7080"
 
     @OptionGroup(title: "TLS") var tls: TLSOptions

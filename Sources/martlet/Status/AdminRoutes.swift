@@ -145,7 +145,7 @@ struct AdminRoutes: Sendable {
         } catch let refusal as HTTPRefusal {
             throw refusal
         } catch {
-            throw HTTPRefusal(.unavailable, "the node doesn't answer")
+            throw HTTPRefusal(.unavailable, "the node is not responding")
         }
     }
 

@@ -42,7 +42,7 @@ struct AdminSocket: ~Copyable {
         }
         let reason =
             failure == ECONNREFUSED
-            ? "nobody listens there" : unsafe String(cString: strerror(failure))
+            ? "connection refused" : unsafe String(cString: strerror(failure))
         throw CommandFailure(.unavailable, "\(address) can't be reached: \(reason)")
     }
 
@@ -128,7 +128,7 @@ struct AdminSocket: ~Copyable {
 
     private func failure() -> CommandFailure {
         errno == EAGAIN
-            ? CommandFailure(.unavailable, "\(name) took the connection, but doesn't answer")
+            ? CommandFailure(.unavailable, "\(name) accepted the connection but is not responding")
             : CommandFailure(
                 .unavailable,
                 "\(name) ended the connection: \(unsafe String(cString: strerror(errno)))")

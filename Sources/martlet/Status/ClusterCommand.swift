@@ -6,7 +6,7 @@ import Primitives
 /// `martlet cluster …`: asks any node of a running cluster.
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Ask a running cluster, and change its nodes.",
+        commandName: "cluster", abstract: "Inspect a running cluster and manage its membership.",
         subcommands: [
             ClusterStatusCommand.self, ClusterRemoveCommand.self, ClusterReplaceCommand.self,
             ClusterForgetCommand.self,
@@ -23,10 +23,10 @@ struct ClusterStatusCommand: ParsableCommand {
 
     @OptionGroup var admin: AdminOptions
 
-    @Flag(help: "Show it again every second, until Ctrl-C.")
+    @Flag(help: "Refresh every second until interrupted.")
     var watch = false
 
-    @Flag(help: "Write JSON and nothing else; with --watch, one document a line.")
+    @Flag(help: "Output JSON only; with --watch, one document per line.")
     var json = false
 
     func run() throws {

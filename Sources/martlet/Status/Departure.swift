@@ -6,6 +6,8 @@ import Primitives
 struct Departure {
     /// The id of the node that leaves.
     private(set) var node = ""
+    /// Its name, or its id if the name is missing or ambiguous.
+    private var nodeName = ""
     private let options: DepartureOptions
     private var client: AdminClient
     /// The last one that was answered.
@@ -29,6 +31,7 @@ struct Departure {
         report = try waitFor { try await client.report() }
         clusterID = report.cluster.id
         node = try find(name)
+        nodeName = report.nodes.first { $0.id == node }.map(report.commandName) ?? node
     }
 
     /// Sends the request, again if it gets lost, and prints how far the node is until it has left.
@@ -54,7 +57,7 @@ struct Departure {
                 }
                 guard !wasPlanned else {
                     throw CommandFailure(
-                        .unavailable, "node \(node) stays: its removal was cancelled")
+                        .unavailable, "node \(nodeName) stays: its removal was cancelled")
                 }
             }
             do {
@@ -75,12 +78,13 @@ struct Departure {
             }
             if leaving?.orderly == true { wasPlanned = true }
             let progress =
-                leaving.map(progress) ?? "asked; the cluster goes on with it if you interrupt this"
+                leaving.map(progress)
+                ?? "requested; the operation continues if you interrupt this command"
             if progress != shown { Console.print(progress) }
             shown = progress
             usleep(Self.pauseMicroseconds)
         }
-        if !options.detach { Console.print("node \(node) has left") }
+        if !options.detach { Console.print("node \(nodeName) has left") }
     }
 
     /// Sends the request until the node isn't leaving any more.
@@ -91,7 +95,7 @@ struct Departure {
             leaving != nil
             ? ""
             : ": it wasn't leaving"
-                + (others.isEmpty ? "" : "; these are: \(others.joined(separator: ", "))")
+                + (others.isEmpty ? "" : "; leaving: \(others.joined(separator: ", "))")
         repeat {
             try send(request)
             if options.detach { return }
@@ -99,12 +103,13 @@ struct Departure {
             try refresh()
             guard Date().timeIntervalSince(begin) < Self.patience else {
                 throw CommandFailure(
-                    .unavailable, "the directory doesn't answer: node \(node) is still leaving")
+                    .unavailable,
+                    "the metadata group is not responding: node \(nodeName) is still leaving")
             }
         } while leaving != nil
         // It is refused if the node has left meanwhile.
         try send(request)
-        Console.print("node \(node) stays\(remark)")
+        Console.print("node \(nodeName) stays\(remark)")
     }
 
     private var leaving: StatusReport.Departure? { report.leaving?.first { $0.node == node } }
@@ -141,17 +146,17 @@ struct Departure {
         guard leaving.replicas == 0 else {
             let wait =
                 leaving.obstacle ?? report.moving?.delay.map { String($0.prefix { $0 != "," }) }
-            return "\(leaving.replicas) replicas are left on node \(node)"
-                + (wait.map { "; it waits: \($0)" } ?? "")
+            return "\(leaving.replicas) replicas are left on node \(nodeName)"
+                + (wait.map { "; waiting: \($0)" } ?? "")
         }
         if leaving.voter == true {
-            return "no shards are left on node \(node); another node has to take its vote"
+            return "no shards are left on node \(nodeName); another node has to take its vote"
         }
         // In tens, or there would be a line each second.
         let seconds = leaving.orderly == true ? ((leaving.lingers ?? 0) + 9) / 10 * 10 : 0
-        return "no shards are left on node \(node)"
+        return "no shards are left on node \(nodeName)"
             + (seconds > 0
-                ? "; it tells clients of the new leaders, and ends within \(seconds) s (cluster.leave-delay)"
+                ? "; it redirects clients to the new leaders, and exits within \(seconds) s (cluster.leave-delay)"
                 : "")
     }
 

@@ -3,20 +3,20 @@ import ArgumentParser
 /// `martlet cluster remove NODE`: a node gives its copies to the others, and leaves.
 struct ClusterRemoveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Empty a node, and let it leave the cluster.",
+        commandName: "remove", abstract: "Drain a node and remove it from the cluster.",
         discussion: """
-            Its leaderships and copies go to the other nodes, while clients go on. It sends clients to the new \
-            leaders for 70 s more (cluster.leave-delay), and then ends. The plan is in the cluster's directory: it \
-            goes on when this command is interrupted, and when any node dies. The node may be dead.
+            Its leaders and replicas move to other nodes while the cluster remains available. It redirects \
+            clients for another 70 s (cluster.leave-delay), then exits. The operation is stored in the cluster \
+            metadata, and continues if this command is interrupted or a node fails. The node may be down.
 
             """ + ProcessStatus.help)
 
     @OptionGroup var options: DepartureOptions
 
-    @Flag(help: "Let a node that is being removed stay after all.")
+    @Flag(help: "Cancel a removal in progress.")
     var cancel = false
 
-    @Argument(help: "The node; its name, or six digits or more of its id's beginning.")
+    @Argument(help: "Node name, or an id prefix of at least six digits.")
     var id: String
 
     func run() throws {
@@ -33,21 +33,21 @@ struct ClusterRemoveCommand: ParsableCommand {
 struct ClusterReplaceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace",
-        abstract: "Let one node take the place of another, which then leaves the cluster.",
+        abstract: "Replace a node with another, and remove it from the cluster.",
         discussion: """
-            The new node must have joined. Replicas are built on it and take their votes one shard after the \
-            other, while clients go on; those of shards that it has already go to other nodes. The plan is in the \
-            cluster's directory: it goes on when this command is interrupted, and when any node dies. \
-            The old node may be dead. If it runs, it ends when it is replaced.
+            The new node must have joined. Replicas are rebuilt on it one shard at a time while the cluster \
+            remains available; those of shards that it already hosts go to other nodes. The operation is stored \
+            in the cluster metadata, and continues if this command is interrupted or a node fails. The old node \
+            may be down; otherwise it exits once replaced.
 
             """ + ProcessStatus.help)
 
     @OptionGroup var options: DepartureOptions
 
-    @Argument(help: "The node that leaves; its name, or six digits or more of its id's beginning.")
+    @Argument(help: "The node to remove: its name, or an id prefix of at least six digits.")
     var oldID: String
 
-    @Argument(help: "The node that takes its place.")
+    @Argument(help: "The replacement node.")
     var newID: String
 
     func run() throws {
@@ -65,12 +65,12 @@ struct ClusterForgetCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "forget", abstract: "Remove a node that has no shards.",
         discussion:
-            "Its id never comes back. One that has shards is emptied first, as by remove.\n\n"
+            "Its id can never rejoin. A node with replicas is drained first, as with remove.\n\n"
             + ProcessStatus.help)
 
     @OptionGroup var options: DepartureOptions
 
-    @Argument(help: "The node; its name, or six digits or more of its id's beginning.")
+    @Argument(help: "Node name, or an id prefix of at least six digits.")
     var id: String
 
     func run() throws {
@@ -85,6 +85,6 @@ struct ClusterForgetCommand: ParsableCommand {
 struct DepartureOptions: ParsableArguments {
     @OptionGroup var admin: AdminOptions
 
-    @Flag(help: "End once the cluster has agreed, and don't wait until it is done.")
+    @Flag(help: "Exit once the request is accepted, without waiting for completion.")
     var detach = false
 }

@@ -6,17 +6,17 @@ import Primitives
 struct HealthCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "health",
-        abstract: "Ask a node whether it is ready; the exit status says it.",
+        abstract: "Check a node's readiness; exit with status 0 if it is ready.",
         discussion: """
-            A node is ready when each of its shards has a leader and its copies have caught up. If it isn't, the reasons \
-            are written to standard error.
+            A node is ready when each of its shards has a leader and its replicas have caught up. If it isn't, \
+            the reasons are written to standard error.
 
             \(ProcessStatus.help)
             """)
 
     @OptionGroup var admin: AdminOptions
 
-    @Flag(help: "Only ask whether the process answers.")
+    @Flag(help: "Check liveness only.")
     var live = false
 
     func run() throws {

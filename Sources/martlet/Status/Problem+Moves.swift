@@ -1,3 +1,5 @@
+import Node
+
 /// What is to be said of nodes that leave, and of copies that move.
 extension StatusReport {
     var departureProblems: [Problem] {
@@ -7,35 +9,38 @@ extension StatusReport {
                 let node, node.isAlive
             {
                 return Problem(
-                    severity: .warning,
-                    what: "\(node.shownName) was given up, and runs again with its old data folder",
+                    .abandonedNodeRunning, severity: .warning,
+                    what:
+                        "\(node.shownName) was abandoned in a forced recovery, but is running with its old data directory",
                     advice:
-                        "Stop it. Start an empty server, and let that take its place: martlet cluster "
-                        + "replace \(commandName(of: node)) NEW-ID. Shards may count on it again: if some have no leader then, "
-                        + "martlet cluster recover")
+                        "Stop it. Start an empty node as its replacement: martlet cluster replace "
+                        + "\(commandName(of: node)) NEW-ID. Shards may have counted it toward quorum again; if any is then "
+                        + "leaderless, run martlet cluster recover")
             }
             let name = shownName(departure.node)
             if let obstacle = departure.obstacle {
                 let cancel = node.map {
-                    " Or let it stay: martlet cluster remove --cancel \(commandName(of: $0))"
+                    " To keep the node: martlet cluster remove --cancel \(commandName(of: $0))"
                 }
                 return Problem(
-                    severity: .warning, what: "\(name) can't leave the cluster yet: \(obstacle)",
+                    .removalBlocked, severity: .warning,
+                    what: "\(name) can't leave the cluster yet: \(obstacle)",
                     advice:
-                        "It goes on by itself once that is mended, or another server has joined."
+                        "Removal resumes automatically once this is fixed or another node joins."
                         + (departure.orderly == true ? cancel ?? "" : ""))
             }
-            let successor = departure.successor.map { ", and \(shownName($0)) takes its place" }
+            let successor = departure.successor.map { ", replaced by \(shownName($0))" }
             let rest =
                 if departure.replicas == 0, node?.role == "voter" {
-                    "it stays until another node can take its vote on the directory"
+                    "waiting for another node to take over its metadata vote"
                 } else if departure.replicas == 0, let seconds = departure.lingers {
-                    "it is empty, and sends clients to the new leaders for \(Self.span(seconds)) more"
+                    "drained, redirecting clients for another \(Self.span(seconds))"
                 } else {
-                    "\(departure.replicas) copies are still to go"
+                    "\(departure.replicas) replicas left to move"
                 }
             return Problem(
-                severity: .note, what: "\(name) leaves the cluster\(successor ?? ""): \(rest)")
+                .nodeLeaving, severity: .note,
+                what: "\(name) is leaving the cluster\(successor ?? ""): \(rest)")
         }
     }
 
@@ -44,18 +49,21 @@ extension StatusReport {
             node.obstacle.map {
                 hasReplica(node.id) && node.lostIn != nil
                     ? Problem(
-                        severity: .note,
-                        what: "The copies of \(node.shownName) can't be made elsewhere: \($0)")
+                        .rebalanceBlocked, severity: .note,
+                        what: "The replicas of \(node.shownName) can't be rebuilt elsewhere: \($0)")
                     : Problem(
-                        severity: .note, what: "\(node.shownName) gets no copies for now: \($0)")
+                        .rebalanceBlocked, severity: .note,
+                        what: "\(node.shownName) can't receive replicas yet: \($0)")
             }
         }
         guard let moving else { return stuck }
         let what =
-            "Copies move to other nodes: \(moving.copies.count) now and \(moving.waiting) later, "
-            + "\(sizeText(moving.bytes)) in all; done in about \(Self.span(moving.seconds))"
+            "Rebalancing replicas: \(moving.copies.count) moving and \(moving.waiting) queued, "
+            + "\(sizeText(moving.bytes)) in total; done in about \(Self.span(moving.seconds))"
         return stuck + [
-            Problem(severity: .note, what: what, advice: moving.delay.map { "It waits: \($0)." })
+            Problem(
+                .rebalancing, severity: .note, what: what,
+                advice: moving.delay.map { "Waiting: \($0)." })
         ]
     }
 

@@ -1,3 +1,5 @@
+import Node
+
 /// Something that is wrong with the cluster, and what to do about it.
 struct Problem: Codable, Equatable, Sendable {
     enum Severity: String, Codable, Comparable, Sendable {
@@ -19,6 +21,8 @@ struct Problem: Codable, Equatable, Sendable {
         }
     }
 
+    /// The raw value of a ``ProblemCode``. Nodes before 0.3.0 send none, and later ones may send codes unknown here.
+    var code: String?
     var severity: Severity
     /// What is wrong; details that change meanwhile stand behind a colon.
     var what: String
@@ -26,6 +30,17 @@ struct Problem: Codable, Equatable, Sendable {
     var advice: String?
     /// Since when this node has known of it: milliseconds since 1970.
     var since: Int64?
+
+    init(
+        _ code: ProblemCode, severity: Severity, what: String, advice: String? = nil,
+        since: Int64? = nil
+    ) {
+        self.code = code.rawValue
+        self.severity = severity
+        self.what = what
+        self.advice = advice
+        self.since = since
+    }
 
     /// The same as long as the problem lasts.
     var subject: String {
@@ -36,15 +51,16 @@ struct Problem: Codable, Equatable, Sendable {
 extension StatusReport {
     /// What is wrong, the worst first. While the node that answers is starting, it may not have heard of the others yet: then
     /// these don't count as lost.
-    func findProblems(isStarting: Bool = false) -> [Problem] {
+    func findProblems(warnings: [ClusterWarning] = [], isStarting: Bool = false) -> [Problem] {
+        let warningProblems = warnings.map(problem(for:))
         guard cluster.id != nil else {
             return [
                 Problem(
-                    severity: .critical,
+                    .notBootstrapped, severity: .critical,
                     what:
-                        "There is no cluster yet: \(cluster.obstacle ?? "the seeds are being asked")",
+                        "There is no cluster yet: \(cluster.obstacle ?? "contacting the seeds")",
                     advice: cluster.remedy
-                        ?? "Start every node that cluster.seeds names, with the same secret.")
+                        ?? "Start every node listed in cluster.seeds, with the same secret.")
             ] + warningProblems
         }
         let groups = [
@@ -61,7 +77,7 @@ extension StatusReport {
         cluster.obstacle.map {
             [
                 Problem(
-                    severity: .critical, what: "This server isn't ready: \($0)",
+                    .notReady, severity: .critical, what: "This node isn't ready: \($0)",
                     advice: cluster.remedy)
             ]
         } ?? []
@@ -77,18 +93,18 @@ extension StatusReport {
             guard absent.isEmpty else {
                 return [
                     Problem(
-                        severity: .critical,
-                        what: "This server can't know what is newest without more of the others",
+                        .quorumLost, severity: .critical,
+                        what: "This node can't load the cluster metadata without a quorum",
                         advice:
-                            "Start \(Self.list(absent)) again, or mend the network to what runs. Only if they are "
-                            + "lost for good: martlet cluster recover")
+                            "Restart \(Self.list(absent)), or restore connectivity. Only if they are permanently lost: "
+                            + "martlet cluster recover")
                 ]
             }
             return [
                 Problem(
-                    severity: .critical, what: "The shards don't exist yet",
+                    .shardsNotCreated, severity: .critical, what: "The shards don't exist yet",
                     advice:
-                        "This takes a second or two. If it lasts, start the nodes that are missing."
+                        "This takes a second or two. If it persists, start the missing nodes."
                 )
             ]
         }
@@ -104,18 +120,18 @@ extension StatusReport {
             let (number, object) = needed == 1 ? ("one", "it") : ("\(needed)", "them")
             var advice =
                 needed < absent.count
-                ? "Start \(number) of these nodes again, or mend the network to \(object): \(names)."
-                : "Start \(names) again, or mend the network to what runs."
+                ? "Restart \(number) of these nodes, or restore connectivity to \(object): \(names)."
+                : "Restart \(names), or restore connectivity."
             if nodes.allSatisfy({ $0.id == node || !$0.isAlive }) {
-                advice += " If they run, this node is the one that is cut off: ask another one."
+                advice += " If they are running, this node is partitioned: check from another node."
             }
-            advice += " Only if they are lost for good: martlet cluster recover"
+            advice += " Only if they are permanently lost: martlet cluster recover"
             problems.append(
                 Problem(
-                    severity: .critical,
+                    .quorumLost, severity: .critical,
                     what:
                         "\(cut.count == shards.count ? "No key can" : "Some keys can't") be read or written: "
-                        + "\(cut.count) of \(shards.count) shards have lost most of their nodes",
+                        + "\(cut.count) of \(shards.count) shards have lost quorum",
                     advice: advice))
         }
         if !waiting.isEmpty {
@@ -125,15 +141,15 @@ extension StatusReport {
             }
             let remedy =
                 absent.isEmpty
-                ? "look for packets that get lost between the nodes."
-                : "start \(Self.list(absent)); only if that is lost for good: martlet cluster recover"
+                ? "check for packet loss between the nodes."
+                : "start \(Self.list(absent)); only if permanently lost: martlet cluster recover"
             problems.append(
                 Problem(
-                    severity: .critical,
+                    .noLeader, severity: .critical,
                     what:
-                        "Some requests wait: \(waiting.count) of \(shards.count) shards have no leader",
+                        "Some requests are delayed: \(waiting.count) of \(shards.count) shards have no leader",
                     advice:
-                        "Their nodes choose one, which takes less than a second. If it lasts, \(remedy)"
+                        "An election normally takes less than a second. If this persists, \(remedy)"
                 ))
         }
         return problems
@@ -168,40 +184,44 @@ extension StatusReport {
                     lost.role != "voter"
                     || nodes.count { $0.id != lost.id && ($0.isAlive || $0.role == "voter") } > 2
                 return Problem(
-                    severity: .note, what: "\(lost.shownName) doesn't answer: it has no data",
+                    .nodeDown, severity: .note,
+                    what: "\(lost.shownName) is unreachable: it has no data",
                     advice: canLeave
                         ? "Start it, or remove it: martlet cluster forget \(commandName(of: lost))"
-                        : "Start it, or let a new node take its place: martlet cluster replace "
-                            + "\(commandName(of: lost)) NEW-ID")
+                        : "Start it, or replace it: martlet cluster replace \(commandName(of: lost)) NEW-ID"
+                )
             }
             let departure = (leaving ?? []).first { $0.node == lost.id }
             let spare = departure?.successor == nil ? spares.popFirst() : nil
             if let departure, departure.successor == nil, departure.orderly != true {
                 return Problem(
-                    severity: .warning,
-                    what: "\(lost.shownName) was given up, and some data has a copy less"
-                        + (isLastToSpare ? ": if one more node is lost, keys can't be used" : ""),
+                    .underReplicated, severity: .warning,
+                    what:
+                        "\(lost.shownName) was abandoned in a forced recovery, and its shards are under-replicated"
+                        + (isLastToSpare ? ": one more node failure loses quorum" : ""),
                     advice:
-                        "Start an empty server, and let it take its place: martlet cluster replace "
-                        + "\(commandName(of: lost)) \(spare.map(commandName) ?? "NEW-ID"). Never start the old one "
-                        + "again with its old data folder.")
+                        "Start an empty node as its replacement: martlet cluster replace \(commandName(of: lost)) "
+                        + "\(spare.map(commandName) ?? "NEW-ID"). Never restart the old node with its old data directory."
+                )
             }
             let successor = departure?.successor
             return Problem(
-                severity: .warning,
-                what: "\(lost.shownName) \(lost.state == "left" ? "is stopped" : "doesn't answer")"
-                    + (isLastToSpare ? ": if one more node is lost, keys can't be used" : ""),
-                advice: successor.map { "Wait: \(shownName($0)) is taking its place." }
+                .nodeDown, severity: .warning,
+                what: "\(lost.shownName) \(lost.state == "left" ? "is stopped" : "is unreachable")"
+                    + (isLastToSpare ? ": one more node failure loses quorum" : ""),
+                advice: successor.map { "Wait: \(shownName($0)) is replacing it." }
                     ?? absenceAdvice(lost, departure)
-                    ?? "Start it again, or mend the network to it. If it is lost for good, let a new node take "
-                    + "its place: martlet cluster replace \(commandName(of: lost)) \(spare.map(commandName) ?? "NEW-ID")"
+                    ?? "Restart it or restore connectivity. If it is permanently lost, replace it: martlet cluster "
+                    + "replace \(commandName(of: lost)) \(spare.map(commandName) ?? "NEW-ID")"
             )
         }
     }
 
     /// What happens to the copies of a node that doesn't answer; `nil` where no other node can get them.
     private func absenceAdvice(_ lost: Node, _ departure: Departure?) -> String? {
-        if departure != nil { return "Wait: it is being removed, and other nodes get its copies." }
+        if departure != nil {
+            return "Wait: it is being removed, and its replicas are being rebuilt on other nodes."
+        }
         let copyCount = shards.map { $0.replicas.count { $0.role == "voter" } }.max() ?? 0
         // A new node without data is meant to take its place.
         guard let seconds = lost.lostIn,
@@ -209,19 +229,21 @@ extension StatusReport {
         else { return nil }
         guard seconds > 0 else {
             return lost.obstacle == nil
-                ? "Other nodes get its copies now. It gets a share again if it comes back." : nil
+                ? "Its replicas are being rebuilt on other nodes. The cluster rebalances if it returns."
+                : nil
         }
         return
-            "Start it again, or mend the network to it. Else other nodes get its copies in \(Self.span(seconds)); or at "
-            + "once, and for good: martlet cluster remove \(commandName(of: lost))"
+            "Restart it or restore connectivity. Otherwise its replicas are rebuilt on other nodes in "
+            + "\(Self.span(seconds)). To remove it permanently now: martlet cluster remove "
+            + "\(commandName(of: lost))"
     }
 
     private var releaseProblems: [Problem] {
         nodes.filter { $0.isAlive && $0.level ?? .max < cluster.level ?? 0 }.map { node in
             Problem(
-                severity: .warning,
+                .outdatedRelease, severity: .warning,
                 what: "\(node.shownName) runs an older release than the others, which refuse it",
-                advice: "Install their release there and start it again. Its data stays.")
+                advice: "Upgrade it to their release and restart it. Its data is kept.")
         }
     }
 
@@ -234,21 +256,22 @@ extension StatusReport {
                     && $0.missingCount(in: self, writing: true) > 0
             }
             let makeRoom =
-                "Make room on the disk of its data folder, or enlarge it; the node goes on by itself. Never "
-                + "delete files in the data folder."
+                "Free disk space or enlarge the volume; the node recovers automatically. Never delete files in "
+                + "the data directory."
             let effect =
-                blocks ? "writes are refused, as most nodes can't write" : "other nodes do its work"
+                blocks
+                ? "writes are refused because no quorum can write" : "other nodes have taken over"
             switch node.disk {
             case "full":
                 return Problem(
-                    severity: blocks ? .critical : .warning,
+                    .diskFull, severity: blocks ? .critical : .warning,
                     what: "The disk of \(name) is full: \(effect)", advice: makeRoom)
             case "hung":
                 return Problem(
-                    severity: blocks ? .critical : .warning,
-                    what: "The disk of \(name) hangs: \(effect)",
+                    .diskStalled, severity: blocks ? .critical : .warning,
+                    what: "The disk of \(name) is stalled: \(effect)",
                     advice:
-                        "Look for its errors in the kernel's log (dmesg). If it comes back, replace it soon."
+                        "Check the kernel log (dmesg) for I/O errors. If this recurs, replace the disk."
                 )
             default:
                 guard let free = node.activity?.free, let size = node.activity?.size,
@@ -256,51 +279,38 @@ extension StatusReport {
                 else { return nil }
                 let isFull = free < min(size / 1000, 64 << 20)
                 return Problem(
-                    severity: .warning,
+                    isFull ? .diskFull : .diskLow, severity: .warning,
                     what: isFull
-                        ? "The disk of \(name) is full: the node lives on what it has reserved"
+                        ? "The disk of \(name) is full: the node is using its reserved space"
                         : "The disk of \(name) is nearly full: \(free >> 20) MB of \(size >> 20) are free",
                     advice: makeRoom)
             }
         }
     }
 
-    /// What the node itself warns of.
-    private var warningProblems: [Problem] {
-        warnings.map { text in
-            if text.hasPrefix("the memory of node ") {
-                let isRefusing = text.firstRange(of: " are refused") != nil
-                return Problem(
-                    severity: isRefusing ? .critical : .warning, what: text, advice: memoryAdvice)
+    private func problem(for warning: ClusterWarning) -> Problem {
+        let critical: [ProblemCode] = [.memoryFull, .certificateExpired, .logConflict]
+        let advice: String? =
+            switch warning.code {
+            case .memoryLow, .memoryFull: memoryAdvice
+            case .certificateExpiring, .certificateExpired:
+                "Replace its tls.cert-file and tls.key-file; they are reloaded within seconds."
+            case .nodeSlow:
+                "Other nodes have taken over. Check it for CPU, disk and network contention."
+            default: nil
             }
-            if text.hasPrefix("the TLS certificate of node ") {
-                return Problem(
-                    severity: text.hasSuffix(" has expired") ? .critical : .warning, what: text,
-                    advice:
-                        "Put a new one into its tls.cert-file and tls.key-file: it is used within seconds."
-                )
-            }
-            if text.firstRange(of: " contradict each other") != nil {
-                return Problem(severity: .critical, what: text)
-            }
-            let isSlow = text.firstRange(of: " is slow: ") != nil
-            return Problem(
-                severity: .warning, what: text,
-                advice: isSlow
-                    ? "Others do its work. See what else uses its processor, its disk and its network."
-                    : nil)
-        }
+        return Problem(
+            warning.code, severity: critical.contains(warning.code) ? .critical : .warning,
+            what: warning.text, advice: advice)
     }
 
     private var memoryAdvice: String {
-        "Delete keys or let them expire. A cache can have keys evicted (docs/eviction.md): first give databases with jobs "
-            + "noeviction. Streams and locks never go. More servers help where keys are spread over shards (docs/growing.md). "
-            + "Or allow the data more memory, if the machine has it: "
+        "Delete keys or let them expire. For a cache, enable eviction (docs/eviction.md), after setting "
+            + "noeviction on databases that hold jobs. Streams and locks are never evicted. Adding nodes helps "
+            + "if keys are sharded (docs/growing.md). Or raise the limit, if the host has free memory: "
             + (cluster.maxmemory == nil
-                ? "with limits.max-memory in the node's settings, and a restart; or at once and for all nodes with "
-                    + "CONFIG SET maxmemory."
-                : "with CONFIG SET maxmemory, which holds for all nodes. limits.max-memory doesn't count while that "
-                    + "is set.")
+                ? "set limits.max-memory and restart the node, or change all nodes at once with CONFIG SET maxmemory."
+                : "use CONFIG SET maxmemory, which applies to all nodes and currently overrides limits.max-memory.")
     }
 
     // MARK: Copies
@@ -309,29 +319,29 @@ extension StatusReport {
         (halted ?? []).map { halt in
             let isOutdated = halt.outdated == true
             return Problem(
-                severity: .critical,
+                .replicaHalted, severity: .critical,
                 what: "\(Self.name(ofGroup: halt.shard, isFirst: true)) is halted on "
                     + "\(shownName(halt.node)): "
                     + (isOutdated
                         ? "a later release than its own has written \(halt.place)"
                         : "\(halt.place) has crashed the process twice"),
                 advice: isOutdated
-                    ? "Install the release there that the other nodes run."
-                    : "Install a version that fixes the bug, and report it. docs/operating.md, Recover, says how "
-                        + "to go on.")
+                    ? "Upgrade it to the release that the other nodes run."
+                    : "Report the bug and install a version that fixes it. See docs/operating.md, Recover."
+            )
         }
     }
 
     private var copyProblems: [Problem] {
         let damaged = (quarantined ?? []).map { copy in
             Problem(
-                severity: .warning,
+                .replicaQuarantined, severity: .warning,
                 what:
-                    "A copy of \(Self.name(ofGroup: copy.shard)) on \(shownName(copy.node)) is made again from "
-                    + "the other nodes: \(copy.reason)",
+                    "A replica of \(Self.name(ofGroup: copy.shard)) on \(shownName(copy.node)) is being rebuilt from "
+                    + "its peers: \(copy.reason)",
                 advice:
-                    "Wait, and stop no other node until then. If it happens again, test the memory and the "
-                    + "disk of that machine.")
+                    "Do not stop other nodes until it finishes. If this recurs, test that host's memory and disk."
+            )
         }
         let late = nodes.filter(\.isAlive).compactMap { node -> Problem? in
             let lag = shards.compactMap { shard in
@@ -339,9 +349,9 @@ extension StatusReport {
             }.max()
             guard let lag, lag > Self.lagLimit else { return nil }
             return Problem(
-                severity: .note,
-                what: "\(node.shownName) catches up with the others: it lacks \(lag) entries",
-                advice: "Wait. If it doesn't get less, its disk, processor or network is too slow.")
+                .replicaLagging, severity: .note,
+                what: "\(node.shownName) is catching up: replication lag is \(lag) entries",
+                advice: "If the lag does not shrink, check its disk, CPU and network.")
         }
         return damaged + late
     }
@@ -350,7 +360,7 @@ extension StatusReport {
 
     static func name(ofGroup id: UInt32, isFirst: Bool = false) -> String {
         id == 0
-            ? "\(isFirst ? "The" : "the") directory" : "\(isFirst ? "Shard" : "shard") \(id)"
+            ? "\(isFirst ? "The" : "the") metadata group" : "\(isFirst ? "Shard" : "shard") \(id)"
     }
 }
 

@@ -4,12 +4,18 @@ import EventLoop
 struct ProblemHistory: Sendable {
     /// One that lasts, or has passed. Times are milliseconds since 1970.
     struct Entry: Codable, Equatable, Sendable {
+        /// See ``Problem/code``.
+        var code: String?
         var severity: Problem.Severity
         /// What was wrong, without the details that changed.
         var what: String
         var from: Int64
         /// Absent while it lasts.
         var until: Int64?
+
+        fileprivate func describes(_ problem: Problem) -> Bool {
+            code == problem.code && what == problem.subject
+        }
     }
 
     static let limit = 50
@@ -27,7 +33,7 @@ struct ProblemHistory: Sendable {
     /// - Returns: The same, each with the time when it began.
     mutating func note(_ problems: [Problem], now: Int64) -> [Problem] {
         for index in entries.indices where entries[index].until == nil {
-            if !problems.contains(where: { $0.subject == entries[index].what }) {
+            if !problems.contains(where: entries[index].describes) {
                 entries[index].until = now
             }
         }
@@ -40,7 +46,7 @@ struct ProblemHistory: Sendable {
 
     private mutating func begin(_ problem: Problem, now: Int64) -> Int64 {
         let known = entries.lastIndex { entry in
-            entry.what == problem.subject
+            entry.describes(problem)
                 && entry.until.map { now - $0 < Self.pauseMilliseconds } ?? true
         }
         if let known {
@@ -48,7 +54,8 @@ struct ProblemHistory: Sendable {
             entries[known].severity = min(entries[known].severity, problem.severity)
             return entries[known].from
         }
-        entries.append(Entry(severity: problem.severity, what: problem.subject, from: now))
+        entries.append(
+            Entry(code: problem.code, severity: problem.severity, what: problem.subject, from: now))
         if entries.count > Self.limit {
             entries.remove(at: entries.firstIndex { $0.until != nil } ?? 0)
         }

@@ -8,18 +8,18 @@ struct ClusterRecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
         abstract:
-            "Go on without servers that are lost for good, where most copies of a shard are gone.",
+            "Force recovery after permanent quorum loss; may lose writes.",
         discussion: """
-            A shard works while most of its copies do. If they are gone for good, the ones that are left can't know
-            whether they have every confirmed write, so they don't go on by themselves. This command says which servers
-            are missing and what may be lost, and asks before it lets the shards go on. Shards that have a leader are left
-            alone. Afterwards replace the lost servers (martlet cluster replace).
+            A shard that has lost quorum stays unavailable, because its surviving replicas may lack \
+            acknowledged writes. This command lists the missing nodes and what may be lost, asks for \
+            confirmation, and restarts such shards from the surviving replicas. Shards with a leader are not \
+            affected. Afterwards, replace the lost nodes (martlet cluster replace).
 
             """ + ProcessStatus.help)
 
     @OptionGroup var admin: AdminOptions
 
-    @Flag(help: "Don't ask.")
+    @Flag(help: "Skip the confirmation prompt.")
     var yes = false
 
     /// How long the shards may take to elect leaders.
@@ -34,7 +34,7 @@ struct ClusterRecoverCommand: ParsableCommand {
             guard report.cluster.id != nil else {
                 throw CommandFailure(
                     .unavailable,
-                    "\(client.address) belongs to no cluster yet: ask a server that has data"
+                    "\(client.address) belongs to no cluster yet: connect to a node that has data"
                 )
             }
             guard report.leaderlessCount > 0 else {
@@ -51,7 +51,7 @@ struct ClusterRecoverCommand: ParsableCommand {
             Console.print("Every shard has a leader again.")
             if !lost.isEmpty {
                 Console.print(
-                    "Now replace what was lost: start an empty server, then\n"
+                    "Now replace each lost node: start an empty node, then run\n"
                         + lost.map { "  martlet cluster replace \($0.id) NEW" }
                         .joined(separator: "\n"))
             }
@@ -62,30 +62,30 @@ struct ClusterRecoverCommand: ParsableCommand {
     static func plan(for lost: [StatusReport.Node], _ report: StatusReport) -> String {
         let count =
             report.shards.isEmpty
-            ? "The directory has no leader, and until it has one this server can't tell of the other shards."
-            : "\(report.leaderlessCount) of \(report.shards.count + 1) shards have no leader (the directory is one of them)."
+            ? "The metadata group has no leader, so the state of the other shards is unknown."
+            : "\(report.leaderlessCount) of \(report.shards.count + 1) shards have no leader (counting the metadata group)."
         guard !lost.isEmpty else {
             return """
-                Every server answers. \(count)
-                Copies that are damaged can't help to elect one. If you go on, these shards use the other copies, and confirmed
-                writes that only the damaged ones had are lost.
+                Every node is reachable. \(count)
+                Corrupt replicas can't vote. If you continue, these shards recover from their other replicas,
+                and acknowledged writes held only by the corrupt ones are lost.
                 """
         }
         return """
-            These servers don't answer:
+            These nodes are unreachable:
             \(lost.map { "  \($0.label), \($0.peer)" }.joined(separator: "\n"))
             \(count)
 
-            If one of these servers can still be started with its data folder, start it instead: nothing is lost then.
-            If you go on without them,
-            - shards without a leader go on with the copies that are left. Confirmed writes that only the servers above
-              had are lost;
-            - never start these servers again with their old data folders.
+            If any of them can still start with its data directory, start it instead: that loses nothing.
+            If you continue without them:
+            - Leaderless shards recover from the surviving replicas. Acknowledged writes held only by the
+              nodes above are lost.
+            - Never restart these nodes with their old data directories.
             """ + (report.withoutCopyText.map { "\n\n" + $0 } ?? "")
     }
 
     private func isConfirmed() -> Bool {
-        Console.print("Type \"recover\" to go on without them:")
+        Console.print("Type \"recover\" to continue without them:")
         return readLine()?.split(whereSeparator: \.isWhitespace) == ["recover"]
     }
 
@@ -95,12 +95,12 @@ struct ClusterRecoverCommand: ParsableCommand {
             let report = try waitFor { try await client.report() }
             if report.cluster.formed, report.leaderlessCount == report.withoutCopy.count {
                 guard let text = report.withoutCopyText else { return }
-                throw CommandFailure(.unavailable, "the other shards go on. " + text)
+                throw CommandFailure(.unavailable, "the other shards have recovered. " + text)
             }
             guard Date().timeIntervalSince(begin) < Self.patience else {
                 throw CommandFailure(
                     .unavailable,
-                    "\(report.leaderlessCount) shards still have no leader; `martlet cluster status` says more"
+                    "\(report.leaderlessCount) shards still have no leader; see `martlet cluster status`"
                 )
             }
             usleep(Self.pauseMicroseconds)
@@ -122,8 +122,8 @@ extension StatusReport {
         let gone = withoutCopy
         guard !gone.isEmpty else { return nil }
         return
-            "No copy is left of these shards: \(gone.map { "\($0.id)" }.joined(separator: ", ")). Their keys can't be used "
-            + "again without one of their servers: else restore a backup into a new cluster."
+            "No replica is left of these shards: \(gone.map { "\($0.id)" }.joined(separator: ", ")). Bring "
+            + "back one of their nodes, or restore a backup into a new cluster."
     }
 
     /// Shards, and the directory, that no live node leads.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// What a node knows of its cluster, as `GET /topology` answers it. The JSON's keys are an
 /// interface: only ever added to.
 struct StatusReport: Codable, Equatable, Sendable {
@@ -115,6 +117,8 @@ struct StatusReport: Codable, Equatable, Sendable {
         var level: Int?
         /// What one copy takes in memory; absent from earlier releases.
         var bytes: Int?
+        /// The numbered databases that it holds; absent before 0.3.0.
+        var databases: [Int]?
     }
 
     /// A replica that its node must not use, and that is copied again from the other nodes.
@@ -249,11 +253,11 @@ struct StatusReport: Codable, Equatable, Sendable {
         }
         var reasons = cluster.obstacle.map { [$0 + remedy] } ?? []
         for lost in quarantined ?? [] where lost.node == node {
-            reasons.append("\(lost.name) is quarantined and copied again: \(lost.reason)")
+            reasons.append("\(lost.name) is quarantined and being rebuilt: \(lost.reason)")
         }
         for stuck in halted ?? [] where stuck.node == node { reasons.append(stuck.sentence) }
         guard cluster.formed else {
-            if directory?.leader == nil { reasons.append("no leader of the directory is known") }
+            if directory?.leader == nil { reasons.append("the metadata group has no known leader") }
             return reasons + [
                 cluster.epoch == 0
                     ? "this node doesn't know the cluster's shards yet"
@@ -287,18 +291,30 @@ struct StatusReport: Codable, Equatable, Sendable {
         for departure in leaving ?? [] where departure.successor == node {
             if let old = lost.first(where: { $0.id == departure.node }) {
                 return
-                    "this node takes the place of \(old.label), and lacks \(departure.replicas) of its replicas"
+                    "this node is replacing \(old.label), and lacks \(departure.replicas) of its replicas"
             }
         }
         // It gets the copies by itself once the other one has been away long enough, one after the other.
         let own = nodes.first { $0.id == node }
         if let former = lost.first(where: { $0.peer == own?.peer }), hasReplica(node) {
             return
-                "this node has come in the place of \(former.label), which still has copies that are missing"
+                "this node has taken over the address of \(former.label), whose replicas are not all rebuilt yet"
         }
         guard let old = lost.first, !hasReplica(node) else { return nil }
-        return "this node has no data, and \(old.label) doesn't answer; if that is lost for good: "
-            + "martlet cluster replace \(old.id) \(node)"
+        return
+            "this node has no data, and \(old.label) is unreachable; if it is permanently lost: martlet "
+            + "cluster replace \(old.id) \(node)"
+    }
+
+    /// The numbered databases that a shard holds. Derived from its slots, so it works with reports of every release.
+    func databases(of shard: Shard) -> [Int] {
+        let first = cluster.database0 == DatabaseID.sharded.kindName ? 1 : 0
+        return (first..<DatabaseID.wholeCount).filter { number in
+            guard let slot = DatabaseID.whole(number).slot?.rawValue else { return false }
+            return shard.slots.contains {
+                $0.count == 2 && $0[0] <= Int(slot) && Int(slot) <= $0[1]
+            }
+        }
     }
 
     func hasReplica(_ node: String) -> Bool {
@@ -310,17 +326,19 @@ struct StatusReport: Codable, Equatable, Sendable {
             !node.isAlive
                 && shards.contains { shard in shard.replicas.contains { $0.node == node.id } }
         }
-        let sentence = "no leader is known of \(Self.list(shards.map(\.id)))"
+        let sentence = "no known leader for \(Self.list(shards.map(\.id)))"
         guard !absent.isEmpty else { return sentence }
-        return sentence + "; of the nodes that have it, these don't answer: "
+        return sentence + "; unreachable nodes: "
             + absent.map(\.label).joined(separator: ", ")
     }
 
     /// `the directory, shard 2, 3`.
     private static func list(_ groups: [UInt32]) -> String {
         let shards = groups.filter { $0 != 0 }.map { "\($0)" }.joined(separator: ", ")
-        return [groups.contains(0) ? "the directory" : "", shards.isEmpty ? "" : "shard \(shards)"]
-            .filter { !$0.isEmpty }.joined(separator: ", ")
+        return [
+            groups.contains(0) ? "the metadata group" : "", shards.isEmpty ? "" : "shard \(shards)",
+        ]
+        .filter { !$0.isEmpty }.joined(separator: ", ")
     }
 }
 

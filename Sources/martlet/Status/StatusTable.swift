@@ -68,11 +68,12 @@ struct StatusTable {
             problem.until.map { (problem: problem, until: $0) }
         }.filter { now - $0.until < Self.passedMilliseconds }.sorted { $0.until < $1.until }
         let lines = over.suffix(Self.passedCount).map { problem, until in
-            "OVER: \(problem.what), for \((until - problem.from + 999) / 1000) s, until "
+            "RESOLVED: \(problem.what), lasted \((until - problem.from + 999) / 1000) s, ended "
                 + "\((now - until) / 1000) s ago"
         }
         let rest = over.count - lines.count
-        return rest > 0 ? ["OVER: \(rest) more problems of the last ten minutes"] + lines : lines
+        return rest > 0
+            ? ["RESOLVED: \(rest) more problems in the last ten minutes"] + lines : lines
     }
 
     private static let passedCount = 5
@@ -81,16 +82,16 @@ struct StatusTable {
 
     private var header: String {
         let cluster = report.cluster
-        let id = cluster.id.map { " (\($0))" } ?? ", not founded"
+        let id = cluster.id.map { " (\($0))" } ?? ", not bootstrapped"
         let mayRise =
             !report.shards.isEmpty
             && report.nodes.allSatisfy { $0.level ?? 0 > cluster.level ?? .max }
         return "cluster \(cluster.name)\(id): \(counted(report.nodes.count, "node")), "
             + "\(counted(report.shards.count, "shard")) × \(counted(cluster.replicas, "replica")), epoch \(cluster.epoch)"
-            + (cluster.level.map { ", level \($0)" } ?? "")
-            + (mayRise ? " (rises unless hold-level is on)" : "")
-            + (cluster.balance == false ? ", balancing is off" : "")
-            + (cluster.database0.map { ", plain database 0 is \($0)" } ?? "")
+            + (cluster.level.map { ", feature version \($0)" } ?? "")
+            + (mayRise ? " (advances unless hold-level is on)" : "")
+            + (cluster.balance == false ? ", rebalancing is off" : "")
+            + (cluster.database0.map { ", database 0 is \($0)" } ?? "")
             + "; answered by \(name(report.node))"
     }
 
@@ -102,9 +103,9 @@ struct StatusTable {
         let optional = optionalColumns
         var table = TextTable(
             [
-                "NODE", "STATE", "DISK", "DIRECTORY", "CLUSTER", "PEER", "ADMIN", "LEADS",
+                "NODE", "STATE", "DISK", "METADATA", "CLUSTER", "PEER", "ADMIN", "LEADS",
                 "REPLICAS",
-                "LEVEL",
+                "FEATURES",
             ] + optional.map(\.title))
         for node in report.nodes {
             let leads = report.shards.count { $0.leader == node.id }
@@ -136,6 +137,9 @@ struct StatusTable {
         if secrets.contains(where: { $0.count > 1 || $0 != secrets[0] }) {
             columns.append(("SECRETS", { $0.secrets?.joined(separator: ",") }))
         }
+        if report.nodes.contains(where: { $0.name != nil }) {
+            columns.append(("ID", { $0.id }))
+        }
         return columns
     }
 
@@ -147,17 +151,22 @@ struct StatusTable {
 
     private var shards: String {
         var table = TextTable([
-            "SHARD", "SLOTS", "KEYS", "TERM", "LEADER", "COMMIT", "FOLLOWERS (ENTRIES BEHIND)",
-            "LEVEL",
+            "SHARD", "SLOTS", "KEYS", "TERM", "LEADER", "COMMIT", "FOLLOWERS (LAG)",
+            "FEATURES", "DATABASES",
         ])
         for shard in (report.directory.map { [$0] } ?? []) + report.shards {
             table.add([
-                shard.id == 0 ? "directory" : "\(shard.id)", slots(shard.slots), "\(shard.keys)",
+                shard.id == 0 ? "metadata" : "\(shard.id)", slots(shard.slots), "\(shard.keys)",
                 "\(shard.term)", shard.leader.map(name) ?? "none", "\(shard.commit)",
-                followers(of: shard), shard.level.map { "\($0)" } ?? "-",
+                followers(of: shard), shard.level.map { "\($0)" } ?? "-", databases(of: shard),
             ])
         }
         return table.text
+    }
+
+    private func databases(of shard: StatusReport.Shard) -> String {
+        let numbers = report.databases(of: shard).map { "\($0)" }
+        return numbers.isEmpty ? "-" : numbers.joined(separator: ",")
     }
 
     private func slots(_ ranges: [[Int]]) -> String {
@@ -181,10 +190,10 @@ struct StatusTable {
         }.joined(separator: " ")
     }
 
-    /// The first digits of an id, and the node's name behind them where it has one.
+    /// A node's name. An id prefix replaces a missing name, and precedes an ambiguous one.
     private func name(_ id: String) -> String {
-        let node = report.nodes.first { $0.id == id }
-        return digits(id) + (node?.name.map { "/\($0)" } ?? "")
+        guard let name = report.nodes.first(where: { $0.id == id })?.name else { return digits(id) }
+        return report.nodes.count(where: { $0.name == name }) == 1 ? name : "\(digits(id))/\(name)"
     }
 
     /// As many digits as it takes to tell the nodes apart, six at least.

@@ -9,18 +9,18 @@ import Simulation
 struct WorkloadCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "workload",
-        abstract: "Use a real cluster like the simulator's clients, and judge every answer.",
+        abstract: "Run the simulator's workload against a real cluster, and check its consistency.",
         discussion: """
-            Sixteen clients work on a few keys at a time until a line 'settle' comes on standard input, or its end \
-            (Ctrl-D). Break what you like meanwhile: kill nodes, cut their network. When all is whole again, say 'settle'. \
-            Then everything is read once more, and all that the clients saw is judged. The verdict is a JSON object on \
-            standard output. The exit status is 0 if no answer was wrong, else 1.
+            Sixteen clients work on a few keys at a time until a line 'settle' comes on standard input, or its \
+            end (Ctrl-D). Inject faults meanwhile: kill nodes or partition the network. Once the cluster has \
+            healed, enter 'settle'. Then everything is read once more, and the history is checked. The verdict \
+            is a JSON object on standard output. The exit status is 0 if no answer was wrong, else 1.
 
-            What the clients saw is kept in files, which take some 600 MB an hour: beside --out, or else in /var/tmp.
+            The history is kept in files, which take some 600 MB an hour: beside --out, or else in /var/tmp.
 
-            All keys begin with '{martlet-workload:' and stay. Limits of time are judged by this machine's clock: the \
-            nodes' clocks may show any time and may jump, but must not run more than 0.1 % faster or slower. Don't reboot \
-            all machines of a shard while their clocks are wrong.
+            All keys begin with '{martlet-workload:' and stay. Expiry is checked against this machine's clock: \
+            the nodes' clocks may show any time and may jump, but must not run more than 0.1 % faster or \
+            slower. Don't reboot all machines of a shard while their clocks are wrong.
             """)
 
     @Option(
@@ -31,26 +31,26 @@ struct WorkloadCommand: ParsableCommand {
             """, valueName: "host,…"))
     var nodes: NodeList
 
-    @Option(help: "The port of the cluster listeners.")
+    @Option(help: "The nodes' cluster port.")
     var clusterPort: UInt16 = 7000
 
     @Option(
-        help: "The port of the plain listeners; with 'none' all clients use the cluster listeners.")
+        help: "The nodes' standalone port; with 'none' all clients use the cluster port.")
     var plainPort = PlainPort(number: 6379)
 
-    @Option(help: "What the clients do is drawn from it.")
+    @Option(help: "Random seed.")
     var seed: UInt64 = 1
 
     @Option(
         help: ArgumentHelp(
-            "What the keys are, comma-separated: \(allKinds).", valueName: "kind,…"),
+            "Key types, comma-separated: \(allKinds).", valueName: "kind,…"),
         transform: parseKinds)
     var kinds = PartitionKind.allCases
 
     @Option(help: "The mean pause between two actions of a client.")
     var pause = Pause(milliseconds: 10)
 
-    @Option(name: .customLong("database0"), help: "What the cluster's plain.database0 is.")
+    @Option(name: .customLong("database0"), help: "The cluster's plain.database0 setting.")
     var databaseZero = DatabaseZero.whole
 
     @Option(

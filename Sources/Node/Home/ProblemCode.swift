@@ -1,0 +1,54 @@
+/// Identifies a kind of problem independently of its wording.
+///
+/// The raw values appear in the admin API: cases may be added, but never renamed.
+package enum ProblemCode: String, Sendable {
+    // Startup and configuration
+    case starting
+    case notBootstrapped = "not-bootstrapped"
+    case notReady = "not-ready"
+    case shardsNotCreated = "shards-not-created"
+    case seedConflict = "seed-conflict"
+    case databaseZeroIgnored = "database0-ignored"
+    case suspiciousSetting = "suspicious-setting"
+    case unresolvedHost = "unresolved-host"
+    case outdatedRelease = "outdated-release"
+
+    // Availability
+    case noFaultTolerance = "no-fault-tolerance"
+    case quorumLost = "quorum-lost"
+    case noLeader = "no-leader"
+    case noMetadataLeader = "no-metadata-leader"
+    case nodeDown = "node-down"
+    case nodeSlow = "node-slow"
+
+    // Replication
+    case underReplicated = "under-replicated"
+    case replicaLagging = "replica-lagging"
+    case replicaHalted = "replica-halted"
+    case replicaQuarantined = "replica-quarantined"
+    case staleDataDirectory = "stale-data-directory"
+    case logConflict = "log-conflict"
+
+    // Membership and rebalancing
+    case nodeLeaving = "node-leaving"
+    case removalBlocked = "removal-blocked"
+    case abandonedNodeRunning = "abandoned-node-running"
+    case rebalancing
+    case rebalanceBlocked = "rebalance-blocked"
+    case splitStalled = "split-stalled"
+
+    // Resources
+    case diskLow = "disk-low"
+    case diskFull = "disk-full"
+    case diskStalled = "disk-stalled"
+    case memoryLow = "memory-low"
+    case memoryFull = "memory-full"
+
+    // Security
+    case certificateExpiring = "certificate-expiring"
+    case certificateExpired = "certificate-expired"
+    case reloadFailed = "reload-failed"
+    case passwordMismatch = "password-mismatch"
+    case secretMismatch = "secret-mismatch"
+    case aclUnlocked = "acl-unlocked"
+}
