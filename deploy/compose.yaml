@@ -28,7 +28,7 @@ x-settings: &settings
   MARTLET_CLUSTER_NAME: compose
   MARTLET_CLUSTER_SEEDS: martlet-1:17000,martlet-2:17000,martlet-3:17000
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
-  # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/configuration.md, Memory.
+  # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/capacity.md, Memory.
   MARTLET_LIMITS_MAX_MEMORY: 600mb
   MARTLET_SECURITY_PASSWORD: ${PASSWORD:?is what clients must give; see the top of compose.yaml}
 

@@ -3,7 +3,7 @@ enum AdminCommands {
     private static let special =
         "nondeterministic_output request_policy:all_nodes response_policy:special"
     private static let events =
-        "The events are `command`, `fast-command`, `commit`, `disk-sync` and `turn`: docs/info.md."
+        "The events are `command`, `fast-command`, `commit`, `disk-sync` and `turn`: docs/reference/info.md."
 
     static let rows: [Command] = [
         .container(
@@ -14,7 +14,8 @@ enum AdminCommands {
                     "CONFIG GET <parameter> ...", "Answers the values of parameters.",
                     since: "2.0.0", group: .server, complexity: "O(N) for N parameters.",
                     flags: [.admin, .noScript, .loading, .stale],
-                    differs: "Has the parameters that docs/configuration.md and docs/parameters.md"
+                    differs:
+                        "Has the parameters that docs/reference/configuration.md and docs/reference/parameters.md"
                         + " list.",
                     body: .session(.config)),
                 Command(
@@ -24,7 +25,7 @@ enum AdminCommands {
                     flags: [.admin, .noScript, .loading, .stale],
                     tips: "request_policy:all_nodes response_policy:all_succeeded",
                     differs: "Sets parameters for the whole cluster, and keeps them through"
-                        + " restarts. Which have an effect is in docs/configuration.md.",
+                        + " restarts. Which have an effect is in docs/reference/configuration.md.",
                     body: .session(.config)),
                 Command(
                     "CONFIG RESETSTAT", "Begins the counts of `INFO` anew, on this node.",

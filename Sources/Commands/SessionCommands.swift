@@ -83,7 +83,7 @@ enum SessionCommands {
             since: "1.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale],
             tips: "nondeterministic_output request_policy:all_shards response_policy:special",
             categories: [.dangerous],
-            differs: "Some fields of Redis are missing, and some are new: docs/info.md.",
+            differs: "Some fields of Redis are missing, and some are new: docs/reference/info.md.",
             body: .session(.info)),
         Command(
             "TIME", "Answers the node's time: seconds, and microseconds of the second.",

@@ -2,7 +2,7 @@ package import Primitives
 
 /// One row of the settings table: the only place where a setting's key, type, range and meaning
 /// are written. The file's reader, the flags, `--help`, `cluster.example.toml` and
-/// `docs/configuration.md` are made from it; the default is what ``NodeSettings`` starts with.
+/// `docs/reference/configuration.md` are made from it; the default is what ``NodeSettings`` starts with.
 package struct Setting: Sendable {
     package typealias Path<Value> = WritableKeyPath<NodeSettings, Value> & Sendable
 

@@ -5,7 +5,7 @@ package enum SettingsDocuments {
         var text = """
             # Every setting of a Martlet node, with its default. Start a node with
             #     martlet serve --config FILE
-            # or give any setting as a flag: --cluster.name prod. See docs/configuration.md.
+            # or give any setting as a flag: --cluster.name prod. See docs/reference/configuration.md.
 
             """
         var section = ""
@@ -27,7 +27,7 @@ package enum SettingsDocuments {
         return text
     }
 
-    /// The tables of `docs/configuration.md`.
+    /// The tables of `docs/reference/configuration.md`.
     package static var tables: String {
         var text = ""
         var section: String?

@@ -67,7 +67,7 @@ private struct SettingsLoader {
                 problems.append(
                     SettingProblem(
                         location: name, found: "an unknown variable",
-                        expected: "a setting of docs/configuration.md",
+                        expected: "a setting of docs/reference/configuration.md",
                         nearest: secret(meantByFileKey: key).map { "\($0.variable)=file:PATH" }
                             ?? nearest.map(Setting.variable(ofKey:))))
             }
@@ -150,7 +150,7 @@ private struct SettingsLoader {
             ?? nearestKey(to: key, among: Setting.all.map(\.key) + sections)
         return SettingProblem(
             location: origin.location(of: key), found: "an unknown key",
-            expected: "a setting of docs/configuration.md", nearest: nearest)
+            expected: "a setting of docs/reference/configuration.md", nearest: nearest)
     }
 }
 

@@ -199,7 +199,7 @@ extension Setting {
             "cluster.shards-per-node", .integer(\.growth.shardsPerNode, 0...64),
             """
             Shards split until there are this many per node, up to 1024 in total; 0 disables it. Applies only \
-            with more nodes than cluster.replicas. See docs/growing.md.
+            with more nodes than cluster.replicas. See docs/capacity.md.
             """),
         Setting(
             "cluster.split-size", .byteCount(\.growth.splitByteCount, (1 << 20)...(1 << 40)),
@@ -221,7 +221,7 @@ extension Setting {
             "cluster.balance", .flag(\.growth.isBalancing),
             """
             Automatically split shards, rebalance replicas and leaders, and rebuild the replicas of unreachable \
-            nodes. `martlet cluster remove` and `replace` work regardless. See docs/growing.md.
+            nodes. `martlet cluster remove` and `replace` work regardless. See docs/capacity.md.
             """),
         Setting(
             "cluster.move-rate", .byteCount(\.growth.moveByteCount, (1 << 20)...(1 << 30)),
@@ -340,12 +340,12 @@ extension Setting {
             """
             Data memory limit (Redis: maxmemory); 0: no limit. "auto": 75% of host or cgroup memory, leaving at \
             least the entry caches plus 64 MB. At the limit, every shard with a replica here evicts keys or \
-            refuses writes that need memory. For process overhead, see docs/configuration.md.
+            refuses writes that need memory. For process overhead, see docs/capacity.md.
             """),
         Setting(
             "limits.eviction-policy", .choice(\.limits.evictionPolicy, EvictionPolicy.names),
             """
-            Eviction policy (Redis: maxmemory-policy); see docs/eviction.md. Must match on all nodes.
+            Eviction policy (Redis: maxmemory-policy); see docs/capacity.md. Must match on all nodes.
             """),
         Setting(
             "limits.databases", .databaseRules(\.limits.databaseRules),

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// The exit status of the process, after BSD's sysexits. Documented in docs/configuration.md.
+/// The exit status of the process, after BSD's sysexits. Documented in docs/reference/configuration.md.
 enum ProcessStatus: Int32, CaseIterable, Error {
     case success = 0
     case usage = 64

@@ -95,22 +95,22 @@ struct SettingsLoaderTests {
             (
                 "[cluster]\nsedes = []",
                 "node.toml: cluster.sedes: found an unknown key, expected a setting of "
-                    + "docs/configuration.md; did you mean cluster.seeds?"
+                    + "docs/reference/configuration.md; did you mean cluster.seeds?"
             ),
             (
                 "[clutser]\nname = \"x\"",
                 "node.toml: clutser: found an unknown key, expected a setting of "
-                    + "docs/configuration.md; did you mean cluster?"
+                    + "docs/reference/configuration.md; did you mean cluster?"
             ),
             (
                 "loops = 2",
                 "node.toml: loops: found an unknown key, expected a setting of "
-                    + "docs/configuration.md; did you mean node.loops?"
+                    + "docs/reference/configuration.md; did you mean node.loops?"
             ),
             (
                 "xyzzyplugh = 2",
                 "node.toml: xyzzyplugh: found an unknown key, expected a setting of "
-                    + "docs/configuration.md"
+                    + "docs/reference/configuration.md"
             ),
             (
                 "node = 3",
@@ -265,7 +265,7 @@ struct SettingsLoaderTests {
         arguments: [
             (
                 ["--cluster.nmae", "x"],
-                "--cluster.nmae: found an unknown key, expected a setting of docs/configuration.md; "
+                "--cluster.nmae: found an unknown key, expected a setting of docs/reference/configuration.md; "
                     + "did you mean cluster.name?"
             ),
             (
@@ -307,12 +307,12 @@ struct SettingsLoaderTests {
             (
                 "MARTLET_CLUSTER_SEDES", "a:1",
                 "MARTLET_CLUSTER_SEDES: found an unknown variable, expected a setting of "
-                    + "docs/configuration.md; did you mean MARTLET_CLUSTER_SEEDS?"
+                    + "docs/reference/configuration.md; did you mean MARTLET_CLUSTER_SEEDS?"
             ),
             (
                 "MARTLET_PASSWORD", "hunter2",
                 "MARTLET_PASSWORD: found an unknown variable, expected a setting of "
-                    + "docs/configuration.md; did you mean MARTLET_SECURITY_PASSWORD?"
+                    + "docs/reference/configuration.md; did you mean MARTLET_SECURITY_PASSWORD?"
             ),
             (
                 "MARTLET_NODE_LOOPS", "0",

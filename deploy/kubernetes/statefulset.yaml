@@ -62,7 +62,7 @@ spec:
             - {name: MARTLET_CLUSTER_SECRET, value: "file:/run/secrets/martlet/secret"}
             - {name: MARTLET_SECURITY_PASSWORD, value: "file:/run/secrets/martlet/password"}
             # The data memory limit, within the memory limit below; three quarters without this line. The process needs more:
-            # docs/configuration.md, Memory.
+            # docs/capacity.md, Memory.
             - {name: MARTLET_LIMITS_MAX_MEMORY, value: 600mb}
           # A node that starts replays its WAL first, which may take a while.
           startupProbe:

@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} free"
           description: >-
-            Free disk space or enlarge the volume before writes are refused. docs/operating.md explains disk usage.
+            Free disk space or enlarge the volume before writes are refused. docs/capacity.md explains disk usage.
             Never delete files in the data directory.
 
       - alert: MartletDiskHangs
@@ -134,7 +134,7 @@ groups:
           description: >-
             The same log entry crashed the node twice, so it no longer applies that shard's log. This is a bug in
             Martlet: keep the node's log and report it. martlet cluster status shows whether other replicas have
-            halted too. See docs/operating.md, Recover.
+            halted too. See docs/troubleshooting.md, Recover.
 
       - alert: MartletReplicasDiffer
         expr: increase(martlet_state_differences_total[1h]) > 0

@@ -1,13 +1,13 @@
 /// The parts of the docs that are made of the table.
 package enum ParameterDocuments {
-    /// For `docs/configuration.md`: the parameters that do something.
+    /// For `docs/reference/configuration.md`: the parameters that do something.
     package static var effective: String {
         table { $0 == .works }
             + "\nThese apply only to the node that receives the command, until restart or SIGHUP. Each "
             + "overrides the `[tls]` setting of the same name.\n" + table { $0 == .ofNode }
     }
 
-    /// For `docs/parameters.md`: all others.
+    /// For `docs/reference/parameters.md`: all others.
     package static var withoutEffect: String {
         "\n## Accepted without effect\n" + table { $0 == .kept }
             + "\n## Read-only\n" + table { ![.works, .ofNode, .kept].contains($0) }

@@ -144,7 +144,7 @@ extension HomeCore {
         guard let use = memory(of: node, now: now) else { return nil }
         var most = Int.max
         if let disk = activity(of: node, now: now), disk.diskByteCount > 0 {
-            // Data is there twice and a quarter (docs/operating.md).
+            // Data is there twice and a quarter (docs/capacity.md).
             most = (disk.freeByteCount - min(disk.diskByteCount / 5, 4 << 30)) / 9 * 4
         }
         let (limit, obtainable) = (use.limitByteCount, use.obtainableByteCount)

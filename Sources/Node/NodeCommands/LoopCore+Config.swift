@@ -5,7 +5,7 @@ import RESP
 import Topology
 
 /// `CONFIG` (redis.io/commands/config-set): parameters hold for the whole cluster and are kept in the
-/// directory. `docs/configuration.md` says which have an effect.
+/// directory. `docs/reference/configuration.md` says which have an effect.
 extension LoopCore {
     mutating func config(
         _ request: borrowing Request, from index: SessionIndex, now: Moment

@@ -57,7 +57,7 @@ private struct InfoSection {
 }
 
 /// `INFO` (redis.io/commands/info): those fields of Redis that Martlet can fill, and its own, which begin
-/// with `martlet_`. `docs/info.md` lists them, and those of Redis that are left out.
+/// with `martlet_`. `docs/reference/info.md` lists them, and those of Redis that are left out.
 extension LoopCore {
     func info(_ wish: InfoWish, _ report: LoopReport) -> String {
         let sections = [

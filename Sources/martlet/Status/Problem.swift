@@ -305,9 +305,9 @@ extension StatusReport {
     }
 
     private var memoryAdvice: String {
-        "Delete keys or let them expire. For a cache, enable eviction (docs/eviction.md), after setting "
+        "Delete keys or let them expire. For a cache, enable eviction (docs/capacity.md), after setting "
             + "noeviction on databases that hold jobs. Streams and locks are never evicted. Adding nodes helps "
-            + "if keys are sharded (docs/growing.md). Or raise the limit, if the host has free memory: "
+            + "if keys are sharded (docs/capacity.md). Or raise the limit, if the host has free memory: "
             + (cluster.maxmemory == nil
                 ? "set limits.max-memory and restart the node, or change all nodes at once with CONFIG SET maxmemory."
                 : "use CONFIG SET maxmemory, which applies to all nodes and currently overrides limits.max-memory.")
@@ -327,7 +327,7 @@ extension StatusReport {
                         : "\(halt.place) has crashed the process twice"),
                 advice: isOutdated
                     ? "Upgrade it to the release that the other nodes run."
-                    : "Report the bug and install a version that fixes it. See docs/operating.md, Recover."
+                    : "Report the bug and install a version that fixes it. See docs/troubleshooting.md, Recover."
             )
         }
     }
