@@ -20,7 +20,7 @@ LONG_CALLS = [
 # Calls that handle all items at once, or in batches.
 BULK_CALLS = [
     php.laravel_bulk, php.laravel_clear, php.symfony_invalidate_tag, php.symfony_delete_items, php.symfony_clear,
-    bullmq.bullmq_add_bulk, bullmq.bullmq_drain, bullmq.bullmq_drain_delayed, bullmq.bullmq_obliterate,
+    bullmq.bullmq_add_bulk, bullmq.bullmq_drain, bullmq.bullmq_drain_delayed, bullmq.bullmq_obliterate, bullmq.bullmq_get_jobs,
     bullmq.bullmq_clean_failed, bullmq.bullmq_clean_waiting, bullmq.bullmq_retry_jobs, bullmq.bullmq_promote_jobs,
     queues.rq_enqueue_many, queues.rq_fetch_many, queues.rq_empty, queues.rq_clean_registries,
     queues.celery_purge, queues.celery_get_many, queues.celery_chord,
@@ -33,9 +33,9 @@ BULK_CALLS = [
 
 # Loops in the client, which send small requests however many items there are.
 CLIENT_LOOPS = [
-    bullmq.bullmq_get_jobs, queues.rq_due_jobs, queues.sidekiq_retry_all, queues.sidekiq_kill_all, queues.sidekiq_due_jobs,
+    queues.rq_due_jobs, queues.sidekiq_retry_all, queues.sidekiq_kill_all, queues.sidekiq_due_jobs,
     queues.arq_queued_jobs, queues.arq_all_job_results,
 ]
 
-# Each job costs an LREM that searches the list, so 200,000 jobs block Redis for minutes.
+# Each job costs an LREM that searches the list, on Redis too.
 QUADRATIC_CALLS = [bullmq.bullmq_stalled_jobs]
