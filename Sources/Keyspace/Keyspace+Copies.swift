@@ -16,6 +16,10 @@ extension Keyspace {
     ) {
         let entry = presentEntry(source)
         clear(&target, butNot: entry)
+        undo?.value.willRename(entry, to: key)
+        // That record also stands for the new key.
+        let recorder = undo.take()
+        defer { undo = recorder }
         willChange(entry, .removal)
         let deadline = entry.deadline
         tables[source.table].remove(entry, hash: source.hash, secret: hashSecret)

@@ -63,6 +63,10 @@ package struct Keyspace: ~Copyable {
     package var spare = SpareBlock()
     /// See ``restore(_:from:isLast:of:at:)``.
     var partlyRestored: PartlyRestored?
+    /// Allocated by the first ``beginUndo()``, and reused.
+    var undoLog = Box<UndoLog>()
+    /// Set while changes are recorded. Every mutator that a command reaches must record its inverse.
+    var undo: UndoRecorder?
 
     /// An empty keyspace.
     ///
@@ -91,12 +95,11 @@ package struct Keyspace: ~Copyable {
     /// Removes every key. Their memory is freed by ``freeSome(limit:)``.
     package mutating func removeAll() {
         dropPartlyRestored()
-        let removed = tables.takeAll()
-        if walk.isActive, detached.isEmpty {
-            (detached, detachedByteCount) = (removed, byteCountWithTables)
-        } else {
-            graveyard.bury(removed, byteCount: byteCountWithTables)
-        }
+        let removed = FlushedKeys(
+            tables: tables.takeAll(), expiries: expiries,
+            counts: (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount),
+            kept: kept)
+        if let undo { undo.value.didFlush(removed) } else { release(removed) }
         expiries.removeAll()
         keyCount = 0
         leaseCount = 0
@@ -106,6 +109,24 @@ package struct Keyspace: ~Copyable {
         byteCount = 0
         generation += 1
         if changes.areHeard { changes.appendRemovalOfAll() }
+    }
+
+    /// Frees flushed keys, or leaves them to the snapshot under way.
+    mutating func release(_ keys: FlushedKeys) {
+        let byteCount = keys.counts.bytes + Self.tableByteCount * keys.counts.keys
+        if walk.isActive, detached.isEmpty {
+            (detached, detachedByteCount) = (keys.tables, byteCount)
+        } else {
+            graveyard.bury(keys.tables, byteCount: byteCount)
+        }
+    }
+
+    /// Reverts ``removeAll()``.
+    mutating func reinstate(_ keys: FlushedKeys) {
+        precondition(keyCount == 0, "a flush is reverted over \(keyCount) keys")
+        for (index, table) in keys.tables.enumerated() { tables[index] = table }
+        (expiries, kept) = (keys.expiries, keys.kept)
+        (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount) = keys.counts
     }
 
     // MARK: Hot path
@@ -166,6 +187,7 @@ package struct Keyspace: ~Copyable {
     /// Sets or, with ``noDeadline``, takes away the deadline of a key that is present.
     package mutating func setDeadline(_ deadline: Int64, at place: inout Place) {
         let entry = presentEntry(place)
+        undo?.value.touch(entry)
         willChange(entry, .deadline)
         entry.deadline = deadline
         expiries.update(entry, hash: place.hash)
@@ -258,6 +280,7 @@ package struct Keyspace: ~Copyable {
     }
 
     mutating func link(_ entry: Entry, at place: inout Place) {
+        undo?.value.didCreate(entry)
         note(.value, of: entry)
         entry.use = place.now == .min ? .unknown : KeyUse(at: place.now)
         tables[place.table].insert(entry, hash: place.hash, secret: hashSecret)
@@ -267,6 +290,7 @@ package struct Keyspace: ~Copyable {
     }
 
     mutating func unlink(_ entry: Entry, table: Int, hash: UInt64) {
+        if let undo { recordRemoval(of: entry, in: undo) }
         willChange(entry, .removal)
         tables[table].remove(entry, hash: hash, secret: hashSecret)
         expiries.remove(entry)
@@ -345,6 +369,8 @@ package struct Keyspace: ~Copyable {
 
     /// Frees an entry that was never in a table.
     mutating func bury(_ entry: Entry) { graveyard.bury(entry) }
+
+    mutating func freeBuried() { graveyard.freeAll() }
 
     mutating func buryDetached() {
         graveyard.bury(detached, byteCount: detachedByteCount)

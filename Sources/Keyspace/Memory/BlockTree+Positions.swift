@@ -6,7 +6,7 @@ extension BlockTree {
     // MARK: Hot path
 
     /// The leaf of the element that has `position` others before it, and its index there.
-    private func find(position: Int) -> (leaf: BlockTreeLeaf, index: Int) {
+    func find(position: Int) -> (leaf: BlockTreeLeaf, index: Int) {
         guard let first, position >= 0, position < count else {
             preconditionFailure("element \(position) of \(count)")
         }

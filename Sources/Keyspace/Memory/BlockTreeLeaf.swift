@@ -13,7 +13,7 @@ import Glibc
 /// 42  removed        UInt16      how many elements at the beginning were removed but still take room
 /// 44  width          UInt8       bytes of a key
 /// 45  low bits       UInt8
-/// 46  flags          UInt8       1: era, 2: held, 4: large
+/// 46  flags          UInt8       1: era, 2: held, 4: large, 8: pinned
 /// 48  payload 0, payload 1, ...  -> free room <-  ..., slot 1, slot 0, then 8 unused bytes
 /// ```
 ///
@@ -30,6 +30,7 @@ import Glibc
     static let eraFlag: UInt8 = 1
     private static let heldFlag: UInt8 = 2
     private static let largeFlag: UInt8 = 4
+    private static let pinnedFlag: UInt8 = 8
 
     let base: UnsafeMutableRawPointer
 
@@ -77,7 +78,14 @@ import Glibc
         return copy
     }
 
-    func deallocate() { unsafe base.deallocate() }
+    /// Frees the block, unless it has a second owner.
+    func deallocate() {
+        guard flags & Self.pinnedFlag == 0 else { return set(flags & ~Self.pinnedFlag, at: 46) }
+        unsafe base.deallocate()
+    }
+
+    /// Gives a block that is leaving its tree a second owner, the ``UndoLog``. Both call ``deallocate()``, in any order.
+    func pin() { set(flags | Self.pinnedFlag, at: 46) }
 
     // MARK: Header
 

@@ -33,6 +33,9 @@ import CPrimitives
         return unsafe address
     }
 
+    /// Access to the value for as long as the box has it.
+    var reference: BoxReference<Value> { unsafe BoxReference(address: presentAddress) }
+
     /// Loads the value into the processor's cache.
     func prefetch() {
         guard let address = unsafe address else { return }
@@ -46,6 +49,18 @@ import CPrimitives
         let value = unsafe address.move()
         unsafe address.deallocate()
         return value
+    }
+}
+
+/// A copyable handle on the value of a ``Box``, without a reference count.
+///
+/// Safe as long as its holders drop it before the box goes.
+@safe struct BoxReference<Value: ~Copyable> {
+    fileprivate let address: UnsafeMutablePointer<Value>
+
+    var value: Value {
+        unsafeAddress { unsafe UnsafePointer(address) }
+        nonmutating unsafeMutableAddress { unsafe address }
     }
 }
 

@@ -26,6 +26,7 @@ import Glibc
         fileprivate var end: Int { valueStart + valueByteCount }
         /// Bytes that the field takes.
         var byteCount: Int { end - start }
+        var range: Range<Int> { start..<end }
     }
 
     static let headerByteCount = 2
@@ -214,6 +215,15 @@ import Glibc
         move(end - field.end, from: field.end, to: field.start)
         entry.valueByteCount -= field.byteCount
         count -= 1
+    }
+
+    /// Replaces whole fields with encoded ones, for which there must be room. The caller sets ``count``.
+    func replace(_ range: Range<Int>, with bytes: Span<UInt8>) {
+        let rest = end - range.upperBound
+        entry.valueByteCount += bytes.count - range.count
+        checkRoom()
+        move(rest, from: range.upperBound, to: range.lowerBound + bytes.count)
+        entry.write(bytes, at: range.lowerBound)
     }
 
     private func checkRoom() {

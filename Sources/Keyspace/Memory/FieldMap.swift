@@ -67,29 +67,73 @@
             return true
         }
         let deadline = deadline ?? field.deadline
-        byteCount += value.count - field.valueByteCount
-        if field.era == era, value.count <= field.fieldCapacity,
-            value.count * 2 + 64 >= field.fieldCapacity
-        {
-            field.valueByteCount = value.count
-            field.write(value, at: 0)
-            if deadline != field.deadline { setDeadline(deadline, of: field, era: era) }
+        if Self.mayOverwrite(field, byteCount: value.count, era: era) {
+            overwrite(field, with: value, deadline: deadline, era: era)
         } else {
+            byteCount += value.count - field.valueByteCount
             replace(
                 field, with: Self.make(name, value, deadline, era: era), secret: secret, era: era)
         }
         return false
     }
 
+    @inline(__always)
+    static func mayOverwrite(_ field: Entry, byteCount: Int, era: UInt32) -> Bool {
+        field.era == era && byteCount <= field.fieldCapacity
+            && byteCount * 2 + 64 >= field.fieldCapacity
+    }
+
+    @inline(__always)
+    mutating func overwrite(_ field: Entry, with value: Span<UInt8>, deadline: Int64, era: UInt32) {
+        byteCount += value.count - field.valueByteCount
+        field.valueByteCount = value.count
+        field.write(value, at: 0)
+        if deadline != field.deadline { setDeadline(deadline, of: field, era: era) }
+    }
+
     /// Removes `field`, one of the map's.
     mutating func remove(_ field: Entry, secret: UInt64, era: UInt32) {
+        unregister(field, secret: secret)
+        release(field, era: era)
+    }
+
+    @inline(__always) private mutating func unregister(_ field: Entry, secret: UInt64) {
         if table.count > 0 {
             table.remove(field, hash: field.hash(secret: secret), secret: secret)
         }
         removeDeadline(of: field)
         count -= 1
         byteCount -= field.keyByteCount + field.valueByteCount
-        release(field, era: era)
+    }
+
+    // MARK: Undo
+
+    /// Removes `field` without freeing it.
+    ///
+    /// - Returns: The anchor for ``attach(_:behind:secret:)``: its predecessor, or the field itself if it stays in
+    ///   the list for a snapshot, which then frees it.
+    mutating func detach(_ field: Entry, secret: UInt64, era: UInt32) -> Entry? {
+        unregister(field, secret: secret)
+        guard field.era == era else {
+            field.isHeld = true
+            return field
+        }
+        let anchor = first?.isSame(as: field) == true ? nil : field.previousField
+        takeOut(field)
+        return anchor
+    }
+
+    /// Adds a field behind `anchor`, or in front of all.
+    mutating func attach(_ field: Entry, behind anchor: Entry?, secret: UInt64) {
+        if field.isHeld {
+            field.isHeld = false
+        } else if anchor == nil, let second = first {
+            (field.previousField, field.nextField) = (second.previousField, second)
+            (second.previousField, first) = (field, field)
+        } else {
+            link(field, behind: anchor)
+        }
+        register(field, secret: secret)
     }
 
     // MARK: Deadlines
@@ -278,7 +322,7 @@
         append(Self.make(name, value, Entry.noDeadline, era: era), secret: secret)
     }
 
-    private static func make(
+    static func make(
         _ name: Span<UInt8>, _ value: Span<UInt8>, _ deadline: Int64, era: UInt32
     ) -> Entry {
         let field = Entry.allocate(
@@ -289,8 +333,12 @@
         return field
     }
 
-    private mutating func append(_ field: Entry, secret: UInt64) {
+    mutating func append(_ field: Entry, secret: UInt64) {
         link(field, behind: last)
+        register(field, secret: secret)
+    }
+
+    @inline(__always) private mutating func register(_ field: Entry, secret: UInt64) {
         count += 1
         byteCount += field.keyByteCount + field.valueByteCount
         addDeadline(of: field)
@@ -344,6 +392,11 @@
 
     /// Takes `field` out of the list and frees it.
     private mutating func unlink(_ field: Entry) {
+        takeOut(field)
+        field.deallocate(hasLinks: true)
+    }
+
+    @inline(__always) private mutating func takeOut(_ field: Entry) {
         let (before, after) = (field.previousField, field.nextField)
         if let first, first.isIdentical(to: field) {
             self.first = after
@@ -351,6 +404,5 @@
             before?.nextField = after
         }
         if let after { after.previousField = before } else { first?.previousField = before }
-        field.deallocate(hasLinks: true)
     }
 }

@@ -68,6 +68,9 @@ extension Entry {
         }
     }
 
+    /// Brings back the removed mark of an entry whose block has not been written since.
+    func restoreMark() { set(field(at: 16) | Self.markBit, at: 16) }
+
     private func markOffset(_ index: Int) -> Int {
         Self.headerByteCount + keyByteCount + valueCapacity - CacheMark.byteCount + index * 8
     }
@@ -99,6 +102,7 @@ extension Keyspace {
         check(place)
         let entry = makeString(key, value, capacity: value.count + CacheMark.byteCount)
         if let old = place.entry {
+            if let undo { recordReplacement(of: old, byteCount: value.count, in: undo) }
             willChange(old)
             replace(old, with: entry, at: place)
         } else {
@@ -127,6 +131,7 @@ extension Keyspace {
         }
         let entry = presentEntry(place)
         guard let old = entry.mark else { preconditionFailure("a lease of a value that is fresh") }
+        undo?.value.touch(entry)
         willChange(entry)
         entry.mark = CacheMark(staleTime: old.staleTime, token: token, leaseEnd: end)
         refresh(&place, entry: entry)

@@ -67,7 +67,12 @@ extension Keyspace {
     /// - Complexity: O(log n), however many there are.
     package mutating func removeElements(at positions: Range<Int>, at place: inout Place) {
         if positions.isEmpty { return }
-        guard positions.count < elements(at: place).count else { return _ = remove(&place) }
+        guard positions.count < elements(at: place).count else {
+            if let undo, positions.count == 1, let entry = place.entry {
+                undo.value.willRemoveOnlyElement(of: entry)
+            }
+            return _ = remove(&place)
+        }
         let entry = presentEntry(place)
         cut(positions, from: entry)
         guard entry.isCompact, entry.hasMuchSpareRoom(beside: ElementBlock(entry).usedByteCount)
@@ -78,7 +83,9 @@ extension Keyspace {
         refresh(&place, entry: withoutMuchSpareRoom(entry, at: place))
     }
 
-    private mutating func cut(_ positions: Range<Int>, from entry: Entry) {
+    /// Removes elements, and keeps the key even if none are left.
+    mutating func cut(_ positions: Range<Int>, from entry: Entry) {
+        undo?.value.willRemove(positions, of: entry)
         willChange(entry)
         if entry.isCompact { return ElementBlock(entry).remove(at: positions) }
         let hadStaleRows = entry.collection.hasStaleRows
@@ -108,6 +115,7 @@ extension Keyspace {
         }
         var entry = presentEntry(place)
         precondition(entry.type == type, "a \(entry.type) taken for a \(type)")
+        undo?.value.willInsert(byteCount: element.count, at: position, of: entry)
         willChange(entry)
         let needed = entry.isCompact ? ElementBlock(entry).usedByteCount + added : 0
         if entry.isCompact, !compactLimits.admit(order, element, to: entry, byteCount: needed) {

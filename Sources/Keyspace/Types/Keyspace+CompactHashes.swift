@@ -15,6 +15,9 @@ extension Keyspace {
             block.count + (found == nil ? 1 : 0) <= compactLimits.fieldCount,
             byteCount <= CompactLimits.largestByteCount
         else { return nil }
+        undo?.value.willSplice(
+            found, of: entry, byteCount: FieldBlock.byteCount(name, value),
+            valueByteCount: value.count)
         willChange(entry)
         var current = entry
         if byteCount > entry.valueCapacity {
@@ -40,6 +43,7 @@ extension Keyspace {
         let block = FieldBlock(entry)
         guard let field = block.find(name) else { return false }
         guard block.count > 1 else { return remove(&place) }
+        undo?.value.willSplice(field, of: entry, byteCount: 0, valueByteCount: nil)
         willChange(entry)
         block.remove(field)
         refresh(&place, entry: withoutMuchSpareRoom(entry, at: place))

@@ -99,10 +99,19 @@ extension Keyspace {
             }
             entry = spread(entry, at: place)
         }
+        let log = recorder(for: entry)
         willChange(entry)
         let before = entry.fields.accountedByteCount
-        let isNew = entry.fields.set(
-            name, to: value, deadline: deadline, now: place.now, secret: hashSecret, era: era)
+        let isNew =
+            if let log {
+                entry.fields.set(
+                    name, to: value, deadline: deadline, now: place.now, secret: hashSecret,
+                    era: era, recordingIn: log)
+            } else {
+                entry.fields.set(
+                    name, to: value, deadline: deadline, now: place.now, secret: hashSecret,
+                    era: era)
+            }
         byteCount += entry.fields.accountedByteCount - before
         didChangeFields(of: entry, at: &place)
         return isNew
@@ -118,9 +127,16 @@ extension Keyspace {
         let entry = presentEntry(place)
         if entry.isCompactHash { return removeCompactField(name, of: entry, at: &place) }
         guard let field = find(name, of: entry, now: place.now) else { return false }
+        // Recorded as for a compact hash, so that both are charged the same.
+        if undo != nil, entry.fields.count == 1 { return remove(&place) }
+        let log = recorder(for: entry)
         willChange(entry)
         let before = entry.fields.accountedByteCount
-        entry.fields.remove(field, secret: hashSecret, era: era)
+        if let log {
+            entry.fields.remove(field, secret: hashSecret, era: era, recordingIn: log)
+        } else {
+            entry.fields.remove(field, secret: hashSecret, era: era)
+        }
         byteCount += entry.fields.accountedByteCount - before
         if entry.fields.count == 0 {
             generation += 1
@@ -157,6 +173,8 @@ extension Keyspace {
         _ deadline: Int64, of name: Span<UInt8>, at place: inout Place
     ) {
         var entry = presentEntry(place)
+        let log = recorder(for: entry)
+        log?.value.chargeField()
         if entry.isCompactHash {
             // The version must not depend on how the hash is kept.
             guard deadline != Self.noDeadline else { return willChange(entry) }
@@ -166,6 +184,7 @@ extension Keyspace {
             preconditionFailure("the deadline of a field that is absent")
         }
         willChange(entry)
+        log?.value.record(.changedDeadline(field, from: field.deadline))
         entry.fields.setDeadline(deadline, of: field, era: era)
         didChangeFields(of: entry, at: &place)
     }
@@ -190,6 +209,7 @@ extension Keyspace {
     ///
     /// - Returns: That hash; `place` must still be refreshed.
     private mutating func spread(_ entry: Entry, at place: borrowing Place) -> Entry {
+        recorder(for: entry)?.value.record(.spread)
         willChange(entry)
         let hash = Entry.allocateHash(key: entry.key, era: era)
         let secret = hashSecret

@@ -21,10 +21,12 @@ extension Keyspace {
         _modify {
             check(stream)
             let entry = stream.entry
+            if let undo, undo.value.touchStream(entry) { entry.stream.undo = undo }
             willChange(entry)
             let (before, due) = (entry.stream.byteCount, entry.stream.due)
             // Whoever changes it may throw.
             defer {
+                if undo != nil { entry.stream.undo = nil }
                 let growth = entry.stream.byteCount - before
                 byteCount += growth
                 kept.byteCount += growth

@@ -63,6 +63,7 @@ extension Keyspace {
             }
             return
         }
+        if let undo { recordReplacement(of: entry, byteCount: value.count, in: undo) }
         willChange(entry)
         var current = entry
         // A block that is much too large for the new value is given back.
@@ -88,6 +89,7 @@ extension Keyspace {
     ) {
         let entry = presentEntry(place)
         precondition(entry.type == .string, "bytes appended to a \(entry.type)")
+        undo?.value.willWrite(bytes.count, at: entry.valueByteCount, of: entry)
         willChange(entry)
         let before = entry.valueByteCount
         let after = before + bytes.count
@@ -112,6 +114,7 @@ extension Keyspace {
     ) {
         let entry = presentEntry(place)
         precondition(entry.type == .string, "bytes written into a \(entry.type)")
+        undo?.value.willWrite(bytes.count, at: offset, of: entry)
         willChange(entry)
         let before = entry.valueByteCount
         let after = max(before, offset + bytes.count)
@@ -166,6 +169,7 @@ extension Keyspace {
     mutating func replace(
         _ entry: Entry, with replacement: Entry, at place: borrowing Place
     ) {
+        undo?.value.didMoveKey(to: replacement)
         replacement.version = version
         replacement.use = entry.use
         countIfKept(entry, by: -1)

@@ -10,6 +10,8 @@
 /// checked against the elements before it counts.
 struct MemberIndex: ~Copyable {
     private static let longByteCount = 40
+    /// Up to this many elements are removed one by one, together with their rows.
+    static let removedOneByOne = 128
 
     var rows = BlockTree(blockByteCount: 1024)
     private let secret: UInt64
@@ -108,7 +110,7 @@ struct MemberIndex: ~Copyable {
 
     /// Removes elements; of a few, their rows too.
     mutating func remove(at positions: Range<Int>, from elements: inout BlockTree) {
-        guard positions.count <= 128 else { return elements.remove(at: positions) }
+        guard positions.count <= Self.removedOneByOne else { return elements.remove(at: positions) }
         for position in positions.reversed() {
             guard let row = find(elements.payload(at: position), in: elements) else {
                 preconditionFailure("member \(position) of \(elements.count) has no row")

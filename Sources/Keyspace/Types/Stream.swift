@@ -26,6 +26,8 @@ package struct Stream: ~Copyable {
     /// Something may have been removed that the keyspace is to free.
     var mayHaveLooseParts = false
     var parts = Box<StreamParts>()
+    /// Set during a change that is recorded.
+    var undo: UndoRecorder?
 
     package init() { entries = BlockTree() }
 
@@ -104,7 +106,9 @@ package struct Stream: ~Copyable {
         _ id: StreamID, _ fields: consuming StreamFields, for group: Span<UInt8> = Span()
     ) {
         precondition(id > lastID, "an entry \(id) after \(lastID)")
-        entries.set(BlockTreeKey(id), to: names.payload(of: fields, for: group).span)
+        let payload = names.payload(of: fields, for: group)
+        if let undo { undo.value.willAppendEntry(byteCount: payload.count, at: count) }
+        entries.set(BlockTreeKey(id), to: payload.span)
         lastID = id
         countAdded()
         removeTooMany()
@@ -116,6 +120,10 @@ package struct Stream: ~Copyable {
     /// Removes an entry, but nothing that consumers have of it; returns whether there was one.
     /// Raises ``greatestDeletedID``.
     package mutating func removeEntry(_ id: StreamID) -> Bool {
+        if let undo, hasEntry(id) {
+            let position = position(of: id)
+            undo.value.willRemove(position..<position + 1, from: entries)
+        }
         guard entries.remove(BlockTreeKey(id)) else { return false }
         greatestDeletedID = max(greatestDeletedID, id)
         return true
@@ -125,9 +133,12 @@ package struct Stream: ~Copyable {
     ///
     /// - Complexity: O(log n).
     package mutating func removeFirstEntries(_ count: Int) {
+        if let undo, count > 0 { undo.value.willRemove(0..<min(count, self.count), from: entries) }
         entries.removeFirst(count)
         mayHaveLooseParts = true
     }
+
+    mutating func truncateNames(to byteCount: Int) { names.truncate(to: byteCount) }
 
     // MARK: Groups, in the order of their names
 
@@ -143,17 +154,26 @@ package struct Stream: ~Copyable {
     /// The group with a number below ``groupCount``, to be read or changed in place.
     package subscript(group number: Int) -> StreamGroup {
         _read { yield parts.value[group: number] }
-        _modify { yield &parts.value[group: number] }
+        _modify {
+            if let undo { beginRecording(group: number, in: undo) }
+            defer { if undo != nil { parts.value.setRecorder(nil, ofGroup: number) } }
+            yield &parts.value[group: number]
+        }
     }
 
     /// Adds a group that is not there.
     package mutating func addGroup(_ name: Span<UInt8>, lastID: StreamID, entriesRead: Int64?) {
         makeParts()
         parts.value.add(StreamGroup(name, lastID: lastID, entriesRead: entriesRead))
+        if let undo { undo.value.record(.addedGroup(parts.value.findGroup(name).index)) }
     }
 
     package mutating func removeGroup(_ number: Int) {
+        let looseCount = parts.value.loose.count
         parts.value.removeGroup(number)
+        if let undo {
+            undo.value.didRemovePart(.removedGroup(holder: takeRemovedPart(looseCount: looseCount)))
+        }
         mayHaveLooseParts = true
     }
 
@@ -172,7 +192,13 @@ package struct Stream: ~Copyable {
     package mutating func setIdempotence(_ idempotence: StreamIdempotence) {
         makeParts()
         parts.value.idempotence = idempotence
+        let looseCount = parts.value.loose.count
         parts.value.removeProducers()
+        if let undo {
+            let holder = takeRemovedPart(looseCount: looseCount)
+            undo.value.didRemovePart(
+                parts.value.producers.isEmpty ? nil : .removedProducers(holder: holder))
+        }
         mayHaveLooseParts = true
     }
 
@@ -191,8 +217,8 @@ package struct Stream: ~Copyable {
         _ id: StreamID, from producer: Span<UInt8>, _ idempotentID: Span<UInt8>, now: Int64
     ) {
         makeParts()
-        parts.value.changeProducers { producers, limits in
-            producers.keep(id, from: producer, idempotentID, now: now, limits)
+        parts.value.changeProducers { [undo] producers, limits in
+            producers.keep(id, from: producer, idempotentID, now: now, limits, undo: undo)
         }
     }
 
@@ -245,7 +271,7 @@ package struct Stream: ~Copyable {
             parts.value.schedule = Box(StreamSchedule(numbering: numbering))
         }
         let payload = names.payload(of: fields)
-        return parts.value.schedule.value.add(payload.span, at: time, recurrence)
+        return parts.value.schedule.value.add(payload.span, at: time, recurrence, undo: undo)
     }
 
     package func isScheduled(_ id: StreamID) -> Bool {
@@ -256,7 +282,7 @@ package struct Stream: ~Copyable {
     ///
     /// - Returns: Whether it was there.
     package mutating func cancel(_ id: StreamID, now: Int64) -> Bool {
-        hasSchedule && parts.value.schedule.value.cancel(id, now: now)
+        hasSchedule && parts.value.schedule.value.cancel(id, now: now, undo: undo)
     }
 
     /// The next of the entries that come again under this name.
@@ -270,7 +296,7 @@ package struct Stream: ~Copyable {
 
     /// Has an entry come no more, but once more if it's due already.
     package mutating func stop(_ id: StreamID, now: Int64) {
-        parts.value.schedule.value.stop(id, now: now)
+        parts.value.schedule.value.stop(id, now: now, undo: undo)
     }
 
     package func scheduledCount(before id: StreamID) -> Int {

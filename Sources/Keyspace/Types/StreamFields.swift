@@ -99,6 +99,12 @@ struct StreamNames {
     /// The list that was used last: most streams have one.
     private var latest: UInt8 = 0
 
+    /// Forgets the lists that were added since the table had `byteCount` bytes.
+    mutating func truncate(to byteCount: Int) {
+        bytes.removeLast(bytes.count - byteCount)
+        latest = 0
+    }
+
     /// What the stream keeps of an entry.
     ///
     /// - Parameters:

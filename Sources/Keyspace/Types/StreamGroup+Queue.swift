@@ -376,6 +376,8 @@ extension Stream {
         let table = names.bytes
         var source = StreamGroup.Source(names: table.span, StreamProgress(of: self))
         let rest = source.rest
+        if let undo { beginRecording(group: group, in: undo) }
+        defer { if undo != nil { parts.value.setRecorder(nil, ofGroup: group) } }
         let ids = parts.value[group: group].deliver(
             to: consumer, limit: limit, byteLimit: byteLimit, mayWait: mayWait, now: now,
             entries: entries, &source)

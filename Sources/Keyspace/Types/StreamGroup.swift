@@ -29,6 +29,8 @@ package struct StreamGroup: ~Copyable {
     var queue = Box<WorkQueue>()
     /// Which of the trees that a snapshot writes ``pendingEntries`` is; see ``StreamParts``.
     var walkNumber = 0
+    /// Set during a change that is recorded.
+    var undo: UndoRecorder?
 
     private static let blockByteCount = 1024
     /// How many pending entries of removed consumers go with each change of the group.
@@ -73,7 +75,12 @@ package struct StreamGroup: ~Copyable {
 
     package subscript(consumer number: Int) -> StreamConsumer {
         get { consumers[number].value.times }
-        set { consumers[number].value.times = newValue }
+        set {
+            if let undo {
+                undo.value.record(.changedConsumer(number, from: consumers[number].value.times))
+            }
+            consumers[number].value.times = newValue
+        }
     }
 
     /// Calls `visit` with each consumer's number, in the order of their names.
@@ -86,6 +93,9 @@ package struct StreamGroup: ~Copyable {
         removeLeft()
         while leastFree < consumers.count, !consumers[leastFree].isEmpty { leastFree += 1 }
         let number = leastFree
+        if let undo {
+            undo.value.record(.addedConsumer(number, isNewNumber: number == consumers.count))
+        }
         let member = GroupMember([UInt8](copying: name), StreamConsumer(seenTime: now))
         if number == consumers.count {
             consumers.append(Box(member))
@@ -103,12 +113,20 @@ package struct StreamGroup: ~Copyable {
         nameByteCount += consumers[number].value.name.count
     }
 
-    /// Removes a consumer and its pending entries; returns how many there were.
-    package mutating func removeConsumer(_ number: Int) -> Int {
+    private mutating func unlink(_ number: Int) {
         let place = placeInOrder(of: consumerName(number))
         precondition(place.isPresent, "consumer \(number) is removed twice")
         order.remove(at: place.index)
         nameByteCount -= consumers[number].value.name.count
+    }
+
+    /// Removes a consumer and its pending entries; returns how many there were.
+    package mutating func removeConsumer(_ number: Int) -> Int {
+        if let undo {
+            undo.value.record(
+                .removedConsumer(number, self[consumer: number]), consumerName(number))
+        }
+        unlink(number)
         consumers[number].value.name = []
         consumers[number].value.isLeaving = true
         consumers[number].value.givesBack = isQueue
@@ -131,6 +149,10 @@ package struct StreamGroup: ~Copyable {
                 rest -= 1
             }
             guard pendingCount(of: number) == 0 else { return }
+            if let undo {
+                undo.value.record(
+                    .freedConsumer(number, givesBack: consumers[number].value.givesBack))
+            }
             consumers[number] = Box()
             leastFree = min(leastFree, number)
             leaving.removeFirst()
@@ -251,6 +273,7 @@ package struct StreamGroup: ~Copyable {
     }
 
     private mutating func add(_ id: StreamID, _ stored: StoredPendingEntry) {
+        undo?.value.record(.addedPending(id))
         let entry = stored.entry
         pendingEntries.set(BlockTreeKey(id), to: stored.payload(id).span)
         let reference = PendingReference(id: id, consumer: entry.consumer)
@@ -285,6 +308,7 @@ package struct StreamGroup: ~Copyable {
     }
 
     private mutating func unlink(_ id: StreamID, _ stored: StoredPendingEntry) {
+        undo?.value.willRemovePending(id, stored)
         let entry = stored.entry
         pendingEntries.remove(BlockTreeKey(id))
         self[listOf: entry].remove(listKey(of: stored))
@@ -338,6 +362,43 @@ package struct StreamGroup: ~Copyable {
     /// Times before 1970 come first, too.
     static func key(ofTime time: Int64) -> UInt64 { UInt64(bitPattern: time) ^ 1 << 63 }
     static func time(ofKey key: UInt64) -> Int64 { Int64(bitPattern: key ^ 1 << 63) }
+
+    // MARK: Undo
+
+    mutating func reinstate(_ id: StreamID, _ stored: StoredPendingEntry) {
+        add(id, stored)
+        if let consumer = stored.entry.consumer, consumers[consumer].value.isLeaving {
+            leavingCount += 1
+        }
+    }
+
+    mutating func revert(_ change: GroupUndo.Change, _ bytes: Span<UInt8>, _ log: UndoRecorder) {
+        switch change {
+        case .head(let lastID, let entriesRead, let isQueue):
+            (self.lastID, self.entriesRead) = (lastID, entriesRead)
+            if isQueue { log.value.takeQueue().restore(&queue.value) } else { queue = Box() }
+        case .addedPending(let id):
+            guard let stored = stored(id) else { preconditionFailure("\(id) is not pending") }
+            unlink(id, stored)
+        case .addedConsumer(let number, let isNewNumber):
+            unlink(number)
+            if isNewNumber { _ = consumers.remove(at: number) } else { consumers[number] = Box() }
+            leastFree = min(leastFree, number)
+        case .changedConsumer(let number, let times): consumers[number].value.times = times
+        case .removedConsumer(let number, let times):
+            leaving.removeAll { $0 == number }
+            leavingCount -= pendingCount(of: number)
+            consumers[number].value.name = [UInt8](copying: bytes)
+            consumers[number].value.times = times
+            consumers[number].value.isLeaving = false
+            consumers[number].value.givesBack = false
+            link(number)
+        case .freedConsumer(let number, let givesBack):
+            consumers[number] = Box(GroupMember([], StreamConsumer(seenTime: 0), isLeaving: true))
+            consumers[number].value.givesBack = givesBack
+            leaving.insert(UInt32(number), at: 0)
+        }
+    }
 
     // MARK: The group as a whole
 

@@ -124,6 +124,60 @@ struct StreamParts: ~Copyable {
         loose.append(Stream(parts: parts))
     }
 
+    // MARK: Undo
+
+    mutating func setRecorder(_ log: UndoRecorder?, ofGroup number: Int) {
+        groups[number].value.undo = log
+    }
+
+    func image(partition: Int?) -> StreamPartsImage {
+        StreamPartsImage(
+            idempotence: idempotence, retention: retention, sweepStart: sweepStart,
+            sweepTime: sweepTime, groupsDue: groupsDue, partition: partition,
+            scheduledCount: schedule.isEmpty ? nil : schedule.value.addedCount,
+            producerCounts: producers.isEmpty
+                ? nil : (producers.value.nextNumber, producers.value.duplicateCount))
+    }
+
+    mutating func restore(_ image: StreamPartsImage) {
+        (idempotence, retention) = (image.idempotence, image.retention)
+        (sweepStart, sweepTime, groupsDue) = (image.sweepStart, image.sweepTime, image.groupsDue)
+        if let count = image.scheduledCount {
+            schedule.value.addedCount = count
+        } else {
+            schedule = Box()
+        }
+        if let counts = image.producerCounts {
+            producers.value.restoreCounts(added: counts.added, duplicates: counts.duplicates)
+        } else {
+            producers = Box()
+        }
+    }
+
+    mutating func revert(_ change: StreamUndo, _ bytes: Span<UInt8>) {
+        switch change {
+        case .addedGroup(let number):
+            groupByteCount -= groups[number].value.byteCount
+            _ = groups.remove(at: number)
+        case .removedGroup(let holder?):
+            add(holder.stream.parts.value.groups.remove(at: 0).take())
+            holder.free()
+        case .removedGroup(nil): add(unwrittenGroups.remove(at: unwrittenGroups.count - 1).take())
+        case .removedProducers(let holder?):
+            swap(&producers, &holder.stream.parts.value.producers)
+            holder.free()
+        case .removedProducers(nil):
+            producers = Box()
+            swap(&producers, &unwrittenProducers)
+            walksProducers = true
+        case .addedProducerID(let number): producers.value.remove(number, undo: nil)
+        case .removedProducerID(let number): producers.value.add(number, bytes)
+        case .scheduled(let id): schedule.value.remove(id)
+        case .unscheduled(let id):
+            schedule.value.insert(id, bytes, ScheduledEntry(trusted: bytes).recurrence)
+        }
+    }
+
     // MARK: Write snapshots
 
     /// Returns how many trees there are, with that of the stream's entries.

@@ -106,12 +106,12 @@ struct StreamProducers: ~Copyable {
 
     mutating func keep(
         _ entryID: StreamID, from producer: Span<UInt8>, _ id: Span<UInt8>, now: Int64,
-        _ limits: StreamIdempotence
+        _ limits: StreamIdempotence, undo: UndoRecorder?
     ) {
         for _ in 0..<Self.endedAtOnce where kept.count > 0 {
             let oldest = kept.key(at: 0).high
             guard let time = kept(oldest)?.time, limits.isOver(time, now: now) else { break }
-            remove(oldest)
+            remove(oldest, undo: undo)
         }
         var payload: [UInt8] = []
         payload.reserveCapacity(producer.count + id.count + 24)
@@ -120,12 +120,13 @@ struct StreamProducers: ~Copyable {
         payload.append(short: entryID.sequence)
         payload.append(shortCounted: producer)
         payload.append(copying: id)
+        undo?.value.record(.addedProducerID(nextNumber))
         add(nextNumber, payload.span)
         nextNumber += 1
         let hash = Entry.hash(of: producer, secret: 0)
         while count(ofProducer: hash) > limits.count {
             let position = ofProducers.position(of: BlockTreeKey(hash, 0))
-            remove(ofProducers.key(at: position).low)
+            remove(ofProducers.key(at: position).low, undo: undo)
         }
     }
 
@@ -136,7 +137,7 @@ struct StreamProducers: ~Copyable {
     }
 
     /// Adds what has a number that is free.
-    private mutating func add(_ number: UInt64, _ payload: Span<UInt8>) {
+    mutating func add(_ number: UInt64, _ payload: Span<UInt8>) {
         guard let added = Kept(payload) else {
             preconditionFailure("the ID of a producer is broken")
         }
@@ -161,7 +162,14 @@ struct StreamProducers: ~Copyable {
         return (kept.hash, kept.producerHash)
     }
 
-    private mutating func remove(_ number: UInt64) {
+    mutating func restoreCounts(added: UInt64, duplicates: UInt64) {
+        (nextNumber, duplicateCount) = (added, duplicates)
+    }
+
+    mutating func remove(_ number: UInt64, undo: UndoRecorder?) {
+        if let undo, let payload = kept.find(BlockTreeKey(number, 0)) {
+            undo.value.record(.removedProducerID(number), payload)
+        }
         let (hash, producerHash) = hashes(ofKept: number)
         index.remove(BlockTreeKey(hash, number))
         ofProducers.remove(BlockTreeKey(producerHash, number))

@@ -8,7 +8,7 @@ struct StreamSchedule: ~Copyable {
     /// The times of the next entries that come again, by the hash of their names and the sequences of their IDs.
     private var recurring = BlockTree(blockByteCount: 1024)
     /// Entries that were ever added.
-    private(set) var addedCount: UInt64
+    var addedCount: UInt64
     /// When the first entry is due; the highest number when there is none.
     private(set) var due = Entry.noDeadline
     /// Which of the trees that a snapshot writes ``entries`` is; see ``StreamParts``.
@@ -47,18 +47,21 @@ struct StreamSchedule: ~Copyable {
     ///   - payload: The entry as the stream keeps it.
     ///   - time: When it is due at the earliest.
     ///   - recurrence: How it comes again; none other may have the same name.
+    ///   - undo: Records the change.
     /// - Returns: Its ID.
     mutating func add(
-        _ payload: Span<UInt8>, at time: Int64, _ recurrence: StreamRecurrence? = nil
+        _ payload: Span<UInt8>, at time: Int64, _ recurrence: StreamRecurrence? = nil,
+        undo: UndoRecorder? = nil
     ) -> StreamID {
         let id = StreamID(timeWithRoom(from: UInt64(time)), numbering.sequence(of: addedCount))
         addedCount += 1
         let bytes = ScheduledEntry.bytes(of: payload, recurrence)
+        undo?.value.record(.scheduled(id))
         insert(id, bytes.span, recurrence)
         return id
     }
 
-    private mutating func insert(
+    mutating func insert(
         _ id: StreamID, _ bytes: Span<UInt8>, _ recurrence: StreamRecurrence?
     ) {
         entries.set(BlockTreeKey(id), to: bytes)
@@ -102,10 +105,11 @@ struct StreamSchedule: ~Copyable {
     /// Removes an entry; of one that comes again, the next one takes its place.
     ///
     /// - Returns: Whether there was one.
-    mutating func cancel(_ id: StreamID, now: Int64) -> Bool {
+    mutating func cancel(_ id: StreamID, now: Int64, undo: UndoRecorder?) -> Bool {
         guard let bytes = bytes(of: id) else { return false }
+        undo?.value.record(.unscheduled(id), bytes.span)
         remove(id)
-        addNext(after: id, bytes, now: now)
+        addNext(after: id, bytes, now: now, undo: undo)
         return true
     }
 
@@ -114,7 +118,7 @@ struct StreamSchedule: ~Copyable {
         return [UInt8](copying: bytes)
     }
 
-    private mutating func remove(_ id: StreamID) {
+    mutating func remove(_ id: StreamID) {
         if let recurrence = recurrence(of: id) {
             recurring.remove(BlockTreeKey(recurrence.hash, id.sequence))
         }
@@ -127,12 +131,14 @@ struct StreamSchedule: ~Copyable {
     }
 
     /// Adds the entry that follows one that comes again.
-    private mutating func addNext(after id: StreamID, _ bytes: [UInt8], now: Int64) {
+    private mutating func addNext(
+        after id: StreamID, _ bytes: [UInt8], now: Int64, undo: UndoRecorder? = nil
+    ) {
         let entry = ScheduledEntry(trusted: bytes.span)
         guard let recurrence = entry.recurrence else { return }
         let last = max(Int64(id.milliseconds), now - Self.latestRecurrence)
         let next = recurrence.time(after: last)
-        if next < Self.latestTime { _ = add(entry.payload, at: next, recurrence) }
+        if next < Self.latestTime { _ = add(entry.payload, at: next, recurrence, undo: undo) }
     }
 
     /// Retries a recurring entry soon, so that a daily job isn't lost to a moment of full memory.
@@ -208,11 +214,14 @@ struct StreamSchedule: ~Copyable {
     }
 
     /// Has an entry come no more; if it's due already, once more.
-    mutating func stop(_ id: StreamID, now: Int64) {
+    mutating func stop(_ id: StreamID, now: Int64, undo: UndoRecorder?) {
         guard let bytes = bytes(of: id) else { return }
         let last = ScheduledEntry.bytes(of: ScheduledEntry(trusted: bytes.span).payload, nil)
+        undo?.value.record(.unscheduled(id), bytes.span)
         remove(id)
-        if Int64(id.milliseconds) <= now { insert(id, last.span, nil) }
+        guard Int64(id.milliseconds) <= now else { return }
+        undo?.value.record(.scheduled(id))
+        insert(id, last.span, nil)
     }
 
     // MARK: All of it
