@@ -12,4 +12,7 @@ package enum ScriptCommand: Equatable, Sendable {
     /// A shard's part of `SCRIPT`, and of `FUNCTION`: see ``StoreRequests``.
     case scripts
     case functions
+    /// See ``ScriptDelivery``.
+    case probe
+    case keep
 }

@@ -6,11 +6,10 @@ enum ScriptCommands {
         run(
             "EVAL script", .text, "Runs a Lua script, with no other command in between.",
             since: "2.6.0",
-            differs: limit + " Its text is kept by the shard of its keys only."),
+            differs: limit),
         run("EVALSHA sha1", .id, "Runs a script that is loaded.", since: "2.6.0"),
         run(
-            "EVAL_RO script", .text, "Runs a Lua script that only reads.",
-            differs: "Its text is not kept for `EVALSHA_RO`: use `SCRIPT LOAD`."),
+            "EVAL_RO script", .text, "Runs a Lua script that only reads."),
         run("EVALSHA_RO sha1", .id, "Runs a script that is loaded and only reads."),
         run(
             "FCALL function", .function, "Runs a function of a library.",
@@ -24,9 +23,7 @@ enum ScriptCommands {
                     "SCRIPT EXISTS sha1 [sha1 ...]", "Answers which scripts EVALSHA would find.",
                     since: "2.6.0",
                     tips: "request_policy:all_shards response_policy:agg_logical_and",
-                    differs:
-                        "In the sharded database it answers 1 only if all shards have the script."
-                ),
+                    differs: "It may answer 0 for a script that `EVAL` sent to another node."),
                 subcommand(
                     "SCRIPT FLUSH [sync: ASYNC | SYNC]@6.2.0", "Removes all scripts.",
                     since: "2.6.0", tips: allNodes),

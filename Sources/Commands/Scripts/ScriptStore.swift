@@ -16,6 +16,12 @@ package struct ScriptStore: Sendable {
 
     private static let loadedByteLimit = 16 << 20
     private static let evaluatedLimits = (count: 500, byteCount: 8 << 20)
+    /// Evaluated scripts of this total weight are within both limits.
+    package static let evaluatedWeight = evaluatedLimits.count
+    /// A script counts as recently used until scripts of this weight have been used after it. It survives as much again.
+    package static let recentWeight = 200
+
+    package static func weight(ofByteCount count: Int) -> Int { 1 + count >> 14 }
 
     private var entries = SortedMap<ScriptID, Entry>()
     private var loadedByteCount = 0
@@ -24,14 +30,20 @@ package struct ScriptStore: Sendable {
     private var hashOfScripts: UInt64 = 0
     package internal(set) var libraries = Libraries()
     var lastChange: FunctionChange?
+    /// The timestamp of the last `SCRIPT FLUSH` from ``ApplyLevel/longCommands`` on, strictly increasing; 0 if there was none.
+    private(set) var flushedAt: Int64 = 0
+    /// Scripts that ran as reads so soon after that flush that timestamps can't order them. Not replicated; no write depends on it.
+    private var readAfterFlush = SortedMap<ScriptID, Bool>()
 
     package init() {}
 
     package var count: Int { entries.count }
-    package var isEmpty: Bool { entries.isEmpty && libraries.version == 0 }
+    package var isEmpty: Bool { entries.isEmpty && libraries.version == 0 && flushedAt == 0 }
     package var byteCount: Int { loadedByteCount + evaluatedByteCount + libraries.byteCount }
     /// 0 while it is empty.
-    package var stateHash: UInt64 { hashOfScripts ^ libraries.version &* 0x9E37_79B9_7F4A_7C15 }
+    package var stateHash: UInt64 {
+        hashOfScripts ^ libraries.version &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(bitPattern: flushedAt)
+    }
 
     /// The texts that `SCRIPT LOAD` has brought.
     package var loadedTexts: [[UInt8]] {
@@ -40,7 +52,25 @@ package struct ScriptStore: Sendable {
 
     subscript(id: ScriptID) -> Entry? { entries[id] }
 
+    func presence(of id: ScriptID) -> ScriptDelivery.Presence {
+        guard let entry = entries[id] else { return readAfterFlush[id] == nil ? .absent : .seen }
+        guard let usedAt = entry.usedAt else { return .stored }
+        var weight = 0
+        for other in entries.values where other.usedAt ?? 0 >= usedAt {
+            weight += Self.weight(ofByteCount: other.script.source.text.count)
+        }
+        return weight <= Self.recentWeight ? .stored : .seen
+    }
+
     // MARK: Changes
+
+    /// Records that a read, which can't store its script, has run one.
+    package mutating func noteRead(of script: Script, present: Int64) {
+        guard present - flushedAt < ScriptDelivery.flushSpreadMilliseconds,
+            readAfterFlush.count < Self.evaluatedLimits.count
+        else { return }
+        readAfterFlush[script.source.id] = true
+    }
 
     mutating func load(_ script: Script) throws(CommandError) {
         let known = entries[script.source.id]
@@ -71,10 +101,10 @@ package struct ScriptStore: Sendable {
         add(entry)
     }
 
-    mutating func removeScripts() {
-        let kept = libraries
+    mutating func removeScripts(at time: Int64?) {
+        let kept = (libraries, time.map { max($0, flushedAt + 1) } ?? 0)
         self = ScriptStore()
-        libraries = kept
+        (libraries, flushedAt) = kept
     }
 
     private mutating func add(_ entry: Entry) {
@@ -96,7 +126,7 @@ package struct ScriptStore: Sendable {
     // MARK: In snapshots
 
     /// A `UInt32` count; for each script a `UInt64`, 0 if it is loaded and else 1 more than where it was used, and its text;
-    /// then the libraries.
+    /// then the libraries; then ``flushedAt`` as a `UInt64`, unless it is 0. Nothing may follow.
     package func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: UInt32(entries.count))
         for entry in entries.values {
@@ -104,6 +134,7 @@ package struct ScriptStore: Sendable {
             bytes.append(sized: entry.script.source.text)
         }
         libraries.encode(into: &bytes)
+        if flushedAt != 0 { bytes.append(littleEndian: UInt64(bitPattern: flushedAt)) }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -116,5 +147,11 @@ package struct ScriptStore: Sendable {
             add(Entry(script: script, usedAt: use == 0 ? nil : use - 1))
         }
         libraries = try Libraries(reading: &reader)
+        guard !reader.isAtEnd else { return }
+        let time = try reader.read(UInt64.self, "time of SCRIPT FLUSH")
+        guard (1..<1 << 62).contains(time) else {
+            throw DecodingFailure(what: "time of SCRIPT FLUSH", offset: reader.offset)
+        }
+        flushedAt = Int64(time)
     }
 }

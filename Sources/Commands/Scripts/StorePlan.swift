@@ -10,7 +10,7 @@ package enum StorePlan: Sendable {
     /// Its shard decides on changes of functions.
     private static let firstSlot = SlotID(0)
     /// How often a request is sent that may be done twice.
-    private static let attemptLimit = 3
+    static let attemptLimit = 3
 
     /// - Parameters:
     ///   - request: A subcommand of `SCRIPT` or `FUNCTION`, with as many arguments as its row asks for.
@@ -156,7 +156,7 @@ package enum StorePlan: Sendable {
                 areSomeDone || failed.count < replies.count
                 || errors.contains { $0.hasPrefix("UNCERTAIN") }
             guard attempt < attemptLimit,
-                errors.allSatisfy({ $0.hasPrefix("UNCERTAIN") || $0.hasPrefix("TRYAGAIN") })
+                failed.allSatisfy({ $0.1.isOfFailover })
             else { return .answer(conclude(areSomeDone ? .partlyDone : first)) }
             return repeating(
                 failed.map(\.0), attempt: attempt + 1, areSomeDone: areSomeDone, conclude: conclude)
@@ -165,7 +165,7 @@ package enum StorePlan: Sendable {
 }
 
 extension PartitionRequest {
-    fileprivate init(_ name: StoreRequests.Name, _ words: [[UInt8]], _ slot: SlotID) {
+    init(_ name: StoreRequests.Name, _ words: [[UInt8]], _ slot: SlotID) {
         self.init(slot: slot, words: [Array(name.rawValue.utf8)] + words)
     }
 }
@@ -173,6 +173,10 @@ extension PartitionRequest {
 extension Reply {
     fileprivate static let partlyDone = Reply.error(
         "UNCERTAIN some shards may have the change and others not: send the command again")
+
+    var isOfFailover: Bool {
+        errorText.map { $0.hasPrefix("UNCERTAIN") || $0.hasPrefix("TRYAGAIN") } ?? false
+    }
 
     fileprivate var errorText: String? {
         if case .error(let text) = self { text } else { nil }

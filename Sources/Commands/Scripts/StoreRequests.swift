@@ -12,16 +12,27 @@ package enum StoreRequests {
         case writeFunctions = "FUNCTION-WRITE"
         /// A write that is refused while memory is full.
         case addFunctions = "FUNCTION-ADD"
+        /// See ``ScriptDelivery``.
+        case probeScripts = "SCRIPT-PROBE"
+        case keepScript = "SCRIPT-KEEP"
     }
 
     package static let rows: [Command] = Name.allCases.map { name in
-        let isRead = name == .readScripts || name == .readFunctions
+        let isRead = name == .readScripts || name == .readFunctions || name == .probeScripts
+        let command: ScriptCommand =
+            switch name {
+            case .readScripts, .writeScripts: .scripts
+            case .readFunctions, .writeFunctions, .addFunctions: .functions
+            case .probeScripts: .probe
+            case .keepScript: .keep
+            }
         return Command(
             "\(name.rawValue) subcommand [argument [argument ...]]", "", since: "",
             group: .scripting, complexity: "O(N)",
             flags: isRead ? .readonly : name == .addFunctions ? [.write, .denyOOM] : .write,
-            level: ApplyLevel.scripts,
-            body: .script(name == .readScripts || name == .writeScripts ? .scripts : .functions))
+            level: command == .probe || command == .keep
+                ? ApplyLevel.longCommands : ApplyLevel.scripts,
+            body: .script(command))
     }
 
     /// The units that the libraries of one `FUNCTION RESTORE` may take to load.
@@ -35,7 +46,7 @@ package enum StoreRequests {
 
     package static func scripts(
         _ request: borrowing Request, _ store: inout ScriptStore, _ lua: LuaEngine,
-        _ reply: inout ReplyWriter
+        _ context: borrowing ExecutionContext, _ reply: inout ReplyWriter
     ) throws(CommandError) {
         switch subcommand(of: request) {
         case "load" where request.count == 3:
@@ -44,7 +55,7 @@ package enum StoreRequests {
             try store.load(script)
             reply.bulk(script.source.id.digits)
         case "flush":
-            store.removeScripts()
+            store.removeScripts(at: context.level >= ApplyLevel.longCommands ? context.now : nil)
             reply.ok()
         case "exists":
             reply.array(request.count - 2)

@@ -29,6 +29,10 @@ struct Transaction: Sendable {
     private var nodeByteCount = 0
     /// The request for the shard, once it is made: it may have to be sent later.
     private var request: [UInt8] = []
+    /// The cached scripts of its `EVAL` and `EVALSHA` commands, each once.
+    private var scripts: [ScriptCache.Use] = []
+    /// Whether one of them is named by its SHA-1.
+    private(set) var needsScripts = false
 
     init() {}
 
@@ -107,6 +111,19 @@ struct Transaction: Sendable {
         if isKeyless { scriptLocation = location } else { self.location = location }
         if isWrite { self.isWrite = true }
         if mayGrow { self.mayGrow = true }
+    }
+
+    /// The scripts that its shard must store before it runs.
+    var neededScripts: [ScriptCache.Use] {
+        scripts.filter { !$0.hasText }.map { use in scripts.first { $0.key == use.key } ?? use }
+    }
+
+    mutating func note(_ use: ScriptCache.Use) {
+        guard scripts.count < 2 * ScriptStore.evaluatedWeight, !scripts.contains(use) else {
+            return
+        }
+        scripts.append(use)
+        if !use.hasText { needsScripts = true }
     }
 
     /// Queues a command that the node answers itself at `EXEC`.

@@ -34,7 +34,11 @@ extension CommandExecutor {
             lua.compileWork = 0
         }
         switch command {
-        case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, &reply)
+        case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, context, &reply)
+        case .probe:
+            ScriptDelivery.probe(request, &machine.scripts, present: context.present, &reply)
+        case .keep:
+            try ScriptDelivery.keep(request, &machine.scripts, lua, index: context.index, &reply)
         case .functions:
             try StoreRequests.functions(request, &machine.scripts, lua, now: context.now, &reply)
         case .run(let form):
@@ -42,6 +46,8 @@ extension CommandExecutor {
             let program = try lua.compile(call.source)
             if !isRead, let script = call.evaluated {
                 machine.scripts.noteUse(of: script, at: context.index)
+            } else if form == .text, let script = call.evaluated {
+                machine.scripts.noteRead(of: script, present: context.present)
             }
             try run(call, program, request, isRead: isRead, on: machine, &context, into: &reply)
         }

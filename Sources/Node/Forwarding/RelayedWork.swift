@@ -25,6 +25,7 @@ package enum RelayedWork: Sendable {
     /// What `MONITOR` shows of a request.
     case monitorLine([UInt8])
     case lastMonitorGone
+    case script(ScriptNotice)
 }
 
 /// Names a connection of this node.

@@ -408,6 +408,7 @@ extension LoopCore {
             }
         case .redirectBroken(let tracked): subscribers.breakRedirect(of: tracked, using: &services)
         case .monitorLine(let line): subscribers.show(line, isRelayed: true, using: &services)
+        case .script(let notice): scriptCache.receive(notice)
         case .lastMonitorGone: subscribers.note(monitors: false, of: loop, using: &services)
         case .memory(let memory):
             replicas.memory.ofOtherLoops[loop] = memory

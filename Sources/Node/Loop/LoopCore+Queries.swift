@@ -225,6 +225,39 @@ extension LoopCore {
         return .acceptedThenWait
     }
 
+    /// Delivers the cached scripts that a client's next request needs to the shards of `slots`.
+    ///
+    /// - Returns: `nil` when the request may proceed; the caller then passes its disposition to ``ScriptCache/note(_:of:)``.
+    @inline(never)
+    mutating func deliver(
+        _ uses: [ScriptCache.Use], to slots: [SlotID], row: Int, for index: SessionIndex,
+        now: Moment
+    ) -> Disposition? {
+        let client = services.connections.reference(to: index)
+        if let progress = scriptCache.progress(of: client) {
+            return progress == .running ? .wait(.turn) : nil
+        }
+        let groups = slots.compactMap { services.cluster.directory.shard(of: $0) }
+        let needed = uses.filter { use in
+            groups.contains { scriptCache.needsDelivery(use.key, to: $0) }
+        }
+        guard !needed.isEmpty else { return nil }
+        for group in groups where target(of: group, now: now) == nil {
+            return waitForLeader(group, for: Requester(index), now: now)
+        }
+        // The client's own `EVAL` may still be in flight.
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        let items = scriptCache.beginDelivery(
+            of: needed, to: groups, for: client, into: &services.outbox)
+        let step = ScriptDelivery(items, allShards: shardLocations.map(\.slot)).step(to: slots[...])
+        take(
+            PartitionWork(step: step, request: [], location: .none, keyIndex: 0),
+            of: Split(
+                sessions: [], ticket: ReplyTicket(deliveryFor: client), rule: .same, row: row),
+            now: now)
+        return .wait(.turn)
+    }
+
     /// Sends subrequests in a session of their own.
     mutating func ask(
         _ subrequests: [Subrequest], _ rule: Split.Rule, version: RESPVersion, row: Int,
@@ -416,7 +449,10 @@ extension LoopCore {
         close(split.sessions)
         let limit = services.settings.replyByteCount
         // What was taken from the partitions would be lost.
-        guard output.count <= limit || services.executor.table.rows[split.row].handsOut else {
+        guard
+            output.count <= limit || split.ticket.isOfDelivery
+                || services.executor.table.rows[split.row].handsOut
+        else {
             return endSplit(split, work.nanoseconds) {
                 $0.error(CommandError.replyTooLong(limit).text)
             }
@@ -446,6 +482,8 @@ extension LoopCore {
                 for: split.ticket, now: now)
         case .awaitOne(let requests, _):
             awaitOne(of: requests.map(Subrequest.init), work, of: split, now: now)
+        case .answer(let reply) where split.ticket.isOfDelivery:
+            scriptCache.finishDelivery(for: split.ticket.session, isComplete: reply == .integer(1))
         case .answer(let reply):
             guard let step = stepForChildren(of: split, answering: reply) else {
                 return endSplit(split, work.nanoseconds) { $0.write(reply) }

@@ -105,6 +105,9 @@ extension LoopCore {
         switch services.executor.table.rows[found].slot(
             of: request, in: database, else: shardSlot, hint: hint)
         {
+        case .one(let slot) where services.executor.table.rows[found].mayRunScript:
+            let location = KeyLocation(slot: slot, database: database)
+            return sendScript(request, found, at: location, for: requester, now: now)
         case .one(let slot):
             return send(
                 request, found, isWrite: kind.isWrite,

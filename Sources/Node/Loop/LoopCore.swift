@@ -18,6 +18,7 @@ package struct LoopCore: ~Copyable {
     var forwarding = Forwarding()
     var incoming = IncomingChannels()
     var gathers = Gathers()
+    var scriptCache = ScriptCache()
     var subscribers = Subscribers()
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
@@ -86,6 +87,7 @@ package struct LoopCore: ~Copyable {
         }
         dropStalledClients(now: now)
         dropIdleClients(now: now)
+        scriptCache.tick(now: now.boot, services.connections)
         replicas.keepSnapshots(now: now, using: &services)
         resumeSuspended(now: now)
         if administration.rates.measure(services.statistics, now: now.boot) { reportActivity() }

@@ -320,6 +320,45 @@ extension LoopCore {
 
     // MARK: Scripts
 
+    /// Sends `EVAL` or its like to the shard of its keys, consulting the ``ScriptCache`` on the client's node.
+    @inline(never)
+    mutating func sendScript(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation,
+        for requester: Requester, now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        if let use = scriptUse(of: request, row, from: index, now: now), !use.hasText,
+            let group = services.cluster.directory.shard(of: location.slot),
+            scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group),
+            let disposition = deliver([use], to: [location.slot], row: row, for: index, now: now)
+        {
+            return disposition
+        }
+        let disposition = send(
+            request, row, isWrite: services.executor.table.rows[row].kind.isWrite, at: location,
+            for: requester, now: now)
+        scriptCache.note(disposition, of: index)
+        return disposition
+    }
+
+    /// The script that a client's request runs, if the ``ScriptCache`` may have it. A text is added to the cache.
+    @inline(always)
+    mutating func scriptUse(
+        of request: borrowing Request, _ row: Int, from index: SessionIndex, now: Moment
+    ) -> ScriptCache.Use? {
+        guard case .run(let form)? = services.executor.table.rows[row].script,
+            services.connections[index].hasSocket
+        else { return nil }
+        switch form {
+        case .id where !scriptCache.isEmpty: return .init(key: ScriptCache.key(of: request[1]))
+        case .text where services.cluster.directory.level >= ApplyLevel.longCommands:
+            return scriptCache.noteText(request[1], now: now.boot, into: &services.outbox).map {
+                .init(key: $0, hasText: true)
+            }
+        case .id, .text, .function: return nil
+        }
+    }
+
     /// `SCRIPT` and `FUNCTION`, which shards do (``StorePlan``).
     mutating func scripts(
         _ request: borrowing Request, row: Int, for requester: Requester, now: Moment
@@ -337,6 +376,17 @@ extension LoopCore {
             let slots = shardLocations.map(\.slot)
             guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
             let own = services.connections[index].database.slot
+            if command.fullName == "script|exists" {
+                let uses = (2..<request.count).map {
+                    ScriptCache.Use(key: ScriptCache.key(of: request[$0]))
+                }
+                if let disposition = deliver(
+                    uses, to: own.map { [$0] } ?? slots, row: row, for: index, now: now)
+                {
+                    return disposition
+                }
+                scriptCache.note(.accepted, of: index)
+            }
             let asked = services.connections[index].isStandaloneClient ? nil : ownID(for: index)
             switch try StorePlan(request, command, slots: slots, own: own, asked: asked) {
             case .one(let part):

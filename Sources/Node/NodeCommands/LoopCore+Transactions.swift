@@ -85,6 +85,11 @@ extension LoopCore {
                 services.statistics.memoryRefusals += 1
                 return services.refuse(requester, .outOfMemory)
             }
+            if command.mayRunScript, let use = scriptUse(of: request, row, from: index, now: now),
+                scriptCache.contains(use.key)
+            {
+                services.connections[index].transaction.note(use)
+            }
             services.connections[index].transaction.queue(
                 request.bytes,
                 as: command.isOnce
@@ -228,10 +233,19 @@ extension LoopCore {
             services.endReply(reply)
             return .executed
         }
+        if services.connections[index].transaction.needsScripts,
+            let slot = services.connections[index].transaction.destination?.slot,
+            let disposition = deliver(
+                services.connections[index].transaction.neededScripts, to: [slot], row: row,
+                for: index, now: now)
+        {
+            return disposition
+        }
         if !services.connections[index].transaction.isMade {
             let replies = answerNodeCommands(of: index, now: now)
             services.connections[index].transaction.makeRequest(replies: replies)
             if let error = review(transactionOf: index, now: now) {
+                scriptCache.note(.refused, of: index)
                 return services.refuse(requester, error)
             }
         }
@@ -247,6 +261,7 @@ extension LoopCore {
             isWrite: services.connections[index].transaction.isWrite, at: location,
             for: requester, now: now)
         services.connections[index].transaction.putBack(made)
+        scriptCache.note(disposition, of: index)
         switch disposition {
         case .wait: return disposition
         case .refused: break
