@@ -59,7 +59,8 @@ let containers: Target.Dependency = .product(
 let wrapped = [
     "luaD_precall", "luaD_poscall", "luaD_call", "luaD_throw", "lua_resume", "luaF_findupval",
     "luaU_undump", "luaX_next", "luaK_concat", "luaK_patchtohere", "luaK_infix", "luaO_str2d",
-    "strcoll", "pow", "__sprintf_chk",
+    "strcoll", "pow", "__sprintf_chk", "luaH_new", "luaH_resizearray", "luaH_get", "luaH_getnum",
+    "luaH_getstr", "luaH_set", "luaH_setnum", "luaH_setstr", "luaH_next", "luaH_getn",
 ]
 let lua: [LinkerSetting] =
     [.unsafeFlags(wrapped.flatMap { ["-Xlinker", "--wrap=\($0)"] })]

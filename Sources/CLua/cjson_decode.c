@@ -7,7 +7,7 @@
 
 // Units of work for a token, for storing a value in a table, for an escape in a string, and for a call of strtod.
 enum { TOKEN_UNITS = 2, STORE_UNITS = 4, ESCAPE_UNITS = 2, STRTOD_UNITS = 50 };
-// Long runs of bytes are read and charged in pieces, so that the script can pause in them.
+// Long runs of bytes are read and charged in pieces, so that the work limit can interrupt them.
 enum { PIECE_BYTE_COUNT = 4096 };
 
 typedef enum {

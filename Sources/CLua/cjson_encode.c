@@ -6,7 +6,7 @@
 
 // Units of work for writing a value, for finding a table's next key, and for an escape in a string.
 enum { VALUE_UNITS = 4, KEY_UNITS = 5, ESCAPE_UNITS = 1 };
-// A long string is written and charged in pieces, so that the script can pause in it.
+// A long string is written and charged in pieces, so that the work limit can interrupt it.
 enum { PIECE_BYTE_COUNT = 4096 };
 
 typedef struct {

@@ -1,6 +1,7 @@
 // How Lua 5.1.5 lays out its objects on 64-bit machines, and those of its inner functions that the engine calls.
 //
-// Debian installs no headers for these. `martlet_lua_open` checks them against the library that was linked.
+// This is the binary interface of the linked library (see NOTICE), for which Debian installs no headers.
+// `martlet_lua_open` checks it.
 #ifndef CLUA_LAYOUTS_H
 #define CLUA_LAYOUTS_H
 
@@ -45,6 +46,7 @@ typedef struct Table {
   uint8_t node_bits;
   struct Table *metatable;
   Value *array;
+  // NULL if there are none. The library doesn't expect that, so tables.c never lets it look.
   Node *nodes;
   // No node from here on is free.
   Node *free_end;
@@ -166,26 +168,26 @@ typedef struct {
 } Expression;
 
 static inline const char *bytes_of(const String *string) { return (const char *)(string + 1); }
+// Only if `is_c`.
+static inline Value *upvalues_of(Closure *closure) { return (Value *)(closure + 1); }
 
 extern const Value luaO_nilobject_;
 void luaC_link(lua_State *L, void *object, uint8_t tag);
 _Noreturn void luaG_runerror(lua_State *L, const char *format, ...);
 Prototype *luaY_parser(lua_State *L, void *input, void *buffer, const char *name);
 
-// Defined in interning.c and tables.c, so that the linker leaves out Lua's lstring.o and ltable.o.
+// Defined in interning.c, so that the linker leaves out Lua's lstring.o.
 String *luaS_newlstr(lua_State *L, const char *bytes, size_t count);
 void luaS_resize(lua_State *L, int count);
 Userdata *luaS_newudata(lua_State *L, size_t count, Table *environment);
+
+// The linker routes these through tables.c.
 Table *luaH_new(lua_State *L, int array_count, int node_count);
-void luaH_free(lua_State *L, Table *table);
-void luaH_resizearray(lua_State *L, Table *table, int count);
 const Value *luaH_get(Table *table, const Value *key);
 const Value *luaH_getnum(Table *table, int key);
 const Value *luaH_getstr(Table *table, String *key);
 Value *luaH_set(lua_State *L, Table *table, const Value *key);
 Value *luaH_setnum(lua_State *L, Table *table, int key);
 Value *luaH_setstr(lua_State *L, Table *table, String *key);
-int luaH_next(lua_State *L, Table *table, Value *pair);
-int luaH_getn(Table *table);
 
 #endif

@@ -12,6 +12,9 @@
 #include <stdint.h>
 #include <string.h>
 
+// For the parts of a hot loop.
+#define INLINE static inline __attribute__((always_inline))
+
 // Counts units of work, each about 5 ns. Past the limit the script ends here, and no pcall sees it.
 //
 // Memory, new strings, calls and the use of tables are counted already. A library counts what it does besides.

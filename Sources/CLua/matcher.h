@@ -1,35 +1,80 @@
-// Matches Lua's patterns (Lua 5.1 manual, section 5.4.1), and counts the work.
+// An iterator over the matches of a Lua pattern (Lua 5.1 manual, section 5.4.1) in a string. It counts its work.
 #ifndef CLUA_MATCHER_H
 #define CLUA_MATCHER_H
 
 #include "libraries.h"
 
-// In place of a capture's length: its ")" is not reached yet, or it is "()" and stands for a position.
-enum { MARTLET_LUA_CAPTURE_OPEN = -1, MARTLET_LUA_CAPTURE_POSITION = -2 };
+typedef enum {
+  // A byte test without a quantifier, and with "?", "*", "+" and "-".
+  ONCE, OPTIONAL, GREEDY, GREEDY_PLUS, LAZY,
+  LITERAL, BALANCED, FRONTIER, BACK_REFERENCE,
+  SAVE_START, SAVE_END, SAVE_POSITION,
+  ACCEPT, ACCEPT_AT_END, RAISE,
+} Operation;
+
+typedef struct {
+  uint32_t count;
+  // Bit n is set while group n + 1 lacks its ")".
+  uint32_t open;
+} PatternGroups;
+
+typedef struct PatternStep {
+  // The compiler's state after this step.
+  const uint8_t *rest;
+  PatternGroups groups;
+  // NULL unless the following step is in the cache.
+  struct PatternStep *next;
+  // The bytes of a literal, the members of a set, the delimiters of "%b", or an error message.
+  const uint8_t *text;
+  uint32_t length;
+  // A byte test is a set if it has a `set_size`, a class if it has `kinds`, and otherwise the byte at `text`.
+  uint32_t set_size;
+  uint16_t kinds;
+  bool is_negated;
+  uint8_t operation;
+  uint8_t group;
+  // Added to the price of reaching the step.
+  uint8_t surcharge;
+} PatternStep;
+
+// In place of a group's length: it has no ")", or it is "()" and stands for a position.
+enum { GROUP_UNFINISHED = -1, GROUP_POSITION = -2 };
+enum { CACHED_STEP_COUNT = 32 };
 
 typedef struct {
   const char *start;
   ptrdiff_t length;
-} martlet_lua_capture;
+} MatchGroup;
 
 typedef struct {
   lua_State *L;
-  // The subject: the string that is searched. It is a string of Lua's, so the byte at `end` is a zero.
+  // The subject. It is a string of Lua's, so the byte at `end` is a zero.
   const char *start, *end;
-  // Work that is done but not charged yet, in quarters of a unit.
-  int64_t quarters;
-  int depth;
+  // Where the next search starts; past `end` when there can be no more matches.
+  const char *cursor;
+  bool is_anchored;
+  // Group 0 is the whole match. The captures follow.
   int capture_count;
-  martlet_lua_capture captures[LUA_MAXCAPTURES];
-} martlet_lua_matcher;
+  MatchGroup groups[1 + LUA_MAXCAPTURES];
+  // Steps are compiled when a match first reaches them. Step 0 only holds the compiler's initial state.
+  PatternStep *last_cached;
+  PatternStep steps[CACHED_STEP_COUNT];
+} Matcher;
 
-// Prepares a matcher for the string that is at `index` of the stack, and must stay there.
-void martlet_lua_begin_matching(martlet_lua_matcher *matcher, lua_State *L, int index);
+// The pattern ends at its first zero byte. A leading "^" is an ordinary byte unless `allows_anchor` is set.
+INLINE void begin_matching(Matcher *matcher, lua_State *L, const char *subject, size_t length, const char *pattern,
+                           bool allows_anchor) {
+  matcher->L = L;
+  matcher->start = matcher->cursor = subject;
+  matcher->end = subject + length;
+  matcher->is_anchored = allows_anchor && *pattern == '^';
+  matcher->last_cached = matcher->steps;
+  matcher->steps[0].rest = (const uint8_t *)pattern + matcher->is_anchored;
+  matcher->steps[0].groups = (PatternGroups){0};
+  matcher->steps[0].next = NULL;
+}
 
-// Finds the first match from `*start` on, or only at `*start` if it is anchored.
-//
-// The pattern ends at its first zero byte; "^" is an ordinary byte here. Returns the end of the match and moves
-// `*start` to its start, or returns NULL. All work is charged when it returns or raises an error.
-const char *martlet_lua_search(martlet_lua_matcher *matcher, const char **start, const char *pattern, bool is_anchored);
+// Fills in the groups of the next match and moves the cursor past it. All work is charged when it returns or raises.
+bool martlet_lua_next_match(Matcher *matcher);
 
 #endif

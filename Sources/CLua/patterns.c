@@ -1,232 +1,217 @@
-// `string.find`, `match`, `gmatch`, `gfind` and `gsub` (Lua 5.1 manual, section 5.4), with their work counted.
+// `string.find`, `match`, `gmatch`, `gfind` and `gsub` (Lua 5.1 manual, section 5.4), as consumers of a `Matcher`.
+//
+// The prices and the order of allocations are part of the log format.
 #include "conversions.h"
+#include "engine.h"
 #include "matcher.h"
 
-// Units of work for reading a function's arguments, for pushing a capture, and for a replacement in `gsub`.
-enum { ARGUMENTS_UNITS = 6, CAPTURE_UNITS = 2, REPLACEMENT_UNITS = 4 };
-// Bytes that memchr, memcmp and memcpy get through in a unit, even if they are not in the cache.
-enum { BYTES_PER_UNIT = 32 };
+enum { ARGUMENTS_UNITS = 6, CAPTURE_UNITS = 2, REPLACEMENT_UNITS = 4, TEMPLATE_UNITS = 3, LOOKUP_UNITS = 8 };
 
-// Capture `index` of the match from `start` to `end`. A pattern without captures has the whole match as its first.
-static martlet_lua_capture capture_at(const martlet_lua_matcher *matcher, int index, const char *start,
-                                      const char *end) {
-  if (index == 0 && matcher->capture_count == 0) return (martlet_lua_capture){start, end - start};
-  if (index >= matcher->capture_count) luaL_error(matcher->L, "invalid capture index");
-  if (matcher->captures[index].length == MARTLET_LUA_CAPTURE_OPEN) luaL_error(matcher->L, "unfinished capture");
-  return matcher->captures[index];
+// ---- Pieces
+
+// What a match yields and a replacement consists of: bytes, or a number if `start` is NULL.
+typedef struct {
+  const char *start;
+  union {
+    size_t count;
+    double number;
+  };
+} Piece;
+
+INLINE Piece piece_between(const char *start, const char *end) { return (Piece){start, {(size_t)(end - start)}}; }
+INLINE Piece piece_of_string(const String *string) { return (Piece){bytes_of(string), {string->count}}; }
+
+// In a pattern without captures, group 1 is the whole match too.
+INLINE Piece piece_of_group(const Matcher *matcher, int number) {
+  if (number > matcher->capture_count && --number > 0) luaL_error(matcher->L, "invalid capture index");
+  MatchGroup group = matcher->groups[number];
+  if (group.length >= 0) return piece_between(group.start, group.start + group.length);
+  if (group.length == GROUP_UNFINISHED) luaL_error(matcher->L, "unfinished capture");
+  return (Piece){.number = (double)(group.start - matcher->start + 1)};
 }
 
-static void push_capture(const martlet_lua_matcher *matcher, martlet_lua_capture capture) {
-  if (capture.length == MARTLET_LUA_CAPTURE_POSITION) {
-    lua_pushinteger(matcher->L, capture.start - matcher->start + 1);
-  } else {
-    lua_pushlstring(matcher->L, capture.start, (size_t)capture.length);
-  }
+// A number is converted in place.
+INLINE Piece piece_of_argument(lua_State *L, int position) {
+  if (L->top - L->base < position || L->base[position - 1].tag != LUA_TSTRING) luaL_checkstring(L, position);
+  return piece_of_string(L->base[position - 1].string);
 }
 
-// Pushes all captures, or the whole match if there are none. Returns how many values that is.
-static int push_captures(const martlet_lua_matcher *matcher, const char *start, const char *end) {
+INLINE void push_piece(lua_State *L, Piece piece) {
+  push_value(L, piece.start ? string_value(luaS_newlstr(L, piece.start, piece.count))
+                            : (Value){.number = piece.number, .tag = LUA_TNUMBER});
+}
+
+INLINE void write_piece(lua_State *L, martlet_lua_buffer *output, Piece piece) {
+  char digits[32];
+  if (!piece.start) piece = piece_between(digits, digits + martlet_lua_write_number(L, piece.number, 14, digits));
+  if (piece.count == 0) return;
+  spend(engine_of(L), 1 + (int64_t)(piece.count / BYTES_PER_UNIT));
+  martlet_lua_append(L, output, piece.start, piece.count);
+}
+
+// Pushes the values of a match, and returns their count.
+static int yield(const Matcher *matcher) {
+  lua_State *L = matcher->L;
   int count = matcher->capture_count > 0 ? matcher->capture_count : 1;
-  martlet_lua_charge(matcher->L, CAPTURE_UNITS * count);
-  luaL_checkstack(matcher->L, count, "too many captures");
-  for (int i = 0; i < count; i++) push_capture(matcher, capture_at(matcher, i, start, end));
+  spend(engine_of(L), CAPTURE_UNITS * count);
+  luaL_checkstack(L, count, "too many captures");
+  for (int number = 1; number <= count; number++) push_piece(L, piece_of_group(matcher, number));
   return count;
 }
 
-// Where the third argument says to begin. A negative position counts from the end.
-static const char *first_place(const martlet_lua_matcher *matcher) {
-  int64_t length = matcher->end - matcher->start, position = martlet_lua_optional_integer(matcher->L, 3, 1);
+// ---- Search
+
+// Reads the subject and the pattern, and returns the pattern.
+INLINE Piece open_matcher(lua_State *L, Matcher *matcher) {
+  spend(engine_of(L), ARGUMENTS_UNITS);
+  Piece subject = piece_of_argument(L, 1), pattern = piece_of_argument(L, 2);
+  begin_matching(matcher, L, subject.start, subject.count, pattern.start, true);
+  return pattern;
+}
+
+// Moves the cursor to the position in the third argument. A negative one counts from the end.
+INLINE void seek(lua_State *L, Matcher *matcher) {
+  if (L->top - L->base < 3) return;
+  int64_t length = matcher->end - matcher->start, position = martlet_lua_optional_integer(L, 3, 1);
   int64_t offset = position < 0 ? length + position : position - 1;
-  return matcher->start + (offset < 0 ? 0 : offset > length ? length : offset);
+  matcher->cursor += offset < 0 ? 0 : offset > length ? length : offset;
 }
 
-static bool has_special_bytes(lua_State *L, const char *pattern) {
+static bool is_plain(lua_State *L, const char *pattern) {
   size_t plain_count = strcspn(pattern, "^$*+?.([%-");
-  martlet_lua_charge(L, 2 + (int64_t)plain_count / 4);
-  return pattern[plain_count] != 0;
+  spend(engine_of(L), 2 + (int64_t)plain_count / 4);
+  return pattern[plain_count] == 0;
 }
 
-// The first place from `place` on that has exactly the bytes of `wanted`, or NULL.
-static const char *search_plain(const martlet_lua_matcher *matcher, const char *place, const char *wanted,
-                                size_t length) {
-  if (length == 0) return place;
-  if (length > (size_t)(matcher->end - place)) return NULL;
-  const char *limit = matcher->end - length + 1;
-  while (place < limit) {
-    const char *candidate = memchr(place, wanted[0], (size_t)(limit - place));
-    size_t equal_count = 0;
-    while (candidate && equal_count < length && candidate[equal_count] == wanted[equal_count]) equal_count++;
-    int64_t skipped_count = (candidate ? candidate : limit) - place;
-    martlet_lua_charge(matcher->L, 2 + skipped_count / BYTES_PER_UNIT + (int64_t)equal_count / 5);
-    if (!candidate || equal_count == length) return candidate;
-    place = candidate + 1;
+// Matches exactly these bytes. Every occurrence of the first one has a price, which rules out `memmem`.
+static bool next_occurrence(Matcher *matcher, Piece wanted) {
+  const char *found = matcher->cursor;
+  for (size_t equal_count = 0; equal_count < wanted.count; matcher->cursor = found + 1) {
+    ptrdiff_t start_count = matcher->end - matcher->cursor - (ptrdiff_t)wanted.count + 1;
+    if (start_count <= 0) return false;
+    found = memchr(matcher->cursor, *wanted.start, (size_t)start_count);
+    equal_count = 0;
+    while (found && equal_count < wanted.count && found[equal_count] == wanted.start[equal_count]) equal_count++;
+    size_t skipped_count = (size_t)(found ? found - matcher->cursor : start_count);
+    spend(engine_of(matcher->L), (int64_t)(2 + skipped_count / BYTES_PER_UNIT + equal_count / 5));
+    if (!found) return false;
   }
-  return NULL;
+  matcher->capture_count = 0;
+  matcher->groups[0] = (MatchGroup){found, (ptrdiff_t)wanted.count};
+  return true;
 }
 
-static const char *search_pattern(martlet_lua_matcher *matcher, const char **start, const char *pattern) {
-  bool is_anchored = *pattern == '^';
-  return martlet_lua_search(matcher, start, pattern + is_anchored, is_anchored);
-}
-
-static int push_not_found(lua_State *L) {
-  lua_pushnil(L);
+static int yield_nil(lua_State *L) {
+  push_value(L, luaO_nilobject_);
   return 1;
 }
 
 static int find(lua_State *L) {
-  martlet_lua_charge(L, ARGUMENTS_UNITS);
-  martlet_lua_matcher matcher;
-  martlet_lua_begin_matching(&matcher, L, 1);
-  size_t length;
-  const char *pattern = luaL_checklstring(L, 2, &length);
-  const char *start = first_place(&matcher), *end;
-  if (lua_toboolean(L, 4) || !has_special_bytes(L, pattern)) {
-    start = search_plain(&matcher, start, pattern, length);
-    end = start ? start + length : NULL;
-  } else {
-    end = search_pattern(&matcher, &start, pattern);
-  }
-  if (!end) return push_not_found(L);
-  lua_pushinteger(L, start - matcher.start + 1);
-  lua_pushinteger(L, end - matcher.start);
-  return 2 + (matcher.capture_count > 0 ? push_captures(&matcher, start, end) : 0);
+  Matcher matcher;
+  Piece pattern = open_matcher(L, &matcher);
+  seek(L, &matcher);
+  bool is_literal = lua_toboolean(L, 4) || is_plain(L, pattern.start);
+  if (!(is_literal ? next_occurrence(&matcher, pattern) : martlet_lua_next_match(&matcher))) return yield_nil(L);
+  ptrdiff_t offset = matcher.groups[0].start - matcher.start;
+  lua_pushinteger(L, offset + 1);
+  lua_pushinteger(L, offset + matcher.groups[0].length);
+  return 2 + (matcher.capture_count > 0 ? yield(&matcher) : 0);
 }
 
 static int match(lua_State *L) {
-  martlet_lua_charge(L, ARGUMENTS_UNITS);
-  martlet_lua_matcher matcher;
-  martlet_lua_begin_matching(&matcher, L, 1);
-  const char *pattern = luaL_checkstring(L, 2);
-  const char *start = first_place(&matcher);
-  const char *end = search_pattern(&matcher, &start, pattern);
-  return end ? push_captures(&matcher, start, end) : push_not_found(L);
+  Matcher matcher;
+  open_matcher(L, &matcher);
+  seek(L, &matcher);
+  return martlet_lua_next_match(&matcher) ? yield(&matcher) : yield_nil(L);
 }
 
-// The function that `gmatch` returns. Its upvalues are the subject, the pattern and the offset to go on at.
-static int next_match(lua_State *L) {
-  martlet_lua_charge(L, ARGUMENTS_UNITS);
-  martlet_lua_matcher matcher;
-  martlet_lua_begin_matching(&matcher, L, lua_upvalueindex(1));
-  ptrdiff_t offset = lua_tointeger(L, lua_upvalueindex(3));
-  if (offset > matcher.end - matcher.start) return 0;
-  const char *start = matcher.start + offset;
-  const char *end = martlet_lua_search(&matcher, &start, lua_tostring(L, lua_upvalueindex(2)), false);
-  if (!end) return 0;
-  // After an empty match it goes on one byte later, or it would find the same again.
-  lua_pushinteger(L, end - matcher.start + (end == start));
-  lua_replace(L, lua_upvalueindex(3));
-  return push_captures(&matcher, start, end);
+// A matcher that `gmatch` has suspended in the upvalues of a closure.
+enum { SUBJECT, PATTERN, CURSOR, SUSPENDED_COUNT };
+
+static int resume_matcher(lua_State *L) {
+  spend(engine_of(L), ARGUMENTS_UNITS);
+  Value *state = upvalues_of(L->frame->function->closure);
+  Piece subject = piece_of_string(state[SUBJECT].string);
+  Matcher matcher;
+  begin_matching(&matcher, L, subject.start, subject.count, bytes_of(state[PATTERN].string), false);
+  matcher.cursor += (ptrdiff_t)state[CURSOR].number;
+  if (!martlet_lua_next_match(&matcher)) return 0;
+  state[CURSOR].number = (double)(matcher.cursor - matcher.start);
+  return yield(&matcher);
 }
 
 static int gmatch(lua_State *L) {
-  martlet_lua_charge(L, ARGUMENTS_UNITS);
-  luaL_checkstring(L, 1);
-  luaL_checkstring(L, 2);
-  lua_settop(L, 2);
+  Matcher matcher;
+  open_matcher(L, &matcher);
+  lua_settop(L, CURSOR);
   lua_pushinteger(L, 0);
-  lua_pushcclosure(L, next_match, 3);
+  lua_pushcclosure(L, resume_matcher, SUSPENDED_COUNT);
   return 1;
 }
 
-static void add_bytes(lua_State *L, martlet_lua_buffer *output, const char *start, const char *end) {
-  if (start == end) return;
-  martlet_lua_charge(L, 1 + (end - start) / BYTES_PER_UNIT);
-  martlet_lua_append(L, output, start, (size_t)(end - start));
-}
+// ---- Replace
 
-static void add_number(lua_State *L, martlet_lua_buffer *output, double number) {
-  char text[32];
-  add_bytes(L, output, text, text + martlet_lua_write_number(L, number, 14, text));
-}
-
-// Adds the third argument of `gsub`, a string, with "%0" to "%9" filled in.
-static void add_template(const martlet_lua_matcher *matcher, martlet_lua_buffer *output, const char *start,
-                         const char *end) {
+// Writes the template with "%0" to "%9" filled in.
+static void expand(const Matcher *matcher, Piece template, martlet_lua_buffer *output) {
   lua_State *L = matcher->L;
-  size_t length;
-  const char *next = lua_tolstring(L, 3, &length), *limit = next + length;
-  while (next < limit) {
-    const char *escape = memchr(next, '%', (size_t)(limit - next));
-    martlet_lua_charge(L, 3);
-    add_bytes(L, output, next, escape ? escape : limit);
+  for (const char *next = template.start, *end = next + template.count; next < end;) {
+    const char *escape = memchr(next, '%', (size_t)(end - next));
+    spend(engine_of(L), TEMPLATE_UNITS);
+    write_piece(L, output, piece_between(next, escape ? escape : end));
     if (!escape) return;
-    // After a "%" at the very end this is the zero that ends the string, which Lua adds too.
-    char letter = escape[1];
-    if (letter == '0') {
-      add_bytes(L, output, start, end);
-    } else if (letter >= '1' && letter <= '9') {
-      martlet_lua_capture capture = capture_at(matcher, letter - '1', start, end);
-      if (capture.length == MARTLET_LUA_CAPTURE_POSITION) {
-        add_number(L, output, (double)(capture.start - matcher->start + 1));
-      } else {
-        add_bytes(L, output, capture.start, capture.start + capture.length);
-      }
+    if (escape[1] >= '0' && escape[1] <= '9') {
+      write_piece(L, output, piece_of_group(matcher, escape[1] - '0'));
     } else {
-      martlet_lua_append(L, output, &letter, 1);
+      // After a "%" at the very end this is the string's terminating zero, which Lua writes too.
+      martlet_lua_append(L, output, escape + 1, 1);
     }
     next = escape + 2;
   }
 }
 
-// Adds what the third argument of `gsub`, a function or a table, gives for the match.
-static void add_looked_up(const martlet_lua_matcher *matcher, martlet_lua_buffer *output, const char *start,
-                          const char *end) {
+// What the third argument, a function or a table, maps the match to. A popped string stays valid: nothing is collected.
+static Piece look_up(const Matcher *matcher) {
   lua_State *L = matcher->L;
-  martlet_lua_charge(L, 2 * REPLACEMENT_UNITS);
-  if (lua_isfunction(L, 3)) {
-    lua_pushvalue(L, 3);
-    lua_call(L, push_captures(matcher, start, end), 1);
-  } else {
-    push_capture(matcher, capture_at(matcher, 0, start, end));
+  spend(engine_of(L), LOOKUP_UNITS);
+  if (L->base[2].tag == LUA_TTABLE) {
+    push_piece(L, piece_of_group(matcher, 1));
     lua_gettable(L, 3);
-  }
-  if (lua_type(L, -1) == LUA_TSTRING) {
-    size_t length;
-    const char *bytes = lua_tolstring(L, -1, &length);
-    add_bytes(L, output, bytes, bytes + length);
-  } else if (lua_type(L, -1) == LUA_TNUMBER) {
-    add_number(L, output, lua_tonumber(L, -1));
-  } else if (!lua_toboolean(L, -1)) {
-    add_bytes(L, output, start, end);
   } else {
-    luaL_error(L, "invalid replacement value (a %s)", luaL_typename(L, -1));
+    push_value(L, L->base[2]);
+    lua_call(L, yield(matcher), 1);
   }
-  lua_pop(L, 1);
+  Value value = L->top[-1];
+  Piece piece = value.tag == LUA_TSTRING ? piece_of_string(value.string) : (Piece){.number = value.number};
+  if (value.tag != LUA_TSTRING && value.tag != LUA_TNUMBER) {
+    if (lua_toboolean(L, -1)) luaL_error(L, "invalid replacement value (a %s)", lua_typename(L, value.tag));
+    piece = piece_of_group(matcher, 0);
+  }
+  L->top--;
+  return piece;
 }
 
 static int gsub(lua_State *L) {
-  martlet_lua_charge(L, ARGUMENTS_UNITS);
-  martlet_lua_matcher matcher;
-  martlet_lua_begin_matching(&matcher, L, 1);
-  const char *pattern = luaL_checkstring(L, 2);
-  int limit = martlet_lua_lower_half(martlet_lua_optional_integer(L, 4, INT32_MAX));
+  Matcher matcher;
+  open_matcher(L, &matcher);
+  int count = 0, limit = martlet_lua_lower_half(martlet_lua_optional_integer(L, 4, INT32_MAX));
   bool has_template = lua_isstring(L, 3);
   luaL_argcheck(L, has_template || lua_isfunction(L, 3) || lua_istable(L, 3), 3, "string/function/table expected");
   martlet_lua_buffer output = {0};
-  // The subject is in the output up to `copied`, and is searched from `start` on.
-  const char *copied = matcher.start, *start = matcher.start;
-  int count = 0;
-  while (count < limit) {
-    const char *end = search_pattern(&matcher, &start, pattern);
-    if (!end) break;
-    count++;
-    martlet_lua_charge(L, REPLACEMENT_UNITS);
-    add_bytes(L, &output, copied, start);
+  const char *gap = matcher.start;
+  for (; count < limit && martlet_lua_next_match(&matcher); count++) {
+    spend(engine_of(L), REPLACEMENT_UNITS);
+    write_piece(L, &output, piece_between(gap, matcher.groups[0].start));
+    gap = matcher.groups[0].start + matcher.groups[0].length;
     if (has_template) {
-      add_template(&matcher, &output, start, end);
+      expand(&matcher, piece_of_argument(L, 3), &output);
     } else {
-      add_looked_up(&matcher, &output, start, end);
+      write_piece(L, &output, look_up(&matcher));
     }
-    copied = end;
-    if (*pattern == '^' || start == matcher.end) break;
-    // After an empty match it goes on one byte later, or it would find the same again.
-    start = end + (end == start);
   }
   if (count == 0) {
     lua_pushvalue(L, 1);
   } else {
-    add_bytes(L, &output, copied, matcher.end);
+    write_piece(L, &output, piece_between(gap, matcher.end));
     martlet_lua_push_buffer(L, &output);
   }
   lua_pushinteger(L, count);

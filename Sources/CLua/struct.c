@@ -7,227 +7,251 @@
 //   in In     integers of n bytes (4)              f  d      float and double
 //   cn        n bytes (1)                          c0        a whole string; unpacking takes the value before as length
 //   s         a string that ends with a zero       x         a byte of padding
+//
+// The format language is the table `codecs`, and `run` is its only interpreter. `pack`, `unpack` and `size` are three
+// columns of that table. The prices and the order of errors are part of the log format.
 #include "conversions.h"
+#include "engine.h"
+
+_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as little endian");
 
 // Units of work for a letter of the format, with the value that it stands for.
 enum { FIELD_UNITS = 4 };
-enum { INTEGER_SIZE_LIMIT = 32 };
+enum { WORD_WIDTH = 8, WIDTH_LIMIT = 32 };
+
+typedef enum { PACK, UNPACK, MEASURE, DIRECTION_COUNT } Direction;
 
 typedef struct {
   lua_State *L;
-  // The rest of the format, which ends at a zero byte.
-  const char *next;
+  // The unread part of the format, which ends at a zero byte.
+  const char *format;
   bool is_big_endian;
   size_t alignment;
-} struct_format;
+  // The current field. A codec whose width depends on the value sets `width` itself.
+  uint64_t offset, width;
+  // The stack index of the last argument that has been consumed.
+  int argument;
+  // The output of `pack`, or the input of `unpack`.
+  martlet_lua_buffer bytes;
+} Record;
 
-typedef struct {
-  char letter;
-  // 0 for settings, and for strings whose length the format doesn't give.
-  size_t size;
-  // Bytes before the field that align it.
-  size_t padding;
-} struct_field;
-
-static bool is_digit(char byte) { return byte >= '0' && byte <= '9'; }
-
-static struct_format begin_format(lua_State *L) {
-  return (struct_format){.L = L, .next = luaL_checkstring(L, 1), .alignment = 1};
-}
-
-static size_t read_count(struct_format *format, size_t fallback) {
-  if (!is_digit(*format->next)) return fallback;
-  size_t count = 0;
-  for (; is_digit(*format->next); format->next++) {
-    martlet_lua_charge(format->L, 1);
-    count = count * 10 + (size_t)(*format->next - '0');
-    if (count > INT32_MAX) luaL_error(format->L, "integral size overflow");
-  }
-  return count;
-}
-
-static size_t read_size(struct_format *format, char letter) {
-  switch (letter) {
-  case 'b': case 'B': case 'x': return 1;
-  case 'h': case 'H': return 2;
-  case 'f': return 4;
-  case 'l': case 'L': case 'T': case 'd': return 8;
-  case 'c': return read_count(format, 1);
-  case 'i': case 'I': {
-    size_t size = read_count(format, 4);
-    if (size > INTEGER_SIZE_LIMIT) {
-      luaL_error(format->L, "integral size %d is larger than limit of %d", (int)size, INTEGER_SIZE_LIMIT);
-    }
-    martlet_lua_charge(format->L, (int64_t)size / 4);
-    return size;
-  }
-  default: return 0;
+// Replaces `*number` if the format continues with digits.
+INLINE void take_suffix(Record *record, uint64_t *number) {
+  for (uint64_t value = 0, digit; (digit = (uint64_t)(*record->format - '0')) < 10; record->format++) {
+    spend(engine_of(record->L), 1);
+    *number = value = 10 * value + digit;
+    if (value > INT32_MAX) luaL_error(record->L, "integral size overflow");
   }
 }
 
-// Reads the next letter of the format. `offset` is where the field before it ends.
-static struct_field read_field(struct_format *format, uint64_t offset) {
-  martlet_lua_charge(format->L, FIELD_UNITS);
-  struct_field field = {.letter = *format->next++};
-  field.size = read_size(format, field.letter);
-  if (field.size > 0 && field.letter != 'c') {
-    size_t unit = field.size < format->alignment ? field.size : format->alignment;
-    // With masks, since that is what Redis does also for sizes that are no power of 2.
-    field.padding = (unit - (offset & (unit - 1))) & (unit - 1);
-  }
-  return field;
+INLINE void require_field(const Record *record) {
+  uint64_t end;
+  bool overflows = __builtin_add_overflow(record->offset, record->width, &end);
+  luaL_argcheck(record->L, !overflows && end <= record->bytes.count, 2, "data string too short");
 }
 
-// For a letter that stands for no field.
-static void apply_setting(struct_format *format, char letter) {
-  if (letter == '>' || letter == '<') {
-    format->is_big_endian = letter == '>';
-  } else if (letter == '!') {
-    size_t alignment = read_count(format, 8);
-    if (alignment == 0 || (alignment & (alignment - 1))) {
-      luaL_error(format->L, "alignment %d is not a power of 2", (int)alignment);
-    }
-    format->alignment = alignment;
-  } else if (letter != ' ') {
-    luaL_argerror(format->L, 1, lua_pushfstring(format->L, "invalid format option '%c'", letter));
-  }
+// ---- Numbers: a field is a window onto a word of 64 bits that has zeros on both sides
+
+static void put_word(Record *record, uint64_t word) {
+  char padded[2 * WIDTH_LIMIT - WORD_WIDTH] = {0}, *middle = padded + WIDTH_LIMIT - WORD_WIDTH;
+  if (record->is_big_endian) word = __builtin_bswap64(word);
+  memcpy(middle, &word, WORD_WIDTH);
+  const char *window = record->is_big_endian ? middle + WORD_WIDTH - record->width : middle;
+  martlet_lua_append(record->L, &record->bytes, window, record->width);
+}
+
+// Loads the eight bytes that end with the significant ones. They may begin in the header of the input string.
+INLINE uint64_t get_word(const Record *record) {
+  if (record->width == 0) return 0;
+  uint64_t word, count = record->width < WORD_WIDTH ? record->width : WORD_WIDTH, excess = 8 * (WORD_WIDTH - count);
+  const char *end = record->bytes.start + record->offset + (record->is_big_endian ? record->width : count);
+  memcpy(&word, end - WORD_WIDTH, WORD_WIDTH);
+  return (record->is_big_endian ? __builtin_bswap64(word) << excess : word) >> excess;
 }
 
 // As a cast to an unsigned integer does on x86-64.
-static uint64_t bits_of_integer(double number) {
+static uint64_t word_of(double number) {
   if (number >= 0x1p63) return (uint64_t)martlet_lua_integer(number - 0x1p63) ^ (uint64_t)1 << 63;
   return (uint64_t)martlet_lua_integer(number);
 }
 
-// Bytes beyond the eighth are zeros, also for negative numbers.
-static void write_bits(const struct_format *format, martlet_lua_buffer *output, uint64_t bits, size_t size) {
-  unsigned char bytes[INTEGER_SIZE_LIMIT];
-  for (size_t i = 0; i < size; i++, bits >>= 8) bytes[format->is_big_endian ? size - 1 - i : i] = (unsigned char)bits;
-  martlet_lua_append(format->L, output, bytes, size);
+static double take_number(Record *record) { return luaL_checknumber(record->L, ++record->argument); }
+static void put_integer(Record *record) { put_word(record, word_of(take_number(record))); }
+static void put_float(Record *record) { put_word(record, martlet_lua_bits_of_float(take_number(record))); }
+static void put_double(Record *record) { put_word(record, martlet_lua_bits_of_double(take_number(record))); }
+static void put_zero(Record *record) { martlet_lua_append(record->L, &record->bytes, "", 1); }
+
+static void yield(Record *record, double number) { lua_pushnumber(record->L, number); }
+static void get_unsigned(Record *record) { yield(record, (double)get_word(record)); }
+static void get_float(Record *record) { yield(record, martlet_lua_float_of_bits((uint32_t)get_word(record))); }
+static void get_double(Record *record) { yield(record, martlet_lua_double_of_bits(get_word(record))); }
+
+// For more than 8 bytes the position of the sign wraps around, as in Redis on x86-64.
+static void get_signed(Record *record) {
+  uint64_t word = get_word(record), largest = INT64_MAX >> (-8 * record->width % 64);
+  yield(record, (double)(int64_t)(word > largest ? word | ~largest : word));
 }
 
-static void pack_string(lua_State *L, martlet_lua_buffer *output, struct_field field, int argument) {
-  size_t length;
-  const char *bytes = luaL_checklstring(L, argument, &length);
+// ---- Strings
+
+static void put_bytes(Record *record) {
+  size_t count;
+  const char *bytes = luaL_checklstring(record->L, ++record->argument, &count);
+  if (record->width == 0) record->width = count;
   // Redis names the argument after the one that is wrong.
-  luaL_argcheck(L, length >= field.size, argument + 1, "string too short");
-  if (field.size > 0) length = field.size;
-  martlet_lua_charge(L, (int64_t)length / 32);
-  martlet_lua_append(L, output, bytes, length);
-  if (field.letter == 's') martlet_lua_append(L, output, "", 1);
+  luaL_argcheck(record->L, record->width <= count, record->argument + 1, "string too short");
+  spend(engine_of(record->L), (int64_t)(record->width / BYTES_PER_UNIT));
+  martlet_lua_append(record->L, &record->bytes, bytes, record->width);
+}
+
+static void get_bytes(Record *record) {
+  lua_State *L = record->L;
+  if (record->width == 0) {
+    if (lua_gettop(L) == record->argument || !lua_isnumber(L, -1)) luaL_error(L, "format 'c0' needs a previous size");
+    record->width = word_of(lua_tonumber(L, -1));
+    lua_pop(L, 1);
+    require_field(record);
+  }
+  lua_pushlstring(L, record->bytes.start + record->offset, record->width);
+}
+
+static void measure_bytes(Record *record) {
+  luaL_argcheck(record->L, record->width > 0, 1, "option 'c0' has no fixed size");
+}
+
+static void put_text(Record *record) {
+  put_bytes(record);
+  put_zero(record);
+  record->width++;
+}
+
+// Lua ends the input with a zero of its own.
+static void get_text(Record *record) {
+  const char *text = record->bytes.start + record->offset;
+  size_t count = strlen(text);
+  spend(engine_of(record->L), (int64_t)(count / BYTES_PER_UNIT));
+  if (record->offset + count == record->bytes.count) luaL_error(record->L, "unfinished string in data");
+  lua_pushlstring(record->L, text, count);
+  record->width = count + 1;
+}
+
+static void measure_text(Record *record) { luaL_argerror(record->L, 1, "option 's' has no fixed size"); }
+
+// ---- The format language
+
+static void skip(Record *record) { (void)record; }
+static void set_order(Record *record) { record->is_big_endian = record->format[-1] == '>'; }
+
+static void set_alignment(Record *record) {
+  uint64_t alignment = WORD_WIDTH;
+  take_suffix(record, &alignment);
+  if (__builtin_popcountll(alignment) != 1) luaL_error(record->L, "alignment %d is not a power of 2", (int)alignment);
+  record->alignment = alignment;
+}
+
+// What digits after a letter mean.
+typedef enum { NO_SUFFIX, NUMBER_WIDTH, STRING_LENGTH } Suffix;
+
+typedef struct {
+  void (*actions[DIRECTION_COUNT])(Record *record);
+  uint8_t width;
+  Suffix suffix;
+} Codec;
+
+static const Codec codecs[128] = {
+    ['b'] = {{put_integer, get_signed, skip}, 1, NO_SUFFIX},
+    ['B'] = {{put_integer, get_unsigned, skip}, 1, NO_SUFFIX},
+    ['h'] = {{put_integer, get_signed, skip}, 2, NO_SUFFIX},
+    ['H'] = {{put_integer, get_unsigned, skip}, 2, NO_SUFFIX},
+    ['i'] = {{put_integer, get_signed, skip}, 4, NUMBER_WIDTH},
+    ['I'] = {{put_integer, get_unsigned, skip}, 4, NUMBER_WIDTH},
+    ['l'] = {{put_integer, get_signed, skip}, 8, NO_SUFFIX},
+    ['L'] = {{put_integer, get_unsigned, skip}, 8, NO_SUFFIX},
+    ['T'] = {{put_integer, get_unsigned, skip}, 8, NO_SUFFIX},
+    ['f'] = {{put_float, get_float, skip}, 4, NO_SUFFIX},
+    ['d'] = {{put_double, get_double, skip}, 8, NO_SUFFIX},
+    ['c'] = {{put_bytes, get_bytes, measure_bytes}, 1, STRING_LENGTH},
+    ['s'] = {{put_text, get_text, measure_text}, 0, NO_SUFFIX},
+    ['x'] = {{put_zero, skip, skip}, 1, NO_SUFFIX},
+    [' '] = {{skip, skip, skip}, 0, NO_SUFFIX},
+    ['<'] = {{set_order, set_order, skip}, 0, NO_SUFFIX},
+    ['>'] = {{set_order, set_order, skip}, 0, NO_SUFFIX},
+    ['!'] = {{set_alignment, set_alignment, set_alignment}, 0, NO_SUFFIX},
+};
+
+// As in Redis, `size` ignores unknown letters and digits.
+static void reject(lua_State *L, uint8_t letter, Direction direction) {
+  if (direction == MEASURE && ((uint8_t)((letter | 32) - 'a') < 26 || (uint8_t)(letter - '0') < 10)) return;
+  luaL_argerror(L, 1, lua_pushfstring(L, "invalid format option '%c'", letter));
+}
+
+// Sets the width and the offset of the next field.
+INLINE void lay_out(Record *record, const Codec *codec, Direction direction) {
+  static const char zeros[WIDTH_LIMIT];
+  record->width = codec->width;
+  if (codec->suffix != NO_SUFFIX) take_suffix(record, &record->width);
+  if (codec->suffix == NUMBER_WIDTH) {
+    if (record->width > WIDTH_LIMIT) {
+      luaL_error(record->L, "integral size %d is larger than limit of %d", (int)record->width, WIDTH_LIMIT);
+    }
+    spend(engine_of(record->L), (int64_t)(record->width / 4));
+  }
+  if (record->alignment == 1 || record->width == 0 || codec->suffix == STRING_LENGTH) return;
+  // For a power of 2 this is `-offset & mask`. Other widths must get the same gaps as in Redis.
+  uint64_t mask = (record->width < record->alignment ? record->width : record->alignment) - 1;
+  uint64_t gap = ((~record->offset & mask) + 1) & mask;
+  if (direction == PACK) martlet_lua_append(record->L, &record->bytes, zeros, gap);
+  record->offset += gap;
+}
+
+INLINE void run(Record *record, Direction direction) {
+  lua_State *L = record->L;
+  for (uint8_t letter; (letter = (uint8_t)*record->format++); record->offset += record->width) {
+    const Codec *codec = &codecs[letter < 128 ? letter : 0];
+    spend(engine_of(L), FIELD_UNITS);
+    lay_out(record, codec, direction);
+    if (direction == UNPACK) {
+      require_field(record);
+      luaL_checkstack(L, 2, "too many results");
+    }
+    if (codec->actions[direction]) {
+      codec->actions[direction](record);
+    } else {
+      reject(L, letter, direction);
+    }
+  }
+}
+
+INLINE Record new_record(lua_State *L) {
+  return (Record){.L = L, .format = luaL_checkstring(L, 1), .alignment = 1, .argument = 1};
 }
 
 static int pack(lua_State *L) {
-  struct_format format = begin_format(L);
-  martlet_lua_buffer output = {0};
-  int argument = 2;
+  Record record = new_record(L);
   // In Redis, the error about a missing argument says "got nil".
   lua_pushnil(L);
-  while (*format.next) {
-    struct_field field = read_field(&format, output.count);
-    write_bits(&format, &output, 0, field.padding);
-    switch (field.letter) {
-    case 'b': case 'B': case 'h': case 'H': case 'l': case 'L': case 'T': case 'i': case 'I':
-      write_bits(&format, &output, bits_of_integer(luaL_checknumber(L, argument++)), field.size);
-      break;
-    case 'f': write_bits(&format, &output, martlet_lua_bits_of_float(luaL_checknumber(L, argument++)), 4); break;
-    case 'd': write_bits(&format, &output, martlet_lua_bits_of_double(luaL_checknumber(L, argument++)), 8); break;
-    case 'x': write_bits(&format, &output, 0, 1); break;
-    case 'c': case 's': pack_string(L, &output, field, argument++); break;
-    default: apply_setting(&format, field.letter);
-    }
-  }
-  martlet_lua_push_buffer(L, &output);
+  run(&record, PACK);
+  martlet_lua_push_buffer(L, &record.bytes);
   return 1;
-}
-
-// The lowest 8 bytes of a field.
-static uint64_t read_bits(const struct_format *format, const char *bytes, size_t size) {
-  uint64_t bits = 0;
-  for (size_t i = 0; i < size; i++) bits = bits << 8 | (unsigned char)bytes[format->is_big_endian ? i : size - 1 - i];
-  return bits;
-}
-
-static double read_number(const struct_format *format, const char *bytes, struct_field field) {
-  uint64_t bits = read_bits(format, bytes, field.size);
-  if (field.letter == 'f') return martlet_lua_float_of_bits((uint32_t)bits);
-  if (field.letter == 'd') return martlet_lua_double_of_bits(bits);
-  if (field.letter <= 'Z') return (double)bits;
-  // For more than 8 bytes the place of the sign wraps around, as in Redis on x86-64.
-  uint64_t sign_and_above = UINT64_MAX << ((field.size * 8 - 1) & 63);
-  return (double)(int64_t)(bits & sign_and_above ? bits | sign_and_above : bits);
-}
-
-static void check_room(lua_State *L, size_t length, uint64_t offset, uint64_t size) {
-  luaL_argcheck(L, size <= length && offset <= length - size, 2, "data string too short");
-}
-
-// Pops the length of a field "c0", which is the last value that was unpacked.
-static uint64_t pop_length(lua_State *L, int argument_count) {
-  if (lua_gettop(L) == argument_count || !lua_isnumber(L, -1)) luaL_error(L, "format 'c0' needs a previous size");
-  uint64_t length = bits_of_integer(lua_tonumber(L, -1));
-  lua_pop(L, 1);
-  return length;
-}
-
-// Pushes the bytes before the first zero, and returns the size with that zero.
-static size_t unpack_terminated(lua_State *L, const char *bytes, size_t length) {
-  const char *zero = memchr(bytes, 0, length);
-  size_t count = zero ? (size_t)(zero - bytes) : length;
-  martlet_lua_charge(L, (int64_t)count / 32);
-  if (!zero) luaL_error(L, "unfinished string in data");
-  lua_pushlstring(L, bytes, count);
-  return count + 1;
 }
 
 // Returns the values, and then the position after them.
 static int unpack(lua_State *L) {
-  struct_format format = begin_format(L);
-  size_t length;
-  const char *bytes = luaL_checklstring(L, 2, &length);
-  // A negative position counts as a huge one, which no field has room at.
-  uint64_t offset = (uint64_t)martlet_lua_optional_integer(L, 3, 1);
-  luaL_argcheck(L, offset > 0, 3, "offset must be 1 or greater");
-  offset--;
-  int argument_count = lua_gettop(L);
-  while (*format.next) {
-    struct_field field = read_field(&format, offset);
-    offset += field.padding;
-    check_room(L, length, offset, field.size);
-    luaL_checkstack(L, 2, "too many results");
-    switch (field.letter) {
-    case 'b': case 'B': case 'h': case 'H': case 'l': case 'L': case 'T': case 'i': case 'I': case 'f': case 'd':
-      lua_pushnumber(L, read_number(&format, bytes + offset, field));
-      break;
-    case 'c':
-      if (field.size == 0) field.size = pop_length(L, argument_count);
-      check_room(L, length, offset, field.size);
-      lua_pushlstring(L, bytes + offset, field.size);
-      break;
-    case 's': field.size = unpack_terminated(L, bytes + offset, length - offset); break;
-    case 'x': break;
-    default: apply_setting(&format, field.letter);
-    }
-    offset += field.size;
-  }
-  lua_pushnumber(L, (double)(int64_t)(offset + 1));
-  return lua_gettop(L) - argument_count;
+  Record record = new_record(L);
+  record.bytes.start = (char *)luaL_checklstring(L, 2, &record.bytes.count);
+  // A negative position counts as a huge one, at which no field fits.
+  record.offset = (uint64_t)martlet_lua_optional_integer(L, 3, 1) - 1;
+  luaL_argcheck(L, record.offset != UINT64_MAX, 3, "offset must be 1 or greater");
+  record.argument = lua_gettop(L);
+  run(&record, UNPACK);
+  yield(&record, (double)(int64_t)(record.offset + 1));
+  return lua_gettop(L) - record.argument;
 }
 
 static int size(lua_State *L) {
-  struct_format format = begin_format(L);
-  uint64_t offset = 0;
-  while (*format.next) {
-    struct_field field = read_field(&format, offset);
-    char letter = field.letter;
-    luaL_argcheck(L, letter != 's', 1, "option 's' has no fixed size");
-    luaL_argcheck(L, letter != 'c' || field.size > 0, 1, "option 'c0' has no fixed size");
-    // As in Redis, unknown letters and digits are no error here.
-    bool is_letter = (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z');
-    if (!is_letter && !is_digit(letter)) apply_setting(&format, letter);
-    offset += field.padding + field.size;
-  }
-  lua_pushnumber(L, (double)offset);
+  Record record = new_record(L);
+  run(&record, MEASURE);
+  yield(&record, (double)record.offset);
   return 1;
 }
 

@@ -76,6 +76,27 @@ import Testing
         #expect(try Self.scripts("work.txt") == lines)
     }
 
+    /// The digests are those of release 0.2.0, whose log entries must replay alike. Never regenerate them.
+    @Test(
+        "gives random programs the replies, heap sizes and work of released versions",
+        arguments: [
+            ("patterns", 0xB8C3_9D98_215B_A3AB), ("struct", 0xA785_F7A3_D683_D50C),
+            ("tables", 0xBC25_8170_1F02_6424),
+        ] as [(String, UInt64)])
+    func randomPrograms(topic: String, expected: UInt64) throws {
+        let engine = LuaEngine { _, _ in true }
+        let lines = try Self.scripts("random-common.lua") + Self.scripts("random-\(topic).lua")
+        let program = lines.joined(separator: "\n")
+        var digest: UInt64 = 0
+        for seed in 1...200 {
+            let end = try run("math.randomseed(\(seed)) \(program)", on: engine)
+            for byte in Array("\(end.work)".utf8) + (end.ending == .answered ? end.reply : []) {
+                digest = (digest ^ UInt64(byte)) &* 0x100_0000_01B3
+            }
+        }
+        #expect(digest == expected)
+    }
+
     @Test(
         "lets nothing catch the end",
         arguments: [
