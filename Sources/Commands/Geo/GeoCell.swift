@@ -4,17 +4,22 @@
 struct GeoCell: Equatable {
     static let finestDepth = 26
 
-    private var column: UInt32
-    private var row: UInt32
+    private let column: UInt32
+    private let row: UInt32
     private let depth: Int
+
+    init(column: UInt32, row: UInt32, depth: Int) {
+        self.column = column
+        self.row = row
+        self.depth = depth
+    }
 
     /// A point on the map's eastern or northern edge gets a cell just outside the grid, as in Redis.
     init(
         of point: GeoPoint, depth: Int = finestDepth, latitudeLimit: Double = GeoPoint.latitudeLimit
     ) {
-        let count = Double(1 << depth)
-        column = UInt32((point.longitude + 180) / 360 * count)
-        row = UInt32((point.latitude + latitudeLimit) / (2 * latitudeLimit) * count)
+        column = Self.strip(of: point.longitude, limit: 180, depth: depth)
+        row = Self.strip(of: point.latitude, limit: latitudeLimit, depth: depth)
         self.depth = depth
     }
 
@@ -47,17 +52,18 @@ struct GeoCell: Equatable {
             latitude: min((south + north) / 2, GeoPoint.latitudeLimit))
     }
 
-    /// A neighbor. Beyond an edge of the map comes the opposite edge.
-    func moved(east: Int, north: Int) -> GeoCell {
-        let mask = 1 << depth - 1
-        var cell = self
-        if east != 0 { cell.column = UInt32((Int(column) + east) & mask) }
-        if north != 0 { cell.row = UInt32((Int(row) + north) & mask) }
-        return cell
+    /// The column or row of a coordinate between `-limit` and `limit`.
+    static func strip(of degrees: Double, limit: Double, depth: Int) -> UInt32 {
+        UInt32((degrees + limit) / (2 * limit) * Double(1 << depth))
+    }
+
+    /// The coordinate at which a column or row begins.
+    static func edge(of strip: UInt32, limit: Double, depth: Int) -> Double {
+        Double(strip) / Double(1 << depth) * (2 * limit) - limit
     }
 
     private func degrees(_ line: UInt32, limit: Double) -> Double {
-        Double(line) / Double(1 << depth) * (2 * limit) - limit
+        Self.edge(of: line, limit: limit, depth: depth)
     }
 
     /// Moves bit n to bit 2n.
