@@ -1,7 +1,8 @@
 import DequeModule
 import Primitives
 
-/// What a leader keeps for one other member.
+/// What a leader keeps for one other member. The three states and the window of appends are the design of etcd's
+/// Raft library.
 struct Progress: Sendable {
     private struct Inflight {
         var lastIndex: LogIndex

@@ -125,9 +125,8 @@ def build_image(made, program, path):
     stages = text.split("\nFROM ")
     assert "--from=build /program/martlet" in stages[-1], "the last stage takes the program from the first one"
     context = path / "context"
-    context.mkdir()
-    shutil.copy(program, context / "martlet")
-    (context / "Containerfile").write_text("FROM " + stages[-1].replace("--from=build /program/martlet", "martlet"))
+    shutil.copytree(program.parent, context / "program")
+    (context / "Containerfile").write_text("FROM " + stages[-1].replace("--from=build ", ""))
     made("build", "--quiet", "--format", "docker", "--tag", "martlet", context)
 
 

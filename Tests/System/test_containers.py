@@ -93,6 +93,15 @@ def image(cluster, workers, lost):
 
 
 @suite.test
+def notices(cluster, workers, lost):
+    """the image carries NOTICE and the licence files"""
+    def read(name):
+        return cluster.podman("exec", NAMES[0], "cat", f"/usr/share/doc/martlet/{name}")
+    assert read("NOTICE") == (ROOT / "NOTICE").read_text().strip()
+    assert "The SwiftLog Project" in read("copyright")
+
+
+@suite.test
 def no_exception(cluster, workers, lost):
     """clients saw no exception, but UNCERTAIN when a server was lost"""
     errors = [error for worker in workers for error in worker.errors]

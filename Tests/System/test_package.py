@@ -152,6 +152,19 @@ def is_documented(machine):
         assert "replace" in next(folders.glob(f"*/share/{place}")).read_text(), place
 
 
+@suite.test
+def carries_notice(machine):
+    """both packages carry NOTICE, which names every Swift package and static library of the build"""
+    notice = (ROOT / "NOTICE").read_text()
+    containers.run("dpkg-deb", "--extract", machine.packages["deb"], machine.root / "tmp/deb")
+    for prefix in (machine.root / "tmp/deb/usr", next((machine.root / "opt").glob("martlet-*"))):
+        assert (prefix / "share/doc/martlet/NOTICE").read_text() == notice, prefix
+    names = [folder.name for folder in (ROOT / ".build/checkouts").iterdir()]
+    names += re.findall(r"(lib[a-z0-9.-]+)\.a\b", (ROOT / "tools/package").read_text())
+    missing = [name for name in names if name not in notice]
+    assert names and not missing, missing
+
+
 def main():
     reason = containers.obstacle("mmdebstrap", "dpkg-shlibdeps", "chroot", "ip")
     if reason:
