@@ -11,23 +11,31 @@ package enum DatabaseCommands {
     static let scan: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let scan = try ScanRequest(parsing: request)
         context.noteUncertainDeadlines(in: keyspace)
-        var budget = ScanBudget(keyCount: scan.count)
-        var keys: [[UInt8]] = []
-        let next = keyspace.scan(
-            from: scan.cursor, budget: &budget, filter: scan.filter, now: context.now, into: &keys)
-        context.report.work += .max - budget.work
+        let (next, keys) = try walk(
+            keyspace, from: scan.cursor, count: scan.count, scan.filter, &context)
         ScanRequest.answer(next: next, keys: keys, into: &reply)
     }
 
     static let keys: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         context.noteUncertainDeadlines(in: keyspace)
         let filter = ScanFilter(pattern: try GlobPattern(argument: request[1]))
-        var budget = ScanBudget(keyCount: .max)
-        var keys: [[UInt8]] = []
-        _ = keyspace.scan(
-            from: .beginning, budget: &budget, filter: filter, now: context.now, into: &keys)
-        context.report.work += .max - budget.work
+        let keys = try walk(keyspace, from: .beginning, count: .max, filter, &context).keys
         ScanRequest.answer(keys: keys, into: &reply)
+    }
+
+    private static func walk(
+        _ keyspace: borrowing Keyspace, from cursor: ScanCursor, count: Int, _ filter: ScanFilter,
+        _ context: inout ExecutionContext
+    ) throws(CommandError) -> (next: ScanCursor?, keys: [[UInt8]]) {
+        // Each key is a cache miss, and each match an allocation.
+        try context.willWork(min(count, keyspace.keyCount) * 256)
+        var budget = ScanBudget(keyCount: count, work: context.inlineWork)
+        var keys: [[UInt8]] = []
+        let next = keyspace.scan(
+            from: cursor, budget: &budget, filter: filter, now: context.now, into: &keys)
+        if budget.work <= 0 { try context.willWork(.max) }
+        context.report.work += context.inlineWork - budget.work
+        return (next, keys)
     }
 
     static let randomkey: ReadBody = { keyspace, request, context, reply throws(CommandError) in

@@ -34,6 +34,8 @@ package struct ExecutionContext: Sendable {
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
     package private(set) var madeByteCount = 0
+    /// ``madeByteCount`` at the start of the running transaction; `nil` outside one.
+    package var madeBeforeTransaction: Int?
     /// Bytes of the requests by which the entry's scripts have stored something.
     package var storedByteCount = 0
     /// The most ``CommandReport/work`` that a command may do on the event loop. It never changes a result, so replicas needn't
@@ -95,19 +97,32 @@ package struct ExecutionContext: Sendable {
         return CommandError("ERR the command was suspended")
     }
 
-    /// The most that the writes of an entry may make: a string has no more.
+    /// The most that the writes of an entry may make below ``ApplyLevel/longCommands``.
     package static let madeByteLimit = 512 << 20
 
-    /// Counts bytes that a write is about to make and that are not in its request, as a copy's are: a few
-    /// bytes of log must not be able to keep all replicas busy, or fill their memory, at once.
+    /// The most bytes that a request may create in ways that admission can't foresee. The minimum covers whatever fit
+    /// ``madeByteLimit``, for which members of sorted sets counted less.
+    var expansionByteLimit: Int { max(Self.madeByteLimit + 64 << 20, scriptTerms.memoryLimit) }
+
+    /// Announces and counts bytes that a write is about to make and that are not in its request, as a copy's are. The command
+    /// must not have changed anything yet.
     ///
-    /// - Throws: When it is too much, alone or with what the entry made before. The same on all
-    ///   replicas, since it depends on the entry and the state before it alone.
+    /// - Throws: A suspension, or a refusal. Refusals are the same on all replicas, since they depend only on the entry and
+    ///   the state before it.
     package mutating func willMake(_ byteCount: Int) throws(CommandError) {
-        guard byteCount <= Self.madeByteLimit else { throw .makesTooMuch }
-        guard madeByteCount + byteCount <= Self.madeByteLimit else {
-            // A client would send the script again, with what it has written before.
-            throw isInScript ? .makesTooMuchInScript : .makesTooMuchAtOnce
+        try willWork(byteCount)
+        if hasElementLimits {
+            guard byteCount <= Self.madeByteLimit else { throw .makesTooMuch }
+            guard madeByteCount + byteCount <= Self.madeByteLimit else {
+                // A client would send the script again, with what it has written before.
+                throw isInScript ? .makesTooMuchInScript : .makesTooMuchAtOnce
+            }
+        } else if let madeBeforeTransaction, byteCount > 0, !isInScript {
+            // Admission has seen the sources, except for the part that the transaction itself has made.
+            let made = madeByteCount - madeBeforeTransaction
+            guard made + min(made, byteCount) <= expansionByteLimit else {
+                throw .expandsTooMuch("the transaction", byteLimit: expansionByteLimit)
+            }
         }
         guard report.madeByteCount + byteCount <= scriptMemoryLeft else {
             // The script is aborted.
@@ -179,6 +194,12 @@ package struct CommandReport: Sendable {
 }
 
 extension CommandError {
+    static func expandsTooMuch(_ subject: String, byteLimit: Int) -> CommandError {
+        CommandError(
+            "OOM \(subject) would allocate more than \(byteLimit >> 20) MiB. This command was not executed"
+        )
+    }
+
     static let makesTooMuch = CommandError(
         "ERR the value is too large to be copied: more than 512 MiB, with 512 bytes for each field")
     static let makesTooMuchAtOnce = CommandError(

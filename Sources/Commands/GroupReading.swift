@@ -71,6 +71,43 @@ struct GroupReading {
         return min(new, options.count) * Self.pendingByteCount
     }
 
+    /// Estimates the work of taking and writing the entries.
+    func work(
+        _ request: borrowing Request, _ options: StreamReadOptions, _ keyspace: borrowing Keyspace,
+        _ context: borrowing ExecutionContext
+    ) -> Int {
+        guard options.count > 1, context.inlineWork < .max else { return 0 }
+        let cost = 2 * Stream.workByEntry + keyspace[place].averageEntryByteCount
+        let mostInline = context.inlineWork / cost
+        // For a small `COUNT` the entries are not worth counting.
+        if options.count <= mostInline / options.keys.count { return options.count * cost }
+        var count = 0
+        func counts(_: StreamID, _: PendingEntry) -> Bool {
+            count += 1
+            return count <= min(mostInline, options.count)
+        }
+        if let historyStart {
+            guard let first = historyStart.next,
+                let consumer = keyspace[place][group: group].findConsumer(
+                    request[options.groupIndex + 1])
+            else { return 0 }
+            keyspace[place][group: group].forEachPending(
+                in: first...(.largest), of: consumer, counts)
+        } else {
+            count = newRange(in: keyspace[place]).map { keyspace[place].count(in: $0) } ?? 0
+            if isQueue {
+                count = min(
+                    count + keyspace[place][group: group].waitingCount,
+                    keyspace[place][group: group].room(now: context.now))
+            }
+            if let idleTime = options.claimedIdleTime {
+                keyspace[place][group: group].forEachPending(
+                    deliveredUpTo: max(context.now - idleTime, 0), counts)
+            }
+        }
+        return min(count, options.count) * cost
+    }
+
     /// The entries that no consumer has got yet.
     private func newRange(in stream: borrowing Stream) -> ClosedRange<StreamID>? {
         guard let next = stream[group: group].lastID.next, let last = stream.lastEntryID,

@@ -4,8 +4,6 @@ import RESP
 
 /// The commands that answer some of a hash's fields: the next ones of a walk, or any.
 extension HashCommands {
-    /// How many fields may be drawn with repetition: each is written, however few the hash has.
-    private static let drawLimit = 1 << 20
     /// How many fields a page of a walk passes at most, whatever it was asked for: the next one goes on.
     static let scanLimit = 1 << 14
 
@@ -16,16 +14,21 @@ extension HashCommands {
             return ScanRequest.answer(next: 0, found: [], into: &reply)
         }
         let options = try FieldScanOptions(parsing: request, from: 3)
+        let inlineWork = context.inlineWork
+        var work = 0
         var found: [[UInt8]] = []
         var passedCount = 0
         let next = keyspace.scanFields(
             at: place, from: cursor, count: min(options.count, scanLimit)
         ) { name, value in
             passedCount += 1
-            guard options.matches(name) else { return }
+            work += options.work(for: name)
+            guard work <= inlineWork, options.matches(name) else { return }
+            work += name.count + (options.withValues ? value.count : 0)
             found.append([UInt8](copying: name))
             if options.withValues { found.append([UInt8](copying: value)) }
         }
+        try context.willWork(work)
         context.report.work += passedCount * 64
         ScanRequest.answer(next: next, found: found, into: &reply)
     }
@@ -50,18 +53,25 @@ extension HashCommands {
         }
         let place = try context.locateFields(request[1], in: keyspace)
         guard place.isPresent, count != 0 else { return reply.array(0) }
-        guard count > -Int64(drawLimit) else { throw .outOfRange }
+        guard count > -Int64(context.drawLimit) else { throw .outOfRange }
         let drawnCount =
             count < 0 ? Int(-count) : min(Int(count), keyspace.fieldCount(at: place))
         let isIndexed = try drawsByIndex(from: keyspace.fieldCount(at: place), &context)
         let arePairs = withValues && reply.version == .three
-        context.report.work += drawnCount * 32
+        let hasElementLimits = context.hasElementLimits
+        if hasElementLimits {
+            context.report.work += drawnCount * 32
+        } else {
+            try context.willDo(commonWork: drawnCount * 128)
+        }
         reply.array(withValues && !arePairs ? drawnCount * 2 : drawnCount)
         func write(_ name: Span<UInt8>, _ value: Span<UInt8>) {
+            if reply.isTooLong, !hasElementLimits { return }
             if arePairs { reply.array(2) }
             reply.bulk(name)
             if withValues { reply.bulk(value) }
         }
+        let byteLimit = try context.willReply(&reply)
         if count < 0 {
             keyspace.drawFields(
                 drawnCount, at: place, seed: context.seed, isIndexed: isIndexed, write)
@@ -69,6 +79,7 @@ extension HashCommands {
             keyspace.drawDistinctFields(
                 drawnCount, at: place, seed: context.seed, isIndexed: isIndexed, write)
         }
+        try context.didReply(&reply, restoring: byteLimit)
     }
 
     /// Whether all replicas must draw the same fields. Their tables differ; the order of the fields doesn't.
@@ -80,6 +91,7 @@ extension HashCommands {
             return true
         }
         guard context.isReplyKept, context.level >= ApplyLevel.scripts else { return false }
+        try context.willWork(fieldCount * 8)
         context.report.work += fieldCount * 8
         return true
     }

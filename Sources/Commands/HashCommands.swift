@@ -13,7 +13,9 @@ enum HashCommands {
     static let hmget: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateHash(of: request, in: keyspace)
         reply.array(request.count - 2)
+        let byteLimit = try context.willReply(&reply)
         for index in 2..<request.count { answer(request[index], place, keyspace, &context, &reply) }
+        try context.didReply(&reply, restoring: byteLimit)
     }
 
     static func answer(
@@ -135,6 +137,9 @@ enum HashCommands {
 
     // MARK: Reading
 
+    /// The work of writing a field to a reply, beside its bytes.
+    private static let workOfField = 96
+
     static let hexists: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateHash(of: request, in: keyspace)
         let exists = place.isPresent && context.field(request[2], at: place, in: keyspace) != nil
@@ -158,24 +163,33 @@ enum HashCommands {
     static let hgetall: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateFields(request[1], in: keyspace)
         guard place.isPresent else { return reply.map(0) }
-        reply.map(keyspace.fieldCount(at: place))
+        let count = keyspace.fieldCount(at: place)
+        reply.map(count)
+        let byteLimit = try context.willReply(&reply, work: count &* workOfField)
         keyspace.forEachField(at: place) { name, value in
             reply.bulk(name)
             reply.bulk(value)
         }
+        try context.didReply(&reply, restoring: byteLimit)
     }
 
     static let hkeys: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateFields(request[1], in: keyspace)
         guard place.isPresent else { return reply.array(0) }
-        reply.array(keyspace.fieldCount(at: place))
+        let count = keyspace.fieldCount(at: place)
+        reply.array(count)
+        let byteLimit = try context.willReply(&reply, work: count &* workOfField)
         keyspace.forEachField(at: place) { name, _ in reply.bulk(name) }
+        try context.didReply(&reply, restoring: byteLimit)
     }
 
     static let hvals: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateFields(request[1], in: keyspace)
         guard place.isPresent else { return reply.array(0) }
-        reply.array(keyspace.fieldCount(at: place))
+        let count = keyspace.fieldCount(at: place)
+        reply.array(count)
+        let byteLimit = try context.willReply(&reply, work: count &* workOfField)
         keyspace.forEachField(at: place) { _, value in reply.bulk(value) }
+        try context.didReply(&reply, restoring: byteLimit)
     }
 }

@@ -66,7 +66,11 @@ extension KeyCommands {
         try checkMayMove(source)
         var target = context.locate(request[2], in: keyspace)
         guard source.isPresent, replaces || !target.isPresent else { return reply.integer(0) }
-        try context.willMake(keyspace.copiedByteCount(at: source))
+        if !context.hasElementLimits {
+            let size = keyspace.contentSize(at: source)
+            try context.willPass(size.elementCount, of: size.type)
+        }
+        try context.willMake(weight(ofCopying: source, in: keyspace, context))
         keyspace.copy(source, to: request[2], at: &target)
         reply.integer(1)
     }
@@ -87,7 +91,16 @@ extension KeyCommands {
 
     static let weighCopy: WeighBody = { keyspace, request, context in
         let source = context.locate(request[1], in: keyspace)
-        return source.isPresent ? keyspace.copiedByteCount(at: source) : 0
+        return source.isPresent ? weight(ofCopying: source, in: keyspace, context) : 0
+    }
+
+    private static func weight(
+        ofCopying source: borrowing Place, in keyspace: borrowing Keyspace,
+        _ context: borrowing ExecutionContext
+    ) -> Int {
+        context.hasElementLimits
+            ? keyspace.copiedByteCount(at: source)
+            : keyspace.contentSize(at: source).memoryByteCount
     }
 
     /// Whether the copy may take another key's place.

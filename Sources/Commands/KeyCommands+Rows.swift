@@ -8,8 +8,7 @@ extension KeyCommands {
             complexity: "O(N) for a string of N bytes, or a hash of N fields and values in bytes.",
             flags: [.write, .denyOOM], keys: "RO access, OW update",
             differs: "`DB` with another database than the connection's is refused on both"
-                + " listeners: each may be on another shard. No hash is copied that has more than"
-                + " 512 MiB, where each field counts for 512 bytes more.",
+                + " listeners: each may be on another shard.",
             body: .write(copy, peek: peekCopy, weigh: weighCopy)),
         Command(
             "DEL key [key ...]", "Deletes keys.",

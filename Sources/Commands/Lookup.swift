@@ -84,6 +84,7 @@ extension ExecutionContext {
         let place = try locate(request[1], of: .hash, in: keyspace)
         if place.isPresent {
             report.work += (request.count - 2) * keyspace.passedFieldCount(at: place)
+            try willWork(report.work)
         }
         return place
     }

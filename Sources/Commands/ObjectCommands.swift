@@ -78,6 +78,10 @@ enum ObjectCommands {
         let limit = isAll ? .max : Int(samples)
         if place.type == .hash {
             context.report.work += min(limit, keyspace.fieldCount(at: place)) * 8
+            try context.willWork(context.report.work)
+        } else if !keyspace.isCompact(at: place) {
+            // Each block of the value is visited.
+            try context.willWork(keyspace.contentSize(at: place).elementCount)
         }
         reply.integer(keyspace.memoryByteCount(at: place, samples: limit))
     }

@@ -6,7 +6,7 @@ extension Stream {
     /// How many pending entries whose entry is gone may be removed at once.
     private static let mostRemoved = 10_000
     /// See ``CommandReport/work``.
-    private static let workByEntry = 256
+    static let workByEntry = 256
 
     /// Gives a consumer the entries that have been pending for long, those that were delivered first at the
     /// beginning. What is pending without its entry is removed.
@@ -102,15 +102,17 @@ extension Stream {
     /// How many pending entries a call of `XAUTOCLAIM` passes for each that it may claim.
     private static let passedForEach = 10
 
-    /// Gives a consumer the next entries that have been pending for long enough.
-    mutating func claimNext(
-        _ options: StreamWalkOptions, for name: Span<UInt8>, of group: Int,
+    /// Finds the next entries that have been pending for long enough.
+    func findClaimable(
+        _ options: StreamWalkOptions, of group: Int,
         _ context: inout ExecutionContext
-    ) -> ClaimWalk {
+    ) throws(CommandError) -> ClaimWalk {
         let now = context.now
         var walk = ClaimWalk()
         var (passedCount, foundCount) = (0, 0)
-        let mostPassed = options.count * Self.passedForEach
+        // The walk stops as soon as it has done enough to be suspended.
+        let mostPassed = min(
+            options.count * Self.passedForEach, context.inlineWork / Self.workByEntry + 1)
         self[group: group].forEachPending(in: options.start...(.largest)) { id, pending in
             guard passedCount < mostPassed, foundCount < options.count else {
                 walk.next = id
@@ -126,7 +128,16 @@ extension Stream {
             }
             return true
         }
-        context.report.add(commonWork: passedCount * Self.workByEntry)
+        try context.willDo(commonWork: passedCount * Self.workByEntry)
+        if !options.justIDs { try context.willWork(walk.claimed.count * averageEntryByteCount) }
+        return walk
+    }
+
+    /// Gives a consumer the entries that a walk has found.
+    mutating func claim(
+        _ walk: ClaimWalk, _ options: StreamWalkOptions, for name: Span<UInt8>, of group: Int,
+        now: Int64
+    ) {
         for id in walk.gone { _ = self[group: group].removePending(id) }
         var consumer: Int?
         for id in walk.claimed {
@@ -135,7 +146,6 @@ extension Stream {
             if !options.justIDs { pending.addDelivery() }
             give(id, pending, to: name, &consumer, of: group, now: now)
         }
-        return walk
     }
 
     /// Makes a pending entry a consumer's, who becomes one of the group with the first.

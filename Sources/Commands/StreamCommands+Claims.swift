@@ -7,11 +7,12 @@ extension StreamCommands {
         guard request.count > 3 else {
             let (stream, group) = try context.locateGroup(
                 request[2], of: request[1], in: keyspace)
+            try context.willWork(keyspace[stream][group: group].consumerCount * 64)
             return summarize(keyspace[stream][group: group], &reply)
         }
         let options = try PendingOptions(parsing: request)
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
-        list(keyspace[stream][group: group], request, options, &context, &reply)
+        try list(keyspace[stream][group: group], request, options, &context, &reply)
     }
 
     private static func summarize(_ group: borrowing StreamGroup, _ reply: inout ReplyWriter) {
@@ -39,14 +40,14 @@ extension StreamCommands {
     private static func list(
         _ group: borrowing StreamGroup, _ request: borrowing Request, _ options: PendingOptions,
         _ context: inout ExecutionContext, _ reply: inout ReplyWriter
-    ) {
+    ) throws(CommandError) {
         var consumer: Int?
         if let name = options.consumerIndex {
             consumer = group.findConsumer(request[name])
             if consumer == nil { return reply.array(0) }
         }
         guard options.first <= options.last, options.count > 0 else { return reply.array(0) }
-        let present = context.present
+        let (present, mostInline) = (context.present, context.inlineWork / 64)
         var found: [(id: StreamID, pending: PendingEntry)] = []
         var passedCount = 0
         group.forEachPending(in: options.first...options.last, of: consumer) { id, pending in
@@ -54,9 +55,10 @@ extension StreamCommands {
             if pending.consumer == nil || present - pending.deliveryTime >= options.idleTime {
                 found.append((id, pending))
             }
-            return found.count < options.count
+            return found.count < options.count && passedCount <= mostInline
         }
-        context.report.add(commonWork: passedCount * 64)
+        try context.willDo(commonWork: passedCount * 64)
+        try context.willWork(found.count * Stream.workByEntry)
         reply.array(found.count)
         for (id, pending) in found {
             reply.array(4)
@@ -77,6 +79,9 @@ extension StreamCommands {
     static let xclaim: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
         let options = try StreamClaimOptions(parsing: request, now: context.now)
+        if !options.justIDs {
+            try context.willWork(options.ids.count * keyspace[stream].averageEntryByteCount)
+        }
         let claimed = keyspace[stream].claim(
             request, options, for: request[3], of: group, now: context.now)
         answer(claimed, justIDs: options.justIDs, keyspace[stream], &reply)
@@ -114,7 +119,8 @@ extension StreamCommands {
     static let xautoclaim: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try StreamWalkOptions(parsing: request)
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
-        let walk = keyspace[stream].claimNext(options, for: request[3], of: group, &context)
+        let walk = try keyspace[stream].findClaimable(options, of: group, &context)
+        keyspace[stream].claim(walk, options, for: request[3], of: group, now: context.now)
         reply.array(3)
         reply.id(walk.next)
         answer(walk.claimed, justIDs: options.justIDs, keyspace[stream], &reply)

@@ -9,11 +9,13 @@ extension StreamCommands {
     static let xreadgroup: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try StreamReadOptions(parsing: request, .xreadgroup)
         var readings = try groupReadings(request, options, keyspace, &context)
-        var madeByteCount = 0
+        var (madeByteCount, work) = (0, 0)
         for reading in readings {
+            work += reading.work(request, options, keyspace, context)
             madeByteCount += reading.madeByteCount(options, keyspace, now: context.now)
         }
-        guard madeByteCount <= ExecutionContext.madeByteLimit else {
+        try context.willWork(work)
+        guard madeByteCount <= ExecutionContext.madeByteLimit || !context.hasElementLimits else {
             throw CommandError("ERR too many entries would become pending at once; use COUNT")
         }
         try context.willMake(madeByteCount)
@@ -126,6 +128,7 @@ extension StreamCommands {
             return reply.noEntries(options.ids.count)
         }
         try request.checkStreamIDs(options.ids)
+        try context.willWork(options.references.work(for: options.ids.count, in: keyspace[stream]))
         reply.array(options.ids.count)
         for index in options.ids {
             let id = request.streamID(index)

@@ -20,7 +20,7 @@ extension StreamCommands {
             let given = try request[5].integerArgument()
             count = given < 0 ? usualCount : given == 0 ? .max : Int(given)
         }
-        describe(keyspace[stream], count, &reply)
+        try describe(keyspace[stream], count, &context, &reply)
     }
 
     private static func summarize(_ stream: borrowing Stream, _ reply: inout ReplyWriter) {
@@ -34,11 +34,20 @@ extension StreamCommands {
     }
 
     private static func describe(
-        _ stream: borrowing Stream, _ count: Int, _ reply: inout ReplyWriter
-    ) {
+        _ stream: borrowing Stream, _ count: Int, _ context: inout ExecutionContext,
+        _ reply: inout ReplyWriter
+    ) throws(CommandError) {
+        var itemCount = 0
+        for group in 0..<stream.groupCount {
+            // The group and each of its consumers list their pending entries.
+            let listCount = 1 + stream[group: group].consumerCount
+            let pendingCount = stream[group: group].pendingCount
+            itemCount += listCount + min(2 * pendingCount, listCount * min(count, pendingCount))
+        }
+        try context.willWork(itemCount * Stream.workByEntry)
         reply.begin(with: stream, otherCount: 2)
         reply.bulk("entries")
-        reply.entries(of: stream, in: .smallest...(.largest), limit: count)
+        try reply.entries(of: stream, in: .smallest...(.largest), limit: count, &context)
         reply.bulk("groups")
         reply.array(stream.groupCount)
         let progress = StreamProgress(of: stream)
@@ -112,6 +121,7 @@ extension StreamCommands {
         }
         let progress = StreamProgress(of: keyspace[stream])
         let count = keyspace[stream].groupCount
+        try context.willWork(count * Stream.workByEntry)
         reply.array(count)
         for group in 0..<count {
             reply.describe(keyspace[stream][group: group], progress)
@@ -126,6 +136,7 @@ extension StreamCommands {
         guard let group = keyspace[stream].findGroup(request[3]) else {
             throw .noGroup(request[3], ofKey: request[2])
         }
+        try context.willWork(keyspace[stream][group: group].consumerCount * Stream.workByEntry)
         list(keyspace[stream][group: group], present: context.present, &reply)
     }
 

@@ -95,7 +95,19 @@ extension StreamCommands {
         guard let stream = try context.locateStream(request[1], in: keyspace),
             let dead = try deadLetters(of: request[1], in: keyspace, &context)
         else { return reply.integer(0) }
-        if limit > 0, keyspace[dead].count > 0 { try context.willMake(redriveByteCount) }
+        if limit > 0, keyspace[dead].count > 0 {
+            if context.hasElementLimits {
+                try context.willMake(redriveByteCount)
+            } else {
+                let (count, byteCount) = (
+                    keyspace[dead].count, keyspace[dead].averageEntryByteCount
+                )
+                // Letters of removed groups are passed without counting towards the limit.
+                try context.willDo(
+                    commonWork: min(redriveByteCount, count * (byteCount + Stream.workByEntry)))
+                try context.willMake(min(redriveByteCount, min(limit, count) * byteCount))
+            }
+        }
         reply.integer(
             keyspace.putBack(
                 to: stream, from: dead, limit: limit, now: context.now, work: &context.report.work))
@@ -107,7 +119,7 @@ extension StreamCommands {
         }
     }
 
-    /// What a call counts for, so that an entry of the log has a few dozen at most: see ``ExecutionContext/willMake(_:)``.
+    /// The most work, and the most bytes, that a call counts for.
     private static let redriveByteCount = 8 << 20
 
     /// There are no dead letters.

@@ -39,8 +39,8 @@ extension StreamCommands {
         reply.map(ofStreams: readings.count)
         for reading in readings {
             reply.stream(request[reading.key])
-            reply.entries(
-                of: keyspace[reading.place], in: reading.range, limit: options.count)
+            try reply.entries(
+                of: keyspace[reading.place], in: reading.range, limit: options.count, &context)
         }
     }
 

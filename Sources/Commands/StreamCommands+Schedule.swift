@@ -31,7 +31,7 @@ extension StreamCommands {
         }
         if limit == 0 { return reply.nullArray() }
         guard first <= last else { return reply.array(0) }
-        reply.scheduledEntries(of: keyspace[stream], in: first...last, limit: limit)
+        try reply.scheduledEntries(of: keyspace[stream], in: first...last, limit: limit, &context)
     }
 
     static let streamEvery: WriteBody = { keyspace, request, context, reply throws(CommandError) in
@@ -160,17 +160,20 @@ extension Stream {
 extension ReplyWriter {
     /// An array of up to `limit` scheduled entries of `range`.
     fileprivate mutating func scheduledEntries(
-        of stream: borrowing Stream, in range: ClosedRange<StreamID>, limit: Int
-    ) {
+        of stream: borrowing Stream, in range: ClosedRange<StreamID>, limit: Int,
+        _ context: inout ExecutionContext
+    ) throws(CommandError) {
         let end =
             range.upperBound.next.map { stream.scheduledCount(before: $0) } ?? stream.scheduledCount
         var rest = min(end - stream.scheduledCount(before: range.lowerBound), limit)
         array(rest)
         guard rest > 0, !isDiscarding else { return }
+        let byteLimit = try context.willReply(&self, work: rest * Stream.workByEntry)
         stream.forEachScheduled(in: range) { id, entry in
             self.entry(id, entry)
             rest -= 1
             return rest > 0 && !isTooLong
         }
+        try context.didReply(&self, restoring: byteLimit)
     }
 }

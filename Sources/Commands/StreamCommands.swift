@@ -11,6 +11,9 @@ enum StreamCommands {
         if !place.isPresent {
             guard options.createsStream else { return reply.null() }
             keyspace.addStream(request[1], at: &place)
+        } else if options.trims, options.trimming.mayTakeLong(context) {
+            try options.trimming.announce(
+                for: keyspace[keyspace.findStream(at: place)], adding: 1, &context)
         }
         let stream = keyspace.findStream(at: place)
         reply.id(try add(request, options, to: &keyspace[stream], &context))
@@ -99,8 +102,8 @@ enum StreamCommands {
         }
         if limit == 0 { return reply.nullArray() }
         guard first <= last else { return reply.array(0) }
-        reply.entries(
-            of: keyspace[stream], in: first...last, limit: limit, isReversed: isReversed)
+        try reply.entries(
+            of: keyspace[stream], in: first...last, limit: limit, isReversed: isReversed, &context)
     }
 
     /// Reads `[COUNT count]`, which may be there more than once.
@@ -160,6 +163,7 @@ enum StreamCommands {
         let options = try StreamRemovalOptions(parsing: request, from: 2)
         guard let stream else { return reply.noEntries(options.ids.count) }
         try request.checkStreamIDs(options.ids)
+        try context.willWork(options.references.work(for: options.ids.count, in: keyspace[stream]))
         reply.array(options.ids.count)
         for index in options.ids {
             let id = request.streamID(index)
@@ -196,6 +200,9 @@ enum StreamCommands {
         let options = try StreamAddOptions(parsing: request, .xtrim)
         let stream = try context.locateStream(request[1], in: keyspace)
         guard let stream else { return reply.integer(0) }
+        if options.trimming.mayTakeLong(context) {
+            try options.trimming.announce(for: keyspace[stream], adding: 0, &context)
+        }
         reply.integer(options.trimming.trim(&keyspace[stream], &context.report))
     }
 

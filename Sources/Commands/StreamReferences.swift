@@ -9,6 +9,11 @@ enum StreamReferences {
     /// Only entries go that all groups have read and acknowledged.
     case respect
 
+    /// The work of looking for references to so many entries.
+    func work(for count: Int, in stream: borrowing Stream) -> Int {
+        self == .keep ? 0 : count * stream.groupCount * 64
+    }
+
     /// The one that `word` names; `nil` when it is another word.
     init?(_ word: Span<UInt8>) {
         if word.equalsIgnoringCase("keepref") {

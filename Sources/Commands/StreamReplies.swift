@@ -32,19 +32,21 @@ extension ReplyWriter {
         }
     }
 
-    /// An array of up to `limit` entries of `range`, from the last to the first when `isReversed`.
+    /// Announces and writes an array of up to `limit` entries of `range`, from the last to the first when `isReversed`.
     mutating func entries(
         of stream: borrowing Stream, in range: ClosedRange<StreamID>, limit: Int,
-        isReversed: Bool = false
-    ) {
+        isReversed: Bool = false, _ context: inout ExecutionContext
+    ) throws(CommandError) {
         var rest = min(stream.count(in: range), limit)
         array(rest)
         guard rest > 0, !isDiscarding else { return }
+        let byteLimit = try context.willReply(&self, work: rest &* Stream.workByEntry)
         stream.forEachEntry(in: range, isReversed: isReversed) { id, entry in
             self.entry(id, entry)
             rest -= 1
             return rest > 0 && !isTooLong
         }
+        try context.didReply(&self, restoring: byteLimit)
     }
 
     /// Says of `count` entries that they aren't there, as `XDELEX` does.

@@ -44,6 +44,48 @@ struct StreamTrimming {
         return max(allowed - Int(passed % Self.nodeEntryCount), 0)
     }
 
+    /// Whether trimming visits entries one by one: for their references, or for a script's undo log.
+    @inline(__always)
+    func mayTakeLong(_ context: borrowing ExecutionContext) -> Bool {
+        references != .keep || context.isInScript
+    }
+
+    /// Announces the work of trimming a stream after `addedCount` more entries.
+    func announce(
+        for stream: borrowing Stream, adding addedCount: Int, _ context: inout ExecutionContext
+    ) throws(CommandError) {
+        guard context.inlineWork < .max else { return }
+        var count = min(excess(in: stream), stream.count)
+        if case .count(let most) = limit, stream.count >= most {
+            count = min(count + addedCount, stream.count)
+        }
+        guard count > 0 else { return }
+        var work = 0
+        switch references {
+        case .keep: break
+        case .remove:
+            let (last, inlineWork) = (stream.entryID(at: count - 1), context.inlineWork)
+            for group in 0..<stream.groupCount {
+                stream[group: group].forEachPending(in: .smallest...last) { _, _ in
+                    work += Stream.workByEntry
+                    return work <= inlineWork
+                }
+            }
+        case .respect:
+            let last = lastRemovable(in: stream)
+            let readCount = stream.count(in: .smallest...last)
+            count = min(count, readCount)
+            let cutCount = Self.countBeforeReferences(in: stream, upTo: last, limit: count)
+            guard cutCount < count else { break }
+            var visitedCount = count
+            for group in 0..<stream.groupCount { visitedCount += stream[group: group].pendingCount }
+            work =
+                (min(visitedCount, readCount) - cutCount) * stream.groupCount * Stream.workByEntry
+        }
+        if context.isInScript { work += count * (Self.workByEntry + stream.averageEntryByteCount) }
+        try context.willWork(work)
+    }
+
     /// Removes the entries.
     ///
     /// - Parameters:
@@ -95,9 +137,7 @@ struct StreamTrimming {
     private func removeUnneeded(
         _ count: Int, from stream: inout Stream, _ work: inout Int
     ) -> Int {
-        var last = StreamID.largest
-        if case .id(let id) = limit { last = id.previous ?? id }
-        for group in 0..<stream.groupCount { last = min(last, stream[group: group].lastID) }
+        let last = lastRemovable(in: stream)
         var removedCount = Self.countBeforeReferences(in: stream, upTo: last, limit: count)
         stream.removeFirstEntries(removedCount)
         var first = StreamID.smallest
@@ -116,6 +156,14 @@ struct StreamTrimming {
             if seenCount < Self.sliceCount { break }
         }
         return removedCount
+    }
+
+    /// The greatest ID that the limit covers and all groups have read.
+    private func lastRemovable(in stream: borrowing Stream) -> StreamID {
+        var last = StreamID.largest
+        if case .id(let id) = limit { last = id.previous ?? id }
+        for group in 0..<stream.groupCount { last = min(last, stream[group: group].lastID) }
+        return last
     }
 
     /// How many entries up to `last` come before the first that a group has as pending: most often, all.

@@ -6,7 +6,7 @@ extension StringCommands {
     static let digest: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locate(request[1], of: .string, in: keyspace)
         if place.isPresent {
-            reply.bulk(ValueComparison.digestText(of: place, keyspace, &context))
+            reply.bulk(try ValueComparison.digestText(of: place, keyspace, &context))
         } else {
             reply.null()
         }

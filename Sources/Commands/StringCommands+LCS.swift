@@ -3,7 +3,7 @@ import RESP
 
 /// `LCS`.
 extension StringCommands {
-    /// How many words may be worked out; two strings of 11 KiB take 2 Mi.
+    /// How many words may be worked out below ``ApplyLevel/longCommands``; two strings of 11 KiB take 2 Mi.
     private static let lcsWordLimit = 16 << 20
 
     private struct LCSOptions {
@@ -45,11 +45,13 @@ extension StringCommands {
         let options = try LCSOptions(parsing: request)
         let table = LongestCommonSubsequence.tableByteCount(one.count, other.count)
         let wordCount = LongestCommonSubsequence.wordCount(one.count, other.count)
-        guard let table, table <= stringByteLimit, wordCount <= lcsWordLimit else {
+        guard let table, table <= stringByteLimit,
+            wordCount <= lcsWordLimit || !context.hasElementLimits
+        else {
             throw CommandError(
                 "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
         }
-        context.report.add(commonWork: wordCount * MemoryLayout<UInt64>.size)
+        try context.willDo(commonWork: wordCount * MemoryLayout<UInt64>.size)
         let found = LongestCommonSubsequence(
             of: one, and: other, tracesBack: !options.answersLength)
         if options.answersLength { return reply.integer(found.byteCount) }

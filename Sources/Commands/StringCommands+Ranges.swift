@@ -36,6 +36,7 @@ extension StringCommands {
         if place.isPresent {
             context.report.work += keyspace.copiedByteCount(
                 toWriteUpTo: end, from: offset, at: place)
+            try context.willWork(context.report.work)
         } else {
             keyspace.setString(Span(), of: request[1], at: &place, deadline: Keyspace.noDeadline)
         }

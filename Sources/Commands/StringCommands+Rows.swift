@@ -81,8 +81,7 @@ extension StringCommands {
             "Finds the longest bytes that two strings have in common, gaps allowed.",
             since: "7.0.0", group: .string, complexity: "O(N*M) for strings of N and M bytes.",
             flags: [.readonly], keys: "RO access",
-            differs: "It takes no more than it would if `proto-max-bulk-len` were 512 MiB, and no"
-                + " string of more than 16 MiB.",
+            differs: "It takes no more than it would if `proto-max-bulk-len` were 512 MiB.",
             body: .read(lcs)),
         Command(
             "MGET key [key ...]",

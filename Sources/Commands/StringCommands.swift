@@ -14,6 +14,7 @@ enum StringCommands {
     }
 
     static let mget: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let byteLimit = try context.willReply(&reply)
         reply.array(request.count - 1)
         for index in 1..<request.count {
             let place = context.locate(request[index], in: keyspace)
@@ -23,6 +24,7 @@ enum StringCommands {
                 reply.null()
             }
         }
+        try context.didReply(&reply, restoring: byteLimit)
     }
 
     static let strlen: ReadBody = { keyspace, request, context, reply throws(CommandError) in
@@ -40,6 +42,7 @@ enum StringCommands {
         let byteCount = keyspace.string(at: place).count + request[2].count
         guard byteCount <= stringByteLimit else { throw .stringTooLong }
         context.report.work += growthByteCount(request, at: place, in: keyspace)
+        try context.willWork(context.report.work)
         keyspace.append(request[2], to: request[1], at: &place)
         reply.integer(byteCount)
     }

@@ -60,16 +60,16 @@ struct ValueComparison: Equatable {
             throw CommandError(
                 "ERR must be exactly \(digestDigitCount) hexadecimal characters")
         }
-        return text.equalsIgnoringCase(text: Self.digestText(of: place, keyspace, &context))
+        return text.equalsIgnoringCase(text: try Self.digestText(of: place, keyspace, &context))
     }
 
     /// The digest of the string at `place`, as `DIGEST` answers it.
     static func digestText(
         of place: borrowing Place, _ keyspace: borrowing Keyspace,
         _ context: inout ExecutionContext
-    ) -> String {
+    ) throws(CommandError) -> String {
         // Sixteen bytes are hashed in the time in which one is worked on elsewhere.
-        context.report.add(commonWork: keyspace.string(at: place).count / 16)
+        try context.willDo(commonWork: keyspace.string(at: place).count / 16)
         return hexadecimal(keyspace.digest(at: place), digitCount: digestDigitCount)
     }
 }

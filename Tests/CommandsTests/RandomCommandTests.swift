@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite("Random commands") struct RandomCommandTests {
-    private static let shapes = [
+    static let shapes = [
         "SET K V", "SET K N", "SET K V NX", "SET K V XX GET", "SET K V PX T", "SET K V KEEPTTL",
         "SET K V PXAT T", "SET K V GET", "SET K V IFEQ V", "GET K", "MGET K K K", "MSET K V K N",
         "INCR K", "DECR K", "INCRBY K N", "DECRBY K N", "INCRBYFLOAT K 0.5", "INCRBYFLOAT K -1e3",
@@ -35,7 +35,7 @@ import Testing
     ]
 
     /// With few keys and groups, so that most commands find something.
-    private static let streamShapes = [
+    static let streamShapes = [
         "XADD S * F V", "XADD S * F V F V", "XADD S I F V", "XADD S I F V", "XADD S T-* F V",
         "XADD S * F V F V F V", "XADD S * F V", "XADD S * F V", "XADD S * F V",
         "XADD S NOMKSTREAM * F V", "XADD S MAXLEN T * F V", "XADD S MAXLEN ~ 3 * F V",
@@ -60,7 +60,7 @@ import Testing
         "RENAME S S", "DEL S", "PEXPIRE S T", "PERSIST S",
     ]
 
-    private static func line(
+    static func line(
         _ generator: inout SeededGenerator, of shapes: [String] = shapes
     ) -> String {
         shapes[generator.below(shapes.count)].split(separator: " ").map { word in

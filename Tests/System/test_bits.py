@@ -144,14 +144,8 @@ def watched(ours, _):
 @suite.test
 def limits(ours, _):
     """what is too large is refused, and nothing is stored"""
-    ours.run("SETBIT", "large", str(2**29 - 1), "1")
-    assert b"too large" in ours.run("BITOP", "OR", "refused", *["large"] * 9)
-    ours.run("SETBIT", "large", str(2**29), "1")
-    assert b"too large" in ours.run("BITOP", "NOT", "refused", "large")
     assert b"maximum allowed size" in ours.run("BITFIELD", "refused", "SET", "u2", str(2**32 - 1), "1")
     assert b"out of range" in ours.run("BITFIELD", "refused", "SET", "u8", f"#{2**62}", "1")
-    ours.run("SET", "long", SPARSE + b"\x40\x00" * 16384)
-    assert b"too many" in ours.run("PFMERGE", "refused", *["long"] * 1100)
     assert ours.run("EXISTS", "refused") == b":0\r\n"
 
 

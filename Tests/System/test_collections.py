@@ -69,7 +69,7 @@ def as_redis(nodes):
 
 @suite.test
 def much_of_little(_):
-    """a small request that would take minutes or gigabytes is refused"""
+    """small requests that take much work are completed"""
     with cluster(1) as one, client_of(one, 1) as client:
         client.connection_pool.connection_kwargs["socket_timeout"] = 120
 
@@ -81,11 +81,11 @@ def much_of_little(_):
 
         large = "x" * 8_000_000
         client.sadd("set", large)
-        assert "would work on" in last_of(1, "SINTERSTORE", "out", *["set"] * 200)
+        assert last_of(1, "SINTERSTORE", "out", *["set"] * 200) == "1"
         client.zadd("scores", {large: 0, **dict.fromkeys(range(20_000), 1)})
-        assert "too much is being copied" in last_of(70, "ZRANGESTORE", "out", "scores", 0, 0)
-        assert "would work on 180009" in last_of(1, "ZUNION", 9, *["scores"] * 9)
-        assert "too many elements" in last_of(40, "ZDIFFSTORE", "out", 2, "scores", "scores")
+        assert last_of(70, "ZRANGESTORE", "out", "scores", 0, 0) == "1"
+        assert last_of(1, "ZUNIONSTORE", "out", 9, *["scores"] * 9) == "20001"
+        assert last_of(40, "ZDIFFSTORE", "out", 2, "scores", "scores") == "0"
         with RawClient("127.0.0.1", one.nodes[0]["plain_port"]) as raw:
             raw.run("MULTI")
             assert raw.run("ONCE", "once", "PX", 1000) == b"+QUEUED\r\n"

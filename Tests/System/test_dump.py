@@ -157,12 +157,11 @@ def impossible(ours, _):
 
 @suite.test
 def nothing_is_lost(ours, _):
-    """what the format can't hold, and what is too large, gets an error"""
+    """what the format can't hold gets an error"""
     stream = "XGROUP CREATE k g 0 MKSTREAM;"
     for script, word in [
         ("LOCK.ACQUIRE k me PX 60000", "type lock"), ("XADD k DELAY 600000 * a 1", "delayed"),
         (stream + "STREAM.SET k MAXLEN 2", "settings"), (stream + "STREAM.SET k GROUP g MAXPENDING 2", "work queue"),
-        (f"SETRANGE k {128 << 20} x", "128 MiB"),
     ]:
         for line in ["FLUSHALL", *script.split(";")]:
             ours.execute_command(*line.split())

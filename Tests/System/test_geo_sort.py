@@ -82,10 +82,10 @@ def sorting(clients):
 def too_much(clients):
     """a SORT that makes too many values, or too many bytes, is refused and leaves its destination alone"""
     ours = clients[0]
-    ours.run("RPUSH", "ones", *["1"] * 1000)
-    ours.run("MSET", "large1", "x" * 100_000, "kept", "v")
-    for patterns in (["GET", "#"] * 400, ["GET", "large*"]):
-        assert b"Nothing was done" in ours.run("SORT", "ones", *patterns, "STORE", "kept")
+    ours.run("RPUSH", "ones", *["1"] * 20_000)
+    ours.run("MSET", "large1", "x" * 16_000_000, "kept", "v")
+    for patterns in (["GET", "#"] * 100_000, ["GET", "large*"]):
+        assert b"-OOM the patterns of SORT" in ours.run("SORT", "ones", *patterns, "STORE", "kept")
         assert ours.run("GET", "kept") == b"$1\r\nv\r\n"
 
 

@@ -10,9 +10,9 @@ struct BitOperation {
         var setsFirstApart: Bool { self == .diff || self == .diff1 || self == .andor }
     }
 
-    /// The limits for one source and for all together: other clients wait while they are combined.
-    static let sourceByteLimit = 64 << 20
-    static let totalByteLimit = 512 << 20
+    /// The limits for one source and for all together below ``ApplyLevel/longCommands``.
+    private static let sourceByteLimit = 64 << 20
+    private static let totalByteLimit = 512 << 20
     private static let firstSource = 3
 
     private let kind: Kind
@@ -24,7 +24,7 @@ struct BitOperation {
     static let write: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let operation = try BitOperation(request, keyspace, &context)
         try context.willMake(operation.byteCount)
-        context.report.add(commonWork: operation.totalByteCount)
+        try context.willDo(commonWork: operation.totalByteCount)
         let result = operation.result(request, keyspace, context)
         var place = context.locate(request[2], in: keyspace)
         if result.isEmpty {
@@ -65,6 +65,7 @@ struct BitOperation {
             byteCount = max(byteCount, count)
             totalByteCount += count
         }
+        guard context.hasElementLimits else { return }
         guard byteCount <= Self.sourceByteLimit, totalByteCount <= Self.totalByteLimit else {
             throw CommandError(
                 "ERR the sources are too large to be combined while all other clients wait; the most is "

@@ -29,8 +29,6 @@ extension BitmapCommands {
             "Combines strings bit by bit and stores the result.",
             since: "2.6.0", group: .bitmap, complexity: "O(N) for N bytes in all.",
             flags: [.write, .denyOOM], keys: "OW update, RO access",
-            differs: "A source may have \(BitOperation.sourceByteLimit >> 20) MiB, "
-                + "and all sources together \(BitOperation.totalByteLimit >> 20) MiB.",
             body: .write(BitOperation.write, weigh: BitOperation.weigh)),
         Command(
             "BITPOS key bit:integer [range: start:integer [end:integer [unit: BYTE | BIT]@7.0.0]]",

@@ -62,7 +62,7 @@ enum BitmapCommands {
         if start < 0, start > end { return reply.integer(0) }
         let value = keyspace.string(at: place)
         let bits = bits(from: start, through: end, unit: try unit(at: 4, of: request), of: value)
-        context.report.add(commonWork: bits.count / 8)
+        try context.willDo(commonWork: bits.count / 8)
         reply.integer(value.countOnes(in: bits))
     }
 
@@ -77,8 +77,11 @@ enum BitmapCommands {
         let end = request.count > 4 ? try request[4].integerArgument() : nil
         let value = keyspace.string(at: place)
         let bits = bits(from: start, through: end ?? -1, unit: unit, of: value)
-        let found = value.firstOffset(of: bit == 1, in: bits)
-        context.report.add(commonWork: ((found ?? bits.upperBound) - bits.lowerBound) / 8)
+        // A search that is cut short finds nothing, and is suspended below.
+        let searched =
+            bits.count / 8 > context.inlineWork ? bits.prefix(context.inlineWork * 8) : bits
+        let found = value.firstOffset(of: bit == 1, in: searched)
+        try context.willDo(commonWork: ((found ?? bits.upperBound) - bits.lowerBound) / 8)
         // A range without an end goes on into the zeros behind the string.
         reply.integer(found ?? (bit == 0 && end == nil && !bits.isEmpty ? bits.upperBound : -1))
     }

@@ -8,7 +8,11 @@ extension Keyspace {
         _ key: Span<UInt8>, to byteCount: Int, at place: inout Place,
         _ context: inout ExecutionContext
     ) throws(CommandError) {
-        let zeroCount = byteCount - stringOrEmpty(at: place).count
+        let length = stringOrEmpty(at: place).count
+        if length > context.inlineWork, byteCount > 0 {
+            try context.willWork(weight(ofWritingUpTo: byteCount, at: place))
+        }
+        let zeroCount = byteCount - length
         guard zeroCount > 0 else { return }
         try context.willMake(zeroCount)
         if !place.isPresent { setString(Span(), of: key, at: &place, deadline: Self.noDeadline) }

@@ -4,8 +4,6 @@ import RESP
 
 /// What the commands on lists, sets and sorted sets have in common.
 enum CollectionCommands {
-    /// How many members may be drawn with repetition: each is written, however few there are.
-    private static let drawLimit = 1 << 20
 
     static func count(of type: ValueType) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in
@@ -37,14 +35,18 @@ enum CollectionCommands {
             }
             let options = try FieldScanOptions(parsing: request, from: 3)
             guard options.withValues else { throw .syntax }
+            let inlineWork = context.inlineWork
+            var work = 0
             var found: [[UInt8]] = []
             let count = min(options.count, HashCommands.scanLimit)
             let next = keyspace.elements(at: place).scan(from: cursor, count: count) {
                 member, score in
-                guard options.matches(member) else { return }
+                work += options.work(for: member) + member.count
+                guard work <= inlineWork, options.matches(member) else { return }
                 found.append([UInt8](copying: member))
                 if type == .sortedSet { found.append(DoubleText.write(score)) }
             }
+            try context.willWork(work)
             context.report.work += max(count, found.count) * 64
             ScanRequest.answer(next: next, found: found, into: &reply)
         }
@@ -64,41 +66,29 @@ enum CollectionCommands {
             }
             let place = try context.locate(request[1], of: type, in: keyspace)
             guard place.isPresent else { return request.count > 2 ? reply.array(0) : reply.null() }
-            guard count > -drawLimit else { throw .outOfRange }
+            guard count > -context.drawLimit else { throw .outOfRange }
             let elements = keyspace.elements(at: place)
             let total = elements.count
             try context.willPass(count < 0 ? -count : min(count, total), of: .set)
             var generator = SeededGenerator(seed: context.seed)
-            let positions =
-                count < 0
-                ? (0 ..< -count).map { _ in generator.below(total) }
-                : generator.distinct(count, below: total)
+            let distinct = count < 0 ? [] : generator.distinct(count, below: total)
+            let drawnCount = count < 0 ? -count : distinct.count
             let layout = ScoreLayout(withScores: withScores, reply.version)
-            if request.count > 2 { reply.array(positions.count, layout) }
-            for position in positions {
+            if request.count > 2 { reply.array(drawnCount, layout) }
+            let byteLimit = try context.willReply(&reply)
+            for index in 0..<drawnCount {
+                let position = count < 0 ? generator.below(total) : distinct[index]
                 reply.each(of: elements, at: position..<position + 1, layout)
+                if reply.isTooLong, !context.hasElementLimits { break }
             }
+            try context.didReply(&reply, restoring: byteLimit)
         }
     }
 }
 
 extension ExecutionContext {
-    /// Work that takes about a third of a second.
-    static let passLimit = 256 << 20
-
-    /// Counts as work that a command adds, removes or looks up so many elements one by one.
-    ///
-    /// - Throws: When they are so many that the shard's other clients would wait too long. All replicas come to the same.
-    mutating func willPass(_ count: Int, of type: ValueType) throws(CommandError) {
-        let cost = type.copiedElementByteCount
-        guard count * cost <= Self.passLimit else {
-            throw CommandError(
-                "ERR the command would work on \(count) elements while all other clients wait; "
-                    + "the most is \(Self.passLimit / cost). Nothing was done: work on fewer at a time"
-            )
-        }
-        report.add(commonWork: count * cost)
-    }
+    /// The bound for draws with repetition. With 2²⁷ strings a reply reaches its limit of 1 GiB.
+    var drawLimit: Int { hasElementLimits ? 1 << 20 : 1 << 27 }
 }
 
 extension SeededGenerator {

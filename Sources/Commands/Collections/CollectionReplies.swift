@@ -10,6 +10,9 @@ enum ScoreLayout {
     /// An array for each member and its score.
     case pairs
 
+    /// The work of writing one member, beside its bytes.
+    var work: Int { self == .without ? ExecutionContext.workOfReplyItem : 256 }
+
     /// What `WITHSCORES` asks for, if it is given.
     init(withScores: Bool, _ version: RESPVersion) {
         self = !withScores ? .without : version == .two ? .flat : .pairs

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// A union, intersection or difference of sets or sorted sets, as a request asks for it.
@@ -22,7 +23,7 @@ struct Combination {
         /// Of its key in the request.
         var index: Int
         var count: Int
-        /// See ``Elements/weight(of:)``.
+        /// See ``Elements/weight(of:as:_:)``.
         var byteCount: Int
         var weight = 1.0
     }
@@ -44,25 +45,35 @@ struct Combination {
                 if use == .count { return reply.integer(min(members.count, combination.limit)) }
                 let layout = ScoreLayout(withScores: combination.withScores, reply.version)
                 if type == .set {
+                    if operation == .union { members.sort(as: type) }
                     reply.set(members.count)
                 } else {
                     members.sort(as: type)
                     reply.array(members.count, layout)
                 }
+                let byteLimit = try context.willReply(&reply)
                 members.forEach { reply.member($0, $1, layout) }
+                try context.didReply(&reply, restoring: byteLimit)
             }
         }
         return .write(
             { keyspace, request, context, reply throws(CommandError) in
                 let combination = try Self(operation, type, use, request, keyspace, &context)
-                try context.willMake(min(combination.byteCount, ExecutionContext.madeByteLimit))
+                if context.hasElementLimits {
+                    try context.willMake(min(combination.byteCount, ExecutionContext.madeByteLimit))
+                }
                 var members = try combination.members(request, keyspace, &context)
+                if !context.hasElementLimits {
+                    try context.willMake(
+                        context.weight(of: members.count, byteCount: members.byteCount, as: type))
+                }
                 var place = context.locate(request[1], in: keyspace)
                 keyspace.store(&members, as: type, of: request[1], at: &place)
                 reply.integer(members.count)
             },
             weigh: { keyspace, request, context in
-                (try? Self(operation, type, use, request, keyspace, &context))?.byteCount ?? 0
+                (try? Self(operation, type, use, request, keyspace, &context))?.estimatedByteCount(
+                    request, keyspace, context) ?? 0
             })
     }
 
@@ -86,7 +97,7 @@ struct Combination {
             sources.append(
                 Source(
                     index: index, count: elements.count,
-                    byteCount: elements.weight(of: elements.count)))
+                    byteCount: elements.weight(of: elements.count, as: type, context)))
         }
         if type == .sortedSet { try parseOptions(request, from: keys.upperBound, use) }
         // Scores are added in this order too, which decides how they are rounded.
@@ -153,12 +164,55 @@ struct Combination {
         operation == .union ? sources.reduce(0) { $0 + $1.byteCount } : sources[0].byteCount
     }
 
-    /// - Throws: When it would take too long, or too much memory.
+    /// Estimates the result's memory from how many sources have each of a few sampled members.
+    private func estimatedByteCount(
+        _ request: borrowing Request, _ keyspace: borrowing Keyspace, _ context: ExecutionContext
+    ) -> Int {
+        let most = byteCount
+        guard !context.hasElementLimits, most > 256 << 10, sources.count > 1 else { return most }
+        let sampleCount = max(1, min(64, 2048 / sources.count))
+        let longestSampled = (8 << 20) / (sampleCount * sources.count)
+        let share = most / sampleCount
+        var generator = SeededGenerator(seed: 0)
+        var (source, end, estimate) = (0, sources[0].byteCount, 0)
+        for sample in 0..<sampleCount {
+            while end <= sample * share + share / 2 {
+                source += 1
+                end += sources[source].byteCount
+            }
+            let place = keyspace.locate(
+                request[sources[source].index], slot: context.slot, now: context.now)
+            let position = generator.below(sources[source].count)
+            var member: [UInt8]?
+            keyspace.elements(at: place).forEach(at: position..<position + 1) { bytes, _ in
+                if bytes.count <= longestSampled { member = [UInt8](copying: bytes) }
+                return false
+            }
+            guard let member else {
+                estimate += share
+                continue
+            }
+            var holderCount = 0
+            for other in sources {
+                let place = keyspace.locate(
+                    request[other.index], slot: context.slot, now: context.now)
+                if keyspace.elements(at: place).score(of: member.span) != nil { holderCount += 1 }
+            }
+            switch operation {
+            case .union: estimate += share / max(1, holderCount)
+            case .intersection: estimate += holderCount == sources.count ? share : 0
+            case .difference: estimate += holderCount == 1 ? share : 0
+            }
+        }
+        return max(
+            estimate, operation == .union ? sources.reduce(0) { max($0, $1.byteCount) } : share)
+    }
+
     private func members(
         _ request: borrowing Request, _ keyspace: borrowing Keyspace,
         _ context: inout ExecutionContext
     ) throws(CommandError) -> MemberList {
-        guard byteCount <= ExecutionContext.madeByteLimit else {
+        guard byteCount <= ExecutionContext.madeByteLimit || !context.hasElementLimits else {
             throw CommandError("ERR the sets are too large to be combined: more than 512 MiB")
         }
         var members = MemberList()
@@ -166,14 +220,18 @@ struct Combination {
             try filter(into: &members, request, keyspace, &context)
             return members
         }
-        try context.willPass(sources.reduce(0) { $0 + $1.count }, of: type)
+        let total = sources.reduce(0) { $0 + $1.count }
+        if context.hasElementLimits {
+            try context.willPass(total, of: type)
+        } else {
+            try context.willDo(commonWork: total * 64 + byteCount)
+        }
         for source in sources {
             let place = keyspace.locate(request[source.index], slot: context.slot, now: context.now)
-            members.append(0..<source.count, of: keyspace.elements(at: place)) {
-                weighted($0, source).orZero
-            }
+            members.unite(
+                with: place, in: keyspace, weigh: { weighted($0, source).orZero }, combine: combine)
         }
-        members.unite(combine)
+        if !context.hasElementLimits { try context.willPass(members.count, of: type) }
         return members
     }
 
@@ -188,6 +246,10 @@ struct Combination {
         var rest = 0..<sources[0].count
         // Each member counts once, and again for each look-up after its first. Long ones count for several.
         var passedCount = 0
+        if !context.hasElementLimits, !rest.isEmpty {
+            let copiedCount = min(rest.count, max(limit, 512))
+            try context.willDo(commonWork: sources[0].byteCount / rest.count * copiedCount)
+        }
         while !rest.isEmpty, members.count < limit {
             let (start, part) = (members.count, rest.prefix(512))
             rest = rest.dropFirst(part.count)
@@ -225,14 +287,30 @@ struct Combination {
     }
 }
 
+extension ExecutionContext {
+    /// The estimated memory of so many new elements. All replicas come to the same.
+    func weight(of count: Int, byteCount: Int, as type: ValueType) -> Int {
+        hasElementLimits
+            ? byteCount + count * 32
+            : ContentSize(type, elementCount: count, byteCount: byteCount).memoryByteCount
+    }
+}
+
 extension Elements {
-    /// About how many bytes a copy of so many of the members takes. All replicas come to the same.
-    func weight(of memberCount: Int) -> Int {
-        memberCount == 0 ? 0 : memberCount * (byteCount / count + 32)
+    /// The estimated memory of a copy of so many average members.
+    func weight(of memberCount: Int, as type: ValueType, _ context: borrowing ExecutionContext)
+        -> Int
+    {
+        memberCount == 0
+            ? 0
+            : context.weight(
+                of: memberCount, byteCount: memberCount * (byteCount / count), as: type)
     }
 
-    /// The same for certain members, which may be far larger than the others.
-    func weight(at positions: Range<Int>) -> Int { byteCount(at: positions) + positions.count * 32 }
+    /// The same for certain members of a sorted set, which may be far larger than the others.
+    func weight(at positions: Range<Int>, _ context: borrowing ExecutionContext) -> Int {
+        context.weight(of: positions.count, byteCount: byteCount(at: positions), as: .sortedSet)
+    }
 }
 
 extension Double {

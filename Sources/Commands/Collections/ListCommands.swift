@@ -27,7 +27,7 @@ enum ListCommands {
         let elements = keyspace.elements(at: place)
         let positions = range.positions(among: elements.count)
         reply.array(positions.count)
-        reply.each(of: elements, at: positions)
+        try context.write(elements, at: positions, to: &reply)
     }
 
     static let lindex: ReadBody = { keyspace, request, context, reply throws(CommandError) in
@@ -53,6 +53,8 @@ enum ListCommands {
         var place = try context.locate(request[1], of: .list, in: keyspace)
         let count = keyspace.elements(at: place).count
         let kept = range.positions(among: count)
+        try context.willRemove(kept.upperBound..<count, at: place, in: keyspace)
+        try context.willRemove(0..<kept.lowerBound, at: place, in: keyspace)
         keyspace.removeElements(at: kept.upperBound..<count, at: &place)
         keyspace.removeElements(at: 0..<kept.lowerBound, at: &place)
         reply.ok()
@@ -65,17 +67,21 @@ enum ListCommands {
     private static func search(
         _ elements: Elements, for wanted: Span<UInt8>, from end: End, limit: Int = .max,
         _ context: inout ExecutionContext, _ visit: (Int) -> Bool
-    ) {
+    ) throws(CommandError) {
         var (passed, comparedByteCount) = (0, 0)
-        let count = elements.count
+        let (count, inlineWork) = (elements.count, context.inlineWork)
+        // The search stops as soon as it has done enough to be suspended.
+        let limit = min(limit, inlineWork / lookCost + 1)
         elements.forEach(at: end.take(limit, of: 0..<count), isReversed: end == .last) {
             element, _ in
             passed += 1
-            if element.count == wanted.count { comparedByteCount += element.count }
+            guard element.count == wanted.count else { return true }
+            comparedByteCount += element.count
+            if comparedByteCount >> 3 > inlineWork { return false }
             guard element.isSame(as: wanted) else { return true }
             return visit(end == .first ? passed - 1 : count - passed)
         }
-        context.report.add(commonWork: passed * lookCost + comparedByteCount / 8)
+        try context.willDo(commonWork: passed * lookCost + comparedByteCount / 8)
     }
 
     static let linsert: WriteBody = { keyspace, request, context, reply throws(CommandError) in
@@ -84,7 +90,7 @@ enum ListCommands {
         var place = try context.locate(request[1], of: .list, in: keyspace)
         guard place.isPresent else { return reply.integer(0) }
         var pivot: Int?
-        search(keyspace.elements(at: place), for: request[3], from: .first, &context) {
+        try search(keyspace.elements(at: place), for: request[3], from: .first, &context) {
             pivot = $0
             return false
         }
@@ -100,7 +106,7 @@ enum ListCommands {
         // Neighbours go at once.
         var runs: [Range<Int>] = []
         var count = 0
-        search(keyspace.elements(at: place), for: request[3], from: end, &context) {
+        try search(keyspace.elements(at: place), for: request[3], from: end, &context) {
             if let last = runs.last, last.upperBound == $0 || last.lowerBound == $0 + 1 {
                 runs[runs.count - 1] = min(last.lowerBound, $0)..<max(last.upperBound, $0 + 1)
             } else {
@@ -111,6 +117,7 @@ enum ListCommands {
         }
         // A change in the middle of a list costs as much as one of a set.
         try context.willPass(runs.count, of: .set)
+        if context.isInScript { try context.willWork(count * (64 + request[3].count)) }
         if end == .first { runs.reverse() }
         for run in runs { keyspace.removeElements(at: run, at: &place) }
         reply.integer(count)
@@ -121,7 +128,7 @@ enum ListCommands {
         let place = try context.locate(request[1], of: .list, in: keyspace)
         var found: [Int] = []
         var matchCount = 0
-        search(
+        try search(
             keyspace.elements(at: place), for: request[2], from: options.rank < 0 ? .last : .first,
             limit: options.length == 0 ? .max : options.length, &context
         ) {
@@ -130,6 +137,7 @@ enum ListCommands {
             found.append($0)
             return found.count != options.count ?? 1
         }
+        try context.willWork(found.count * ExecutionContext.workOfReplyItem)
         if options.count != nil { reply.array(found.count) } else if found.isEmpty { reply.null() }
         for position in found { reply.integer(position) }
     }

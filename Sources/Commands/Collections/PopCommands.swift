@@ -18,7 +18,8 @@ enum PopCommands {
                     type == .sortedSet && count == nil
                     ? .flat : ScoreLayout(withScores: type == .sortedSet, reply.version)
                 if type == .sortedSet || count != nil { reply.array(positions.count, layout) }
-                reply.each(of: keyspace.elements(at: place), at: positions, from: end, layout)
+                try context.write(
+                    keyspace.elements(at: place), at: positions, from: end, layout, to: &reply)
                 keyspace.removeElements(at: positions, at: &place)
             },
             peek: { keyspace, request, context, reply throws(CommandError) in
@@ -86,9 +87,9 @@ enum PopCommands {
             reply.array(2)
             reply.bulk(request[index])
             reply.array(positions.count)
-            reply.each(
-                of: keyspace.elements(at: place), at: positions, from: end,
-                type == .list ? .without : .pairs)
+            try context.write(
+                keyspace.elements(at: place), at: positions, from: end,
+                type == .list ? .without : .pairs, to: &reply)
             keyspace.removeElements(at: positions, at: &place)
         }
     }

@@ -77,7 +77,7 @@ extension SetCommands {
             "Answers members of a set at random.",
             since: "1.0.0", group: .set, complexity: "O(log N) for each member.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-            differs: "A negative count must be above -1048576.",
+            differs: "A negative count must be above -134217728.",
             body: .read(CollectionCommands.draw(from: .set))),
         Command(
             "SREM key member [member ...]",

@@ -19,7 +19,7 @@ enum SetCommands {
         let place = try context.locate(request[1], of: .set, in: keyspace)
         let elements = keyspace.elements(at: place)
         reply.set(elements.count)
-        reply.each(of: elements, at: elements.positions)
+        try context.write(elements, at: elements.positions, to: &reply)
     }
 
     /// `SISMEMBER` and `SMISMEMBER`.
@@ -59,10 +59,13 @@ enum SetCommands {
         let total = keyspace.elements(at: place).count
         if hasCount { reply.set(min(count, total)) } else if total == 0 { reply.null() }
         guard count < total else {
-            reply.each(of: keyspace.elements(at: place), at: 0..<total)
+            try context.write(keyspace.elements(at: place), at: 0..<total, to: &reply)
             return keyspace.removeElements(at: 0..<total, at: &place)
         }
         try context.willPass(count, of: .set)
+        if count > 1, !keyspace.isCompact(at: place) {
+            try context.willWork(keyspace.elements(at: place).byteCount / total * count)
+        }
         var generator = SeededGenerator(seed: context.seed)
         for position in generator.distinct(count, below: total).reversed() {
             reply.each(of: keyspace.elements(at: place), at: position..<position + 1)

@@ -12,9 +12,8 @@ enum SortCommands {
         "O(N log N) for N elements, and a look-up for each element and pattern."
     private static let differs = """
         `ALPHA` compares bytes, whatever the locale. In the sharded database, a pattern with `*` needs the key's \
-        hash tag before the star, as in `SORT {u}ids BY {u}age:*`. The command is refused if the elements to sort \
-        and the values to `GET` are more than 174,762 together, if the result has more than 699,050 elements, \
-        or if it would read more than 64 MiB of elements, keys and values.
+        hash tag before the star, as in `SORT {u}ids BY {u}age:*`. The command is refused if the values that its \
+        patterns fetch exceed both 576 MiB and the memory limit of scripts.
         """
     /// From how many elements the size of a result is estimated.
     private static let sampleCount = 8
@@ -39,25 +38,37 @@ enum SortCommands {
 
     private static let answer: ReadBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let result = try sort(request, stores: false, keyspace, &context)
+        var result = try sort(request, stores: false, keyspace, &context)
         reply.array(result.count)
-        result.forEach { value, isMissing in
+        result.forEach(request, keyspace, context) { value, isMissing in
             if isMissing { reply.null() } else { reply.bulk(value) }
         }
     }
 
     private static let store: DestinationOption.StoreBody = {
         keyspace, request, destination, context, reply throws(CommandError) in
-        let result = try sort(request, stores: true, keyspace, &context)
-        try context.willMake(result.weight)
+        var result = try sort(request, stores: true, keyspace, &context)
+        try context.willMake(
+            context.weight(of: result.count, byteCount: result.byteCount, as: .list))
+        // The destination may be one of the keys that patterns read.
+        var (bytes, lengths): ([UInt8], [UInt32]) = ([], [])
+        bytes.reserveCapacity(result.byteCount)
+        lengths.reserveCapacity(result.count)
+        result.forEach(request, keyspace, context) { value, _ in
+            bytes.append(copying: value)
+            lengths.append(UInt32(value.count))
+        }
         var place = context.locate(request[destination], in: keyspace)
         keyspace.remove(&place)
-        var count = 0
-        result.forEach { value, _ in
-            keyspace.insert(value, at: count, ofList: request[destination], at: &place)
-            count += 1
+        var start = 0
+        for (position, length) in lengths.enumerated() {
+            let range = start..<start + Int(length)
+            keyspace.insert(
+                bytes.span.extracting(range), at: position, ofList: request[destination], at: &place
+            )
+            start = range.upperBound
         }
-        reply.integer(count)
+        reply.integer(lengths.count)
     }
 
     private static let weigh: WeighBody = { keyspace, request, context in
@@ -67,13 +78,18 @@ enum SortCommands {
         else { return 0 }
         let elements = keyspace.elements(at: place)
         let count = options.window(among: elements.count).count
-        if options.outputs.isEmpty || count == 0 { return elements.weight(of: count) }
+        if options.outputs.isEmpty || count == 0 {
+            return elements.weight(of: count, as: .list, context)
+        }
         options.sorts = false
         options.count = min(count, sampleCount)
         guard let sample = try? Sorter(elements, options, request, keyspace, &context) else {
             return 0
         }
-        return min(sample.weight / options.count * count, Sorter.byteLimit)
+        let weight = context.weight(of: sample.count, byteCount: sample.byteCount, as: .list)
+        return min(
+            weight / options.count * count,
+            context.hasElementLimits ? Sorter.byteLimit : context.expansionByteLimit)
     }
 
     private static func sort(

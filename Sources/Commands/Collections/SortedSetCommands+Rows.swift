@@ -118,7 +118,7 @@ extension SortedSetCommands {
             "Answers members of a sorted set at random.",
             since: "6.2.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-            differs: "A negative count must be above -1048576.",
+            differs: "A negative count must be above -134217728.",
             body: .read(CollectionCommands.draw(from: .sortedSet))),
         Command(
             """

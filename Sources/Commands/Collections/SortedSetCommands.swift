@@ -81,6 +81,7 @@ enum SortedSetCommands {
             let positions = range.positions(in: keyspace.elements(at: place))
             // More than that are cut out at once.
             try context.willPass(min(positions.count, 128), of: .sortedSet)
+            try context.willRemove(positions, at: place, in: keyspace)
             keyspace.removeElements(at: positions, at: &place)
             reply.integer(positions.count)
         }
@@ -95,7 +96,7 @@ enum SortedSetCommands {
             let positions = query.positions(in: elements)
             let layout = ScoreLayout(withScores: query.withScores, reply.version)
             reply.array(positions.count, layout)
-            reply.each(of: elements, at: positions, from: query.end, layout)
+            try context.write(elements, at: positions, from: query.end, layout, to: &reply)
         }
     }
 
@@ -104,7 +105,7 @@ enum SortedSetCommands {
         let source = try context.locate(request[2], of: .sortedSet, in: keyspace)
         let positions = query.positions(in: keyspace.elements(at: source))
         try context.willPass(positions.count, of: .sortedSet)
-        try context.willMake(keyspace.elements(at: source).weight(at: positions))
+        try context.willMake(keyspace.elements(at: source).weight(at: positions, context))
         var members = MemberList()
         members.append(positions, of: keyspace.elements(at: source))
         var target = context.locate(request[1], in: keyspace)
@@ -119,7 +120,9 @@ enum SortedSetCommands {
         let elements = keyspace.elements(at: source)
         let positions = query.positions(in: elements)
         guard (try? context.willPass(positions.count, of: .sortedSet)) != nil else { return 0 }
-        return elements.weight(at: positions)
+        return positions.count <= 4096 || context.hasElementLimits
+            ? elements.weight(at: positions, context)
+            : elements.weight(of: positions.count, as: .sortedSet, context)
     }
 }
 

@@ -2,91 +2,137 @@ import Keyspace
 import Primitives
 import RESP
 
-/// Computes the result of `SORT`. It holds copies, so the destination may be any of the keys that were read.
+/// Computes the order and the size of the result of `SORT`. It copies the elements, but not the values of `GET` patterns.
 struct Sorter {
     private struct Item {
         /// Decides most comparisons: the weight as a number, or with `ALPHA` its first bytes.
         var rank = 0.0
         /// What is compared when ranks are equal.
-        var text: Range<Int32>
-        var element: Range<Int32>
+        var text: Range<Int>
+        var element: Range<Int>
     }
 
-    /// The most bytes of elements, key names and values that one command may work on. Sorting compares each many times.
+    /// The most bytes of elements, key names and values that one command may work on below ``ApplyLevel/longCommands``.
     static let byteLimit = 64 << 20
+    /// What a value counts for against the expansion limit, beside its bytes.
+    private static let valueOverheadByteCount = 8
 
     /// All ranges are in these bytes.
     private var bytes: [UInt8] = []
-    /// The result; `nil` for a value that is missing.
-    private var values: [Range<Int32>?] = []
+    private var items: ArraySlice<Item> = []
+    private let outputs: [SortOptions.Pattern]
     private var key: [UInt8] = []
     private var workedByteCount = 0
+    /// The bytes that patterns have added to the elements.
+    private var expandedByteCount = 0
+    /// The bytes of the result's values.
+    private(set) var byteCount = 0
 
-    var count: Int { values.count }
+    var count: Int { items.count * max(1, outputs.count) }
 
-    /// About how many bytes the result takes as a list.
-    var weight: Int { values.reduce(0) { $0 + ($1?.count ?? 0) + 32 } }
-
-    /// - Throws: When a weight is no number, or the work would take too long. All replicas come to the same.
+    /// - Throws: A suspension; or, on all replicas alike, when a weight is no number or a limit is exceeded.
     init(
         _ elements: Elements, _ options: SortOptions, _ request: borrowing Request,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) throws(CommandError) {
+        outputs = options.outputs
         let total = elements.count
         let window = options.window(among: total)
+        try willExpand(by: window.count * outputs.count * Self.valueOverheadByteCount, context)
         try context.willPass(
-            (options.sorts ? total : 0) + window.count * options.outputs.count, of: .sortedSet)
+            (options.sorts ? total : 0) + window.count * outputs.count,
+            of: context.hasElementLimits ? .sortedSet : .set)
         try context.willPass(window.count, of: .set)
-        var items: [Item]
+        var all: [Item]
         if options.sorts {
-            items = try copy(0..<total, of: elements, &context)
-            for index in items.indices {
-                try rank(&items[index], options, request, keyspace, &context)
+            all = try copy(0..<total, of: elements, &context)
+            for index in all.indices {
+                try rank(&all[index], options, request, keyspace, &context)
             }
-            sort(&items, isDescending: options.isDescending)
+            sort(&all, isDescending: options.isDescending)
         } else if options.isDescending {
-            items = try copy(
+            all = try copy(
                 total - window.upperBound..<total - window.lowerBound, of: elements, &context)
-            items.reverse()
+            all.reverse()
         } else {
-            items = try copy(window, of: elements, &context)
+            all = try copy(window, of: elements, &context)
         }
-        values.reserveCapacity(window.count * max(1, options.outputs.count))
-        for item in items[options.sorts ? window : items.indices] {
-            if options.outputs.isEmpty { values.append(item.element) }
-            for pattern in options.outputs {
-                if case .element = pattern { try willWork(on: item.element.count, &context) }
-                values.append(
-                    try value(of: pattern, for: item.element, request, keyspace, &context))
+        items = all[options.sorts ? window : all.indices]
+        for item in items {
+            if outputs.isEmpty { byteCount += item.element.count }
+            for pattern in outputs {
+                var length = item.element.count
+                if case .element = pattern {
+                    try willWork(on: length, &context)
+                } else {
+                    length =
+                        try countedValue(
+                            of: pattern, for: item.element, request, keyspace, &context)?.count ?? 0
+                }
+                byteCount += length
+                try willExpand(by: length, context)
             }
         }
     }
 
-    /// Calls `visit` with each value of the result. A missing one is empty.
-    func forEach(_ visit: (Span<UInt8>, _ isMissing: Bool) -> Void) {
-        for value in values { visit(bytes.span.extracting(Range(value ?? 0..<0)), value == nil) }
+    /// Calls `visit` with each value of the result. A missing one is empty. The keyspace must not have changed.
+    mutating func forEach(
+        _ request: borrowing Request, _ keyspace: borrowing Keyspace, _ context: ExecutionContext,
+        _ visit: (Span<UInt8>, _ isMissing: Bool) -> Void
+    ) {
+        // These look-ups were counted when the result was measured.
+        var context = context
+        context.touchesKeys = false
+        for item in items {
+            if outputs.isEmpty { visit(bytes.span.extracting(item.element), false) }
+            for pattern in outputs {
+                if case .element = pattern {
+                    visit(bytes.span.extracting(item.element), false)
+                } else if let value = value(
+                    of: pattern, for: item.element, request, keyspace, &context)
+                {
+                    visit(value, false)
+                } else {
+                    visit(Span(), true)
+                }
+            }
+        }
     }
 
-    // MARK: Copies
+    // MARK: Limits
 
     private mutating func willWork(on byteCount: Int, _ context: inout ExecutionContext)
         throws(CommandError)
     {
         workedByteCount += byteCount
-        guard workedByteCount <= Self.byteLimit else {
-            throw CommandError(
-                "ERR SORT would work on more than \(Self.byteLimit >> 20) MiB of elements, keys and values "
-                    + "while all other clients wait. Nothing was done")
+        if context.hasElementLimits {
+            guard workedByteCount <= Self.byteLimit else {
+                throw CommandError(
+                    "ERR SORT would work on more than \(Self.byteLimit >> 20) MiB of elements, keys and values "
+                        + "while all other clients wait. Nothing was done")
+            }
+        } else {
+            try context.willWork(workedByteCount)
+            context.report.commonWork = max(context.report.commonWork, workedByteCount)
         }
         context.report.add(commonWork: byteCount)
     }
 
-    private mutating func copy(_ value: Span<UInt8>, _ context: inout ExecutionContext)
-        throws(CommandError) -> Range<Int32>
+    /// Patterns can repeat one value any number of times.
+    private mutating func willExpand(by byteCount: Int, _ context: borrowing ExecutionContext)
+        throws(CommandError)
     {
-        try willWork(on: value.count, &context)
+        expandedByteCount += byteCount
+        guard expandedByteCount <= context.expansionByteLimit || context.hasElementLimits else {
+            throw .expandsTooMuch("the patterns of SORT", byteLimit: context.expansionByteLimit)
+        }
+    }
+
+    // MARK: Values
+
+    private mutating func copy(_ value: Span<UInt8>) -> Range<Int> {
         bytes.append(copying: value)
-        return Int32(bytes.count - value.count)..<Int32(bytes.count)
+        return bytes.count - value.count..<bytes.count
     }
 
     private mutating func copy(
@@ -97,7 +143,8 @@ struct Sorter {
         var failure: CommandError?
         elements.forEach(at: positions) { element, _ in
             do throws(CommandError) {
-                let range = try copy(element, &context)
+                try willWork(on: element.count, &context)
+                let range = copy(element)
                 items.append(Item(text: range, element: range))
                 return true
             } catch {
@@ -109,32 +156,40 @@ struct Sorter {
         return items
     }
 
-    /// A key of another type counts as missing.
+    /// Looks up the value that a pattern with `*` names. A key of another type counts as missing.
+    @_lifetime(borrow keyspace)
     private mutating func value(
-        of pattern: SortOptions.Pattern, for element: Range<Int32>, _ request: borrowing Request,
+        of pattern: SortOptions.Pattern, for element: Range<Int>, _ request: borrowing Request,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
-    ) throws(CommandError) -> Range<Int32>? {
-        switch pattern {
-        case .element: return element
-        case .nothing: return nil
-        case .lookup(let index, let star, let keyEnd):
-            let text = request[index]
-            try willWork(on: text.count + element.count, &context)
-            key.removeAll(keepingCapacity: true)
-            key.append(copying: text.extracting(first: star))
-            key.append(contentsOf: bytes[Range(element)])
-            key.append(copying: text.extracting(star + 1..<keyEnd))
-            let place = context.locate(key.span, in: keyspace)
-            if keyEnd == text.count {
-                guard place.type == .string else { return nil }
-                return try copy(keyspace.string(at: place), &context)
-            }
-            guard place.type == .hash,
-                let value = context.field(
-                    text.extracting(droppingFirst: keyEnd + 2), at: place, in: keyspace)
-            else { return nil }
-            return try copy(value, &context)
+    ) -> Span<UInt8>? {
+        guard case .lookup(let index, let star, let keyEnd) = pattern else { return nil }
+        let text = request[index]
+        key.removeAll(keepingCapacity: true)
+        key.append(copying: text.extracting(first: star))
+        key.append(contentsOf: bytes[element])
+        key.append(copying: text.extracting(star + 1..<keyEnd))
+        let place = context.locate(key.span, in: keyspace)
+        if keyEnd == text.count {
+            guard place.type == .string else { return nil }
+            return keyspace.string(at: place)
         }
+        guard place.type == .hash else { return nil }
+        return context.field(text.extracting(droppingFirst: keyEnd + 2), at: place, in: keyspace)
+    }
+
+    /// The same, counted as work.
+    @_lifetime(borrow keyspace)
+    private mutating func countedValue(
+        of pattern: SortOptions.Pattern, for element: Range<Int>, _ request: borrowing Request,
+        _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
+    ) throws(CommandError) -> Span<UInt8>? {
+        guard case .lookup(let index, _, _) = pattern else { return nil }
+        try willWork(on: request[index].count + element.count, &context)
+        guard let value = value(of: pattern, for: element, request, keyspace, &context) else {
+            return nil
+        }
+        try willWork(on: value.count, &context)
+        return value
     }
 
     // MARK: Order
@@ -143,8 +198,17 @@ struct Sorter {
         _ item: inout Item, _ options: SortOptions, _ request: borrowing Request,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) throws(CommandError) {
-        let range = try value(of: options.weight, for: item.element, request, keyspace, &context)
-        let weight = bytes.span.extracting(Range(range ?? 0..<0))
+        var range: Range<Int>?
+        if case .element = options.weight {
+            range = item.element
+        } else if let value = try countedValue(
+            of: options.weight, for: item.element, request, keyspace, &context)
+        {
+            guard options.isByBytes else { return item.rank = try Self.number(value) }
+            try willExpand(by: value.count, context)
+            range = copy(value)
+        }
+        let weight = bytes.span.extracting(range ?? 0..<0)
         guard options.isByBytes else { return item.rank = try Self.number(weight) }
         // Six bytes fit a `Double` exactly. A missing weight comes before an empty one.
         var prefix = 0
@@ -172,12 +236,8 @@ struct Sorter {
         let all = bytes.span
         items.sort { one, other in
             if one.rank != other.rank { return (one.rank < other.rank) != isDescending }
-            let order = all.extracting(Range(one.text)).order(to: all.extracting(Range(other.text)))
+            let order = all.extracting(one.text).order(to: all.extracting(other.text))
             return isDescending ? order > 0 : order < 0
         }
     }
-}
-
-extension Range<Int> {
-    fileprivate init(_ short: Range<Int32>) { self = Int(short.lowerBound)..<Int(short.upperBound) }
 }

@@ -15,8 +15,8 @@ enum DumpCommands {
                 + " hash whose fields expire needs Redis 7.4, a stream with what `XNACK`, `XCFGSET`"
                 + " or `IDMP` left needs 8.8; Valkey takes neither. Refused: Martlet's own types;"
                 + " streams with partitions, delayed or redriven entries, or settings of"
-                + " `STREAM.SET`; more than 128 MiB or 2 million elements (500,000 of a hash or"
-                + " stream). Like a dump of Redis 7.0, a stream with a name or value of exactly"
+                + " `STREAM.SET`; more than 1 GiB."
+                + " Like a dump of Redis 7.0, a stream with a name or value of exactly"
                 + " 16,378 or 2,097,146 bytes may be refused by Redis 8.8 and Valkey 9.",
             body: .read(dump)),
         Command(
@@ -28,14 +28,19 @@ enum DumpCommands {
             level: ApplyLevel.collections,
             differs: "Takes payloads of Redis up to 8.8 and of Valkey up to 9.1, but no arrays or"
                 + " values of modules, and always checks them fully."
-                + " Refused: more than 128 MiB after decompression, with 16 bytes for each"
-                + " string or number; more than about 2 million elements of a list, 700,000 of a"
-                + " set, 500,000 of a hash or stream, 170,000 of a sorted set.",
+                + " Refused: a value that expands to more than 128 MiB and 1024 times its payload, or to"
+                + " more than 576 to 1000 MiB, depending on the memory limit of scripts. Each string"
+                + " or number counts 16 bytes extra.",
             body: .write(restore, weigh: weighRestore)),
     ]
 
-    /// The most bytes of a value. Each is copied twice and goes through the checksum.
+    /// The most bytes of a value below ``ApplyLevel/longCommands``.
     private static let byteLimit = ExecutionContext.madeByteLimit / workPerByte
+    /// No reply is longer.
+    private static let dumpByteLimit = 1 << 30
+    /// How much of a value admission reads to estimate its size.
+    private static let sampleByteCount = 256 << 10
+    /// Each byte is copied twice and goes through the checksum.
     private static let workPerByte = 4
     /// Of the version and the checksum.
     static let footerByteCount = 10
@@ -43,7 +48,14 @@ enum DumpCommands {
     private static let dump: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = context.locate(request[1], in: keyspace)
         guard let type = place.type else { return reply.null() }
-        var writer = RDBWriter(byteLimit: byteLimit)
+        if !context.hasElementLimits {
+            let byteCount = keyspace.contentSize(at: place).byteCount
+            guard byteCount <= dumpByteLimit else {
+                throw .expandsTooMuch("DUMP", byteLimit: dumpByteLimit)
+            }
+            try context.willWork(byteCount * workPerByte)
+        }
+        var writer = RDBWriter(byteLimit: context.hasElementLimits ? byteLimit : dumpByteLimit)
         switch type {
         case .string: writer.string(keyspace.string(at: place))
         case .list, .set, .sortedSet:
@@ -78,7 +90,7 @@ enum DumpCommands {
         let deadline = try options.deadline(request[2], now: context.now)
         let value = try read(request[3], verifiesChecksum: true, &context)
         try context.willPass(value.effort.count, of: value.effort.type)
-        try context.willMake(weight(of: value, payload: request[3]))
+        try context.willMake(weight(of: value, payload: request[3], context))
         try value.store(as: request[1], at: &place, deadline: deadline, in: &keyspace)
         if place.isPresent {
             keyspace.setUse(options.use(now: context.now), at: place)
@@ -87,12 +99,43 @@ enum DumpCommands {
     }
 
     private static let weighRestore: WeighBody = { _, request, context in
+        guard context.hasElementLimits else { return sampledWeight(of: request[3], context) }
         guard let value = try? read(request[3], verifiesChecksum: false, &context) else { return 0 }
-        return weight(of: value, payload: request[3])
+        return weight(of: value, payload: request[3], context)
     }
 
-    /// What a value makes beside its payload, counted as for `COPY`; one that is within its own limits fits an entry.
-    private static func weight(of value: RDBValue, payload: Span<UInt8>) -> Int {
+    /// Extrapolates a value's weight from the beginning of its payload.
+    private static func sampledWeight(
+        of payload: Span<UInt8>, _ context: borrowing ExecutionContext
+    ) -> Int {
+        guard let version = try? checkFooter(of: payload, verifiesChecksum: false) else { return 0 }
+        var value = RDBValue(byteLimit: sampleByteCount)
+        var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
+        do throws(CommandError) {
+            try value.read(RDBType(reader.byte(), version: version), from: &reader)
+        } catch {
+            guard value.isOverLimit else { return 0 }
+        }
+        let sampled = min(value.memoryByteCount, restoredByteLimit(for: payload, context))
+        return max(0, sampled * reader.bytes.count / reader.offset - payload.count)
+    }
+
+    /// The most bytes that a payload may expand to. Compression alone stays below the factor; the shared field names of a stream
+    /// have no such bound.
+    private static func restoredByteLimit(
+        for payload: Span<UInt8>, _ context: borrowing ExecutionContext
+    ) -> Int {
+        if context.hasElementLimits { return byteLimit }
+        // All of it may be one field or stream entry, which must stay below 1 GiB.
+        let most = min(context.expansionByteLimit, context.scriptMemoryLeft, 1000 << 20)
+        return max(byteLimit, min(1024 * payload.count, most))
+    }
+
+    /// What a value makes beside its payload, counted as for `COPY`.
+    private static func weight(
+        of value: RDBValue, payload: Span<UInt8>, _ context: borrowing ExecutionContext
+    ) -> Int {
+        guard context.hasElementLimits else { return max(0, value.memoryByteCount - payload.count) }
         let (count, type) = value.effort
         let byteCount =
             max(value.byteCount - payload.count, 0) + count * type.copiedElementByteCount
@@ -103,12 +146,35 @@ enum DumpCommands {
     private static func read(
         _ payload: Span<UInt8>, verifiesChecksum: Bool, _ context: inout ExecutionContext
     ) throws(CommandError) -> RDBValue {
-        guard payload.count <= byteLimit else { throw .valueTooLarge(byteLimit: byteLimit) }
-        var value = RDBValue(byteLimit: byteLimit)
-        defer { context.report.add(commonWork: max(payload.count, value.byteCount) * workPerByte) }
+        guard payload.count <= byteLimit || !context.hasElementLimits else {
+            throw .valueTooLarge(byteLimit: byteLimit)
+        }
+        try context.willWork(payload.count * workPerByte)
+        let limit = restoredByteLimit(for: payload, context)
+        let inlineLimit = context.inlineWork / workPerByte
+        var value = RDBValue(byteLimit: min(limit, inlineLimit))
+        defer {
+            if !context.report.isSuspended {
+                context.report.add(commonWork: max(payload.count, value.byteCount) * workPerByte)
+            }
+        }
         let version = try checkFooter(of: payload, verifiesChecksum: verifiesChecksum)
         var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
-        try value.read(RDBType(reader.byte(), version: version), from: &reader)
+        do throws(CommandError) {
+            try value.read(RDBType(reader.byte(), version: version), from: &reader)
+        } catch {
+            // Neither the error nor the work that is counted may depend on the inline limit.
+            if inlineLimit < limit, value.isOverLimit || value.byteCount == inlineLimit {
+                try context.willWork(.max)
+            }
+            throw value.isOverLimit && !context.hasElementLimits
+                ? .expandsTooMuch("RESTORE", byteLimit: limit) : error
+        }
+        if value.byteCount > StringCommands.stringByteLimit,
+            value.longestByteCount > StringCommands.stringByteLimit
+        {
+            throw .stringTooLong
+        }
         guard !value.hasDistantDeadline else { throw .notRestorable(RDBValue.distantField) }
         guard reader.isAtEnd, !value.isEmpty else { throw .badFormat }
         return value

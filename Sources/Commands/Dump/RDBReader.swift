@@ -117,6 +117,7 @@ struct RDBReader: ~Escapable {
         } catch {
             // No elements account for the work of decompressing it.
             try strings.charge(min(packed.byteCount, strings.byteLimit - strings.byteCount))
+            strings.refusedByteCount += packed.refusedByteCount
             throw error
         }
     }

@@ -7,6 +7,8 @@ struct RDBStrings {
     let byteLimit: Int
     /// What has been counted against the limit.
     private(set) var byteCount = 0
+    /// The bytes that no longer fit, once the limit has ended the reading.
+    var refusedByteCount = 0
 
     /// What a string counts for beside its bytes.
     private static let overheadByteCount = 16
@@ -14,6 +16,9 @@ struct RDBStrings {
     init(byteLimit: Int) { self.byteLimit = byteLimit }
 
     var count: Int { ends.count }
+
+    /// The bytes of the strings themselves, including refused ones.
+    var contentByteCount: Int { byteCount + refusedByteCount - count * Self.overheadByteCount }
 
     subscript(index: Int) -> Span<UInt8> {
         @_lifetime(borrow self)
@@ -27,7 +32,10 @@ struct RDBStrings {
 
     /// Counts bytes of the value against the limit.
     mutating func charge(_ added: Int) throws(CommandError) {
-        guard added <= byteLimit - byteCount else { throw .valueTooLarge(byteLimit: byteLimit) }
+        guard added <= byteLimit - byteCount else {
+            refusedByteCount = added
+            throw .valueTooLarge(byteLimit: byteLimit)
+        }
         byteCount += added
     }
 

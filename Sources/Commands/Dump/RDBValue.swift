@@ -31,6 +31,16 @@ struct RDBValue {
     /// Bytes that were read, after decompression; also where reading has failed.
     var byteCount: Int { strings.byteCount }
 
+    /// Whether the limit has ended the reading.
+    var isOverLimit: Bool { strings.refusedByteCount > 0 }
+
+    /// The estimated memory of what has been read, once it is stored.
+    var memoryByteCount: Int {
+        let type: ValueType = if case .stream = layout { .stream } else { effort.type }
+        return ContentSize(type, elementCount: effort.count, byteCount: strings.contentByteCount)
+            .memoryByteCount
+    }
+
     /// Of its longest string.
     var longestByteCount: Int { (0..<strings.count).reduce(0) { max($0, strings[$1].count) } }
 

@@ -14,7 +14,6 @@ extension GeoCommands {
     private static let searchComplexity =
         "O(N) for the N members in and near the area, and O(M log M) to sort the M in it."
     private static let searchDiffers = """
-        A search is refused if it has to test more than 174,762 members in and near its area. \
         With `COUNT`, members at the same distance may come in another order than in Redis.
         """
     private static let storeDiffers = """

@@ -77,6 +77,7 @@ enum GeoCommands {
             let query = try GeoQuery(parsing: request, form, stores: false, in: elements)
             let matches = try query.matches(in: elements, &context)
             reply.array(matches.count)
+            let byteLimit = try context.willReply(&reply)
             for match in matches where !reply.isTooLong {
                 if query.detailCount > 0 { reply.array(1 + query.detailCount) }
                 reply.each(of: elements, at: match.positions)
@@ -84,6 +85,7 @@ enum GeoCommands {
                 if query.withScore { reply.integer(Int64(match.score)) }
                 if query.withPoint { reply.point(GeoCell(score: match.score).center) }
             }
+            try context.didReply(&reply, restoring: byteLimit)
         }
     }
 
@@ -125,7 +127,14 @@ enum GeoCommands {
                 return true
             }
         }
-        try context.willMake(max(byteCount, elements.weight(of: matches.count)))
+        if context.hasElementLimits {
+            try context.willMake(
+                max(byteCount, elements.weight(of: matches.count, as: .sortedSet, context)))
+        } else {
+            try context.willPass(matches.count, of: .sortedSet)
+            try context.willMake(
+                context.weight(of: matches.count, byteCount: byteCount, as: .sortedSet))
+        }
         var members = MemberList()
         for match in matches {
             members.append(match.positions, of: elements) {
@@ -143,7 +152,7 @@ enum GeoCommands {
             guard let query = try? GeoQuery(parsing: request, form, stores: true, in: elements)
             else { return 0 }
             let count = query.candidates(in: elements).reduce(0) { $0 + $1.count }
-            return elements.weight(of: min(count, query.limit ?? .max))
+            return elements.weight(of: min(count, query.limit ?? .max), as: .sortedSet, context)
         }
     }
 }

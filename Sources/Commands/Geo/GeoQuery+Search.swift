@@ -47,7 +47,9 @@ extension GeoQuery {
                     return !hasEnough
                 }
                 context.report.work = work
-                try context.willPass(testedCount + (takesAny ? 0 : rest.count), of: .sortedSet)
+                try context.willPass(
+                    testedCount + (takesAny ? 0 : rest.count),
+                    of: context.hasElementLimits ? .sortedSet : .set)
                 if matches.count / 2 >= limit {
                     keepFirst(limit, of: &matches)
                     cutoff = matches.last?.meters

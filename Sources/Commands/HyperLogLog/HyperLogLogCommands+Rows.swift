@@ -1,7 +1,4 @@
 extension HyperLogLogCommands {
-    private static let keyLimitText =
-        "One request may name about 10,000 full HyperLogLogs, or more small ones."
-
     static let rows: [Command] = [
         Command(
             "PFADD key [element [element ...]]",
@@ -19,14 +16,13 @@ extension HyperLogLogCommands {
             flags: [.readonly], keys: "RW access",
             keyNotes: "RW as in Redis, though the key is never changed.",
             differs:
-                "It counts each time: the count that Redis caches in the value is neither read nor written. "
-                + keyLimitText,
+                "It counts each time: the count that Redis caches in the value is neither read nor written.",
             body: .read(pfcount)),
         Command(
             "PFMERGE destkey:key [sourcekey:key [sourcekey ...]]",
             "Adds to a HyperLogLog the elements of others.",
             since: "2.8.9", group: .hyperloglog, complexity: "O(N) for N keys.",
-            flags: [.write, .denyOOM], keys: "RW access insert, RO access", differs: keyLimitText,
+            flags: [.write, .denyOOM], keys: "RW access insert, RO access",
             body: .write(pfmerge, weigh: weighPfmerge)),
     ]
 }

@@ -3,7 +3,7 @@ import RESP
 
 /// The commands that estimate how many different elements there are.
 enum HyperLogLogCommands {
-    /// The most work for the keys of one request: that of about 10,000 full HyperLogLogs.
+    /// The most work for the keys of one request below ``ApplyLevel/longCommands``: that of about 10,000 full HyperLogLogs.
     private static let unionWorkLimit = 256 << 20
     /// From so many elements on, a table of all registers is faster than sorting.
     private static let sortedElementLimit = 512
@@ -55,7 +55,7 @@ enum HyperLogLogCommands {
         let string = keyspace.string(at: place)
         switch try HyperLogLog.form(of: string) {
         case .sparse:
-            context.report.add(commonWork: HyperLogLog.work(toRead: string, .sparse))
+            try context.willDo(commonWork: HyperLogLog.work(toRead: string, .sparse))
             return try SparseRegisters.raising(string, to: registers).map(Change.string)
         case .dense:
             registers.removeAll { $0.value <= DenseRegisters.value(at: $0.index, of: string) }
@@ -92,7 +92,7 @@ enum HyperLogLogCommands {
         guard place.isPresent else { return reply.integer(0) }
         let string = keyspace.string(at: place)
         let form = try HyperLogLog.form(of: string)
-        context.report.add(commonWork: HyperLogLog.work(toRead: string, form))
+        try context.willDo(commonWork: HyperLogLog.work(toRead: string, form))
         switch form {
         case .dense: DenseRegisters.read(string) { histogram.add($1, at: $0) }
         case .sparse:
@@ -122,7 +122,7 @@ enum HyperLogLogCommands {
         try context.willPass(request.count - 1, of: .set)
         var values = [UInt8](repeating: 0, count: Register.count)
         var (work, hasDense) = (2 * Register.count, false)
-        defer { context.report.add(commonWork: work) }
+        defer { if !context.report.isSuspended { context.report.add(commonWork: work) } }
         for index in 1..<request.count {
             let place = try context.locate(request[index], of: .string, in: keyspace)
             guard place.isPresent else { continue }
@@ -134,7 +134,8 @@ enum HyperLogLogCommands {
             }
             hasDense = hasDense || form == .dense
             work += HyperLogLog.work(toRead: string, form)
-            guard work <= unionWorkLimit else {
+            try context.willWork(work)
+            guard work <= unionWorkLimit || !context.hasElementLimits else {
                 throw CommandError(
                     "ERR too many HyperLogLogs to be merged while all other clients wait; "
                         + "the most is about 10000 full ones. Nothing was done")

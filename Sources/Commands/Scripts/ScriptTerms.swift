@@ -8,6 +8,7 @@ package struct ScriptTerms: Equatable, Sendable {
     /// In units: each is an instruction of Lua's machine, or takes as long.
     package var workLimit: UInt32
     package var isMemoryFull: Bool
+    package var memoryLimit = 128 << 20
 
     package init(workLimit: UInt32 = usualWorkLimit, isMemoryFull: Bool = false) {
         self.workLimit = workLimit

@@ -10,10 +10,18 @@ package struct MemberList: ~Copyable {
 
     fileprivate var bytes = PackedBytes(capacity: 256)
     fileprivate var items: [Item] = []
+    /// A hash table with linear probing, while a union is built. A slot is 0, or 32 bits of a member's hash followed by its
+    /// index plus 1.
+    private var slots: [UInt64] = []
 
     package init() {}
 
     package var count: Int { items.count }
+
+    /// The bytes of all members.
+    ///
+    /// - Complexity: O(members).
+    package var byteCount: Int { items.reduce(0) { $0 + $1.range.count } }
 
     /// Adds the members at `positions`, each with the score that `weigh` makes of its own.
     package mutating func append(
@@ -46,24 +54,51 @@ package struct MemberList: ~Copyable {
         items.removeLast(items.count - end)
     }
 
-    /// Makes one of equal members; `combine` gets their scores in the order in which they were appended.
-    package mutating func unite(_ combine: (Double, Double) -> Double) {
-        sort(as: .set)
-        var end = 0
-        for index in items.indices {
-            let item = items[index]
-            if end > 0, items[end - 1].order == item.order, compare(items[end - 1], item) == 0 {
-                items[end - 1].score = combine(items[end - 1].score, item.score)
-            } else {
-                items[end] = item
-                end += 1
+    /// Adds a key's members to a list that only this method has filled. For a member that the list has already, `combine` gets
+    /// the old score and the weighed new one.
+    package mutating func unite(
+        with place: borrowing Place, in keyspace: borrowing Keyspace, weigh: (Double) -> Double,
+        combine: (Double, Double) -> Double
+    ) {
+        let elements = keyspace.elements(at: place)
+        let secret = keyspace.hashSecret
+        elements.forEach(at: elements.positions) { member, score in
+            if items.count >= slots.count / 4 * 3 { growSlots() }
+            let hash = Entry.hash(of: member, secret: secret) >> 32
+            let mask = slots.count - 1
+            var slot = Int(hash) & mask
+            while slots[slot] != 0 {
+                let index = Int(slots[slot] & 0xFFFF_FFFF) - 1
+                if slots[slot] >> 32 == hash,
+                    bytes.span.extracting(items[index].range).isSame(as: member)
+                {
+                    items[index].score = combine(items[index].score, weigh(score))
+                    return true
+                }
+                slot = (slot + 1) & mask
             }
+            let start = bytes.count
+            bytes.append(member)
+            items.append(Item(order: 0, score: weigh(score), range: start..<bytes.count))
+            slots[slot] = hash << 32 | UInt64(items.count)
+            return true
         }
-        items.removeLast(items.count - end)
+    }
+
+    private mutating func growSlots() {
+        var larger = [UInt64](repeating: 0, count: max(64, 2 * slots.count))
+        let mask = larger.count - 1
+        for used in slots where used != 0 {
+            var slot = Int(used >> 32) & mask
+            while larger[slot] != 0 { slot = (slot + 1) & mask }
+            larger[slot] = used
+        }
+        slots = larger
     }
 
     /// Brings them into the order of a set, or of a sorted set. Equal ones keep theirs.
     package mutating func sort(as type: ValueType) {
+        slots = []
         var sorted: [Item] = []
         swap(&sorted, &items)
         for index in sorted.indices {
