@@ -19,7 +19,7 @@ extension HashCommands {
         var found: [[UInt8]] = []
         var passedCount = 0
         let next = keyspace.scanFields(
-            at: place, from: cursor, count: min(options.count, scanLimit)
+            at: place, from: ShortCursor.widened(cursor), count: min(options.count, scanLimit)
         ) { name, value in
             passedCount += 1
             work += options.work(for: name)

@@ -61,7 +61,7 @@ enum ObjectCommands {
 
     // MARK: MEMORY
 
-    static let usage: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+    private static func samples(in request: borrowing Request) throws(CommandError) -> Int64 {
         var samples = sampleCount
         var index = 3
         while index < request.count {
@@ -72,6 +72,22 @@ enum ObjectCommands {
             guard samples >= 0 else { throw .syntax }
             index += 2
         }
+        return samples
+    }
+
+    /// `MEMORY USAGE` in a script, where all replicas must reply alike. `SAMPLES` has no effect.
+    static let logicalUsage: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        _ = try samples(in: request)
+        let place = context.inspect(request[2], in: keyspace)
+        guard place.isPresent else { return reply.null() }
+        let usage = keyspace.logicalMemoryUsage(at: place)
+        // A replica that keeps the value compact adds up its elements.
+        context.report.add(commonWork: min(usage.elementCount, 1024) * ScriptTerms.workOfUnit)
+        reply.integer(usage.byteCount)
+    }
+
+    static let usage: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let samples = try samples(in: request)
         let place = context.inspect(request[2], in: keyspace)
         guard place.isPresent else { return reply.null() }
         let isAll = samples == 0 || samples > Int64(Int.max)

@@ -10,7 +10,7 @@ package struct ScanRequest: Sendable {
     /// - Throws: The error to answer.
     package init(parsing request: borrowing Request) throws(CommandError) {
         guard let number = Self.cursorNumber(request[1]) else { throw .invalidCursor }
-        cursor = ScanCursor(rawValue: number)
+        cursor = ScanCursor(rawValue: ShortCursor.widened(number))
         var index = 2
         while index < request.count {
             guard index + 1 < request.count else { throw .syntax }

@@ -64,6 +64,15 @@ package struct ScanFilter: Sendable {
         self.pattern = pattern
         self.type = type
     }
+
+    package func matches(_ key: Span<UInt8>, of valueType: ValueType) -> Bool {
+        switch type {
+        case .any: break
+        case .only(let type): if valueType.name != type.name { return false }
+        case .nothing: return false
+        }
+        return pattern?.matches(key) ?? true
+    }
 }
 
 extension Keyspace {
@@ -96,7 +105,9 @@ extension Keyspace {
             let next = tables[slot].scan(from: hash, limit: limit, secret: hashSecret) { entry in
                 looked += 1
                 work += Self.workForKey + (filter.pattern?.work(for: entry.key.count) ?? 0)
-                guard entry.isShown(now: now), Self.matches(entry, filter) else { return }
+                guard entry.isShown(now: now), filter.matches(entry.key, of: entry.type) else {
+                    return
+                }
                 keys.append([UInt8](copying: entry.key))
             }
             budget.keyCount -= looked
@@ -127,14 +138,5 @@ extension Keyspace {
         return scan(
             from: start, in: SlotID(0)...SlotID(0), budget: &budget, filter: filter, now: now,
             into: &keys)
-    }
-
-    private static func matches(_ entry: Entry, _ filter: ScanFilter) -> Bool {
-        switch filter.type {
-        case .any: break
-        case .only(let type): if entry.type.name != type.name { return false }
-        case .nothing: return false
-        }
-        return filter.pattern?.matches(entry.key) ?? true
     }
 }

@@ -158,6 +158,11 @@ import Topology
         #expect(reply.contains("each server has a reply of its own"))
     }
 
+    @Test("MEMORY USAGE is refused below level 11") func memoryUsage() throws {
+        let reply = ask(try rig(), "EVAL", "return redis.call('MEMORY', 'USAGE', 'a')", "0")
+        #expect(reply.contains("not allowed from script"))
+    }
+
     @Test("who waits for a key is served when the script has ended") func waiters() throws {
         let rig = try rig()
         let waiting = rig.connect(1, .plain)

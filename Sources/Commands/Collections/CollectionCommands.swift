@@ -39,7 +39,9 @@ enum CollectionCommands {
             var work = 0
             var found: [[UInt8]] = []
             let count = min(options.count, HashCommands.scanLimit)
-            let next = keyspace.elements(at: place).scan(from: cursor, count: count) {
+            let isShort = type == .set && context.level >= ApplyLevel.longCommands
+            let start = isShort ? ShortCursor.setOrder(of: cursor) : cursor
+            let end = keyspace.elements(at: place).scan(from: start, count: count) {
                 member, score in
                 work += options.work(for: member) + member.count
                 guard work <= inlineWork, options.matches(member) else { return }
@@ -48,6 +50,7 @@ enum CollectionCommands {
             }
             try context.willWork(work)
             context.report.work += max(count, found.count) * 64
+            let next = isShort ? ShortCursor.cursor(ofSetOrder: end) : end
             ScanRequest.answer(next: next, found: found, into: &reply)
         }
     }

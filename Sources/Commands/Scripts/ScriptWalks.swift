@@ -3,21 +3,36 @@ import Primitives
 import RESP
 
 /// `SCAN`, `KEYS` and their like in a script. Outside one, their pages and their order go by how a replica keeps its data. Here
-/// each answers everything at once, in an order that all replicas have.
+/// each answers everything at once, in an order that all replicas have. From ``ApplyLevel/longCommands`` only `KEYS` does, and
+/// ``ScriptPages`` runs the others.
 package enum ScriptWalks {
     /// In units of a script's work.
-    private static let workOfElement = 16
+    static let workOfElement = 16
 
     /// What runs a command in a script in the place of its own body.
     package static func body(of command: Command) -> ReadBody? {
         switch command.fullName {
         case "keys": keys
-        case "scan": scan
-        case "randomkey": randomkey
-        case "hscan": scan(.hash)
-        case "sscan": scan(.set)
-        case "zscan": scan(.sortedSet)
+        case "scan": byLevel(scan, paged: ScriptPages.scan)
+        case "randomkey": byLevel(randomkey, paged: ScriptPages.randomkey)
+        case "hscan": byLevel(scan(.hash), paged: ScriptPages.scan(.hash))
+        case "sscan": byLevel(scan(.set), paged: ScriptPages.scan(.set))
+        case "zscan": byLevel(scan(.sortedSet), paged: ScriptPages.scan(.sortedSet))
+        case "memory|usage": ObjectCommands.logicalUsage
         default: nil
+        }
+    }
+
+    /// Whether scripts of an apply level may call a command that has a ``body(of:)``.
+    package static func allows(_ command: borrowing Command, at level: UInt16) -> Bool {
+        level >= ApplyLevel.longCommands || command.fullName != "memory|usage"
+    }
+
+    private static func byLevel(_ whole: @escaping ReadBody, paged: @escaping ReadBody) -> ReadBody
+    {
+        { keyspace, request, context, reply throws(CommandError) in
+            let body = context.level >= ApplyLevel.longCommands ? paged : whole
+            try body(keyspace, request, &context, &reply)
         }
     }
 

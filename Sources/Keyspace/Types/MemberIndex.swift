@@ -141,6 +141,41 @@ struct MemberIndex: ~Copyable {
         return page.next
     }
 
+    /// Like ``scan(from:count:in:_:)``, but independent of stale rows and of the order in which rows were added.
+    func page(
+        from start: UInt64, count: Int, in elements: borrowing BlockTree,
+        _ visit: (UInt64, Span<UInt8>) -> Void
+    ) -> UInt64 {
+        var page = PageSelection<BlockTreeKey>(
+            from: start, count: count, of: elements.count, isBounded: false)
+        var last = start
+        rows.forEach(in: BlockTreeKey(start, 0) ... .last) { key, row in
+            guard page.missingCount > 0 || key.high == last else { return false }
+            last = key.high
+            if resolve(key, row, in: elements) { page.offer(key, at: key.high) }
+            return true
+        }
+        return page.finish { key in
+            var name: [UInt8] = []
+            read(key, in: elements) { name = [UInt8](copying: $1) }
+            return name
+        } visit: { key in
+            read(key, in: elements, visit)
+        }
+    }
+
+    private func read(
+        _ key: BlockTreeKey, in elements: borrowing BlockTree,
+        _ visit: (UInt64, Span<UInt8>) -> Void
+    ) {
+        guard let row = rows.find(key) else { preconditionFailure("no row \(key)") }
+        let order = ShortOrder.read(row)
+        _ = resolve(key, row, in: elements) { member in
+            visit(order, member)
+            return true
+        }
+    }
+
     /// Looks at the next `limit` rows, and removes the stale ones.
     mutating func sweep(limit: Int, of elements: borrowing BlockTree) {
         var page = ScanPage(count: limit)

@@ -197,6 +197,33 @@ extension Keyspace {
         if !entry.isCompact { byteCount += entry.spreadMemoryByteCount(samples: samples) }
         return byteCount
     }
+
+    /// Estimates the memory of a present key from its contents alone, so that all replicas agree.
+    ///
+    /// The overheads approximate the default encodings. Scripts can store the result: a change needs a new apply level.
+    ///
+    /// - Complexity: O(1), of a compact value O(elements).
+    package func logicalMemoryUsage(at place: borrowing Place) -> (
+        byteCount: Int, elementCount: Int
+    ) {
+        let entry = presentEntry(place)
+        let size = entry.size
+        let (count, bytes) = (size.elementCount, size.byteCount)
+        let value: Int
+        switch entry.type {
+        case .string, .lock, .rate, .once, .sharding: value = bytes
+        case .hash: value = bytes + count * (count <= 512 ? 3 : 66)
+        case .list: value = bytes + count * 3
+        case .set: value = count <= 128 ? bytes + count * 2 : bytes * 4 / 3 + count * 12
+        case .sortedSet: value = count <= 128 ? bytes + count * 6 : bytes * 2 + count * 40
+        case .stream:
+            // Groups and scheduled entries count at a flat rate.
+            let parts = entry.stream.groupCount * 512 + entry.stream.scheduledCount * 64
+            value = 256 + entry.stream.entries.totals.payloadByteCount + count * 8 + parts
+        }
+        let header = entry.deadline == Self.noDeadline ? 48 : 64
+        return (header + entry.keyByteCount + value, count)
+    }
 }
 
 // MARK: Elements whose time comes before their key's end

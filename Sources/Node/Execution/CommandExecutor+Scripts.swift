@@ -208,7 +208,10 @@ extension CommandExecutor {
             }
             throw denial.scriptError(for: request)
         }
-        if row.differsByReplica, table.bodies[index].scriptWalk == nil {
+        if row.differsByReplica,
+            table.bodies[index].scriptWalk == nil
+                || !ScriptWalks.allows(table.commands[index], at: context.level)
+        {
             throw CommandError(
                 "\(CommandError.notInScripts.text): each server has a reply of its own.")
         }
