@@ -194,6 +194,26 @@ import Testing
         }
     }
 
+    @Test("a large page needs script memory and a worker thread", arguments: Kind.allCases)
+    func largePage(kind: Kind) throws {
+        let replica = try kind.replica(names(600))
+        let scan = "\(kind.rawValue) 0 COUNT"
+        replica.context.scriptMemoryLeft = 10_000
+        try replica.run("\(scan) 600 MATCH x*")
+        #expect(throws: CommandError.self) { try replica.run("\(scan) 600") }
+        replica.context.inlineWork = 10_000
+        try replica.run("\(scan) 10")
+        #expect(throws: CommandError.self) { try replica.run("\(scan) 600 MATCH x*") }
+    }
+
+    @Test("KEYS is sorted, and its matches must fit the script's memory") func keys() throws {
+        let replicas = try replicas(.keys, names(600))
+        #expect(try agreed("KEYS *", replicas).strings == names(600).sorted())
+        replicas[0].context.scriptMemoryLeft = 10_000
+        #expect(try agreed("KEYS x*", replicas).strings == Self.colliding.sorted())
+        #expect(throws: CommandError.self) { try replicas[0].run("KEYS *") }
+    }
+
     @Test("filters apply, and expired keys and fields are left out") func filters() throws {
         let replica = try Kind.hash.replica(names(600))
         for name in names(600) {

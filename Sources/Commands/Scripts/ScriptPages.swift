@@ -2,12 +2,36 @@ import Keyspace
 import Primitives
 import RESP
 
-/// The scan commands and `RANDOMKEY` in scripts, from ``ApplyLevel/longCommands``.
+/// The scan commands, `KEYS` and `RANDOMKEY` in scripts, from ``ApplyLevel/longCommands``.
 ///
 /// Replies and counted work are equal on all replicas, and the work is that of the page.
 enum ScriptPages {
     /// `RANDOMKEY` draws among this many neighbours in hash order, which evens out the gaps between their hashes.
     private static let sampleCount = 16
+    private static let keysPerPage = 256
+
+    /// Collects by pages, so that all replicas meet a limit at the same key.
+    static let keys: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let pattern = try GlobPattern(argument: request[1])
+        context.noteUncertainDeadlines(in: keyspace)
+        var meter = PageMeter()
+        try meter.willExamine(keyspace.keyCount, &context)
+        var found: [[UInt8]] = []
+        var cursor: UInt64 = 0
+        repeat {
+            cursor = keyspace.keyPage(from: cursor, count: keysPerPage, now: context.now) {
+                key, type in
+                guard meter.admits(key.count + pattern.work(for: key.count), &context),
+                    type != nil, pattern.matches(key), meter.keeps(key.count, &context)
+                else { return }
+                found.append([UInt8](copying: key))
+            }
+        } while cursor != 0 && meter.refusal == nil
+        // Sorting a key costs about as much as examining four.
+        try meter.willExamine(4 * found.count, &context)
+        found.sort { $0.span.order(to: $1.span) < 0 }
+        ScanRequest.answer(keys: found, into: &reply)
+    }
 
     static let scan: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let scan = try ScanRequest(parsing: request)
@@ -20,7 +44,7 @@ enum ScriptPages {
         {
             key, type in
             guard meter.admits(key.count + (pattern?.work(for: key.count) ?? 0), &context),
-                let type, scan.filter.matches(key, of: type)
+                let type, scan.filter.matches(key, of: type), meter.keeps(key.count, &context)
             else { return }
             found.append([UInt8](copying: key))
         }
@@ -49,10 +73,12 @@ enum ScriptPages {
                 next = keyspace.fieldPage(at: place, from: cursor, count: options.count) {
                     name, value in
                     guard meter.admits(name.count + options.work(for: name), &context),
-                        options.matches(name)
+                        options.matches(name), meter.keeps(name.count, &context)
                     else { return }
                     found.append([UInt8](copying: name))
-                    if options.withValues, meter.admits(value.count, &context) {
+                    if options.withValues, meter.admits(value.count, &context),
+                        meter.keeps(value.count, &context)
+                    {
                         found.append([UInt8](copying: value))
                     }
                 }
@@ -60,10 +86,12 @@ enum ScriptPages {
                 next = keyspace.memberPage(at: place, from: cursor, count: options.count) {
                     member, score in
                     guard meter.admits(member.count + options.work(for: member), &context),
-                        options.matches(member)
+                        options.matches(member), meter.keeps(member.count, &context)
                     else { return }
                     found.append([UInt8](copying: member))
-                    if type == .sortedSet { found.append(DoubleText.write(score)) }
+                    if type == .sortedSet, meter.keeps(0, &context) {
+                        found.append(DoubleText.write(score))
+                    }
                 }
             }
             try meter.settle(&context)
@@ -101,12 +129,14 @@ enum ScriptPages {
 /// script is charged the largest total (``CommandReport/commonWork``).
 private struct PageMeter {
     private static let workOfElement = ScriptWalks.workOfElement * ScriptTerms.workOfUnit
+    private static let overheadByteCount = 64
 
+    private var keptByteCount = 0
     /// In bytes worked on.
     private var work = 0
     private var declaredWork = 0
     /// Kept for ``settle(_:)``, since visitors can't throw.
-    private var refusal: CommandError?
+    private(set) var refusal: CommandError?
 
     mutating func willExamine(_ count: Int, _ context: inout ExecutionContext) throws(CommandError)
     {
@@ -121,6 +151,15 @@ private struct PageMeter {
             do throws(CommandError) { try settle(&context) } catch { refusal = error }
         }
         return refusal == nil
+    }
+
+    /// Counts an admitted string of the reply against the script's memory, and returns whether it fits. If not, the script is aborted.
+    mutating func keeps(_ byteCount: Int, _ context: inout ExecutionContext) -> Bool {
+        keptByteCount += byteCount + Self.overheadByteCount
+        guard keptByteCount > context.scriptMemoryLeft else { return true }
+        context.scriptMemoryLeft = -1
+        refusal = CommandError("ERR the reply exceeds the script's memory limit")
+        return false
     }
 
     /// Declares all work so far, or throws an earlier refusal.

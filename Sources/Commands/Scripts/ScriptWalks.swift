@@ -3,8 +3,8 @@ import Primitives
 import RESP
 
 /// `SCAN`, `KEYS` and their like in a script. Outside one, their pages and their order go by how a replica keeps its data. Here
-/// each answers everything at once, in an order that all replicas have. From ``ApplyLevel/longCommands`` only `KEYS` does, and
-/// ``ScriptPages`` runs the others.
+/// each answers everything at once, in an order that all replicas have. From ``ApplyLevel/longCommands``,
+/// ``ScriptPages`` runs them instead.
 package enum ScriptWalks {
     /// In units of a script's work.
     static let workOfElement = 16
@@ -12,7 +12,7 @@ package enum ScriptWalks {
     /// What runs a command in a script in the place of its own body.
     package static func body(of command: Command) -> ReadBody? {
         switch command.fullName {
-        case "keys": keys
+        case "keys": byLevel(keys, paged: ScriptPages.keys)
         case "scan": byLevel(scan, paged: ScriptPages.scan)
         case "randomkey": byLevel(randomkey, paged: ScriptPages.randomkey)
         case "hscan": byLevel(scan(.hash), paged: ScriptPages.scan(.hash))
@@ -46,6 +46,7 @@ package enum ScriptWalks {
                 "ERR in a script the command passes all \(count) elements at once, and "
                     + "script-work-limit is enough for \(limit): send it outside the script.")
         }
+        try context.willWork(count * unitsEach * ScriptTerms.workOfUnit)
         context.report.add(commonWork: count * unitsEach * ScriptTerms.workOfUnit)
     }
 
