@@ -63,6 +63,51 @@ import Testing
         }
     }
 
+    @Test(
+        "a range of whole subtrees comes back while a snapshot walks it",
+        arguments: ["ZREMRANGEBYRANK k 7 -9", "ZREMRANGEBYRANK k 0 -9", "XTRIM k MAXLEN 9"],
+        [1, 100_000])
+    func subtrees(removal: String, written: Int) throws {
+        let replica = Replica()
+        for number in 1...1500 {
+            let value = String(repeating: "x", count: 200) + "\(number)"
+            try replica.run(
+                removal.hasPrefix("X")
+                    ? ["XADD", "k", "*", "f", value] : ["ZADD", "k", "\(number)", value])
+        }
+        let before = replica.state
+        for budget in [0, written] { try replica.stepSnapshot(byteBudget: budget, removal) }
+        replica.keyspace.beginUndo()
+        try replica.run(removal.split(separator: " ").map(String.init))
+        #expect(replica.state != before)
+        replica.keyspace.rollBack()
+        for _ in 0..<2 { try replica.stepSnapshot(byteBudget: .max, removal) }
+        #expect(replica.state == before)
+    }
+
+    @Test(
+        "a loop that keeps adding records keeps being charged",
+        arguments: [
+            ("RPUSH k %", "RPOPLPUSH k j, INCR n, RPOPLPUSH j k, INCR n", 900),
+            ("HSET k f v", "HPEXPIRE k 99 FIELDS 1 f", 16),
+        ])
+    func loops(setup: String, body: String, byteCount: Int) throws {
+        let replica = Replica()
+        try replica.run(
+            setup.split(separator: " ").map {
+                $0 == "%" ? String(repeating: "x", count: 900) : String($0)
+            })
+        replica.keyspace.beginUndo()
+        for _ in 0..<50 {
+            for line in body.split(separator: ",") {
+                try replica.run(line.split(separator: " ").map(String.init))
+            }
+        }
+        let charged = replica.keyspace.undoByteCount
+        replica.keyspace.commitUndo()
+        #expect(charged > 50 * byteCount)
+    }
+
     @Test("removing a range is cheap, and moving an element is charged each time")
     func charges() throws {
         let replica = Replica()

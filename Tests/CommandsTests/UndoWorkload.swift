@@ -3,7 +3,7 @@ import Primitives
 /// Random write commands of every kind. In a shape, a word that starts with `%` is a placeholder.
 struct UndoWorkload {
     enum Family: CaseIterable {
-        case strings, hashes, lists, sets, sortedSets, streams, queues
+        case strings, hashes, lists, sets, sortedSets, streams, queues, producers
     }
 
     private var generator: SeededGenerator
@@ -32,7 +32,7 @@ struct UndoWorkload {
             case .lists: ["RPUSH {t}0" + many("%v")]
             case .sets: ["SADD {t}0" + many("%u")]
             case .sortedSets: ["ZADD {t}0" + many("%t %u")]
-            case .streams, .queues:
+            case .streams, .queues, .producers:
                 Array(repeating: "XADD {t}0 * user %c n %v", count: 150) + [
                     "XGROUP CREATE {t}0 g0 0", "XGROUP CREATE {t}0 g1 0",
                     "XGROUP CREATE {t}1 g0 0 MKSTREAM",
@@ -153,6 +153,11 @@ struct UndoWorkload {
                 XADD %k DELAY %t * %f %v, STREAM.EVERY %k %g %t * %f %v, STREAM.EVERY %k %g 0
                 STREAM.SET %k MAXLEN %t, STREAM.SET %k MAXAGE 300 MAXLEN 0
                 """),
+        .producers: list(
+            """
+            XADD %k IDMP %g %c * %f %v, XADD %k IDMP g0 %f * %f %v, XADD %k IDMPAUTO g0 * a %c
+            XCFGSET %k IDMP-MAXSIZE %d, STREAM.EVERY %k %g %d * %f %v, STREAM.EVERY %k %c 0, XDEL %k %i
+            """),
         .queues: list(groups)
             + list(
                 """
