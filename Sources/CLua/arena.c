@@ -15,6 +15,8 @@
 #define MAPPING_FLAGS (MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE)
 #define PLACEMENT_LIMIT 1024
 #define ALLOCATION_UNITS 5
+// The host is polled before a block of this size is used.
+#define POLLED_BYTE_COUNT (64 << 10)
 
 _Static_assert(sizeof(martlet_lua) <= HEAP_OFFSET, "the engine lies before its heap");
 _Static_assert((OUTPUT_OFFSET - FIRST_BYTE_COUNT) % STEP_BYTE_COUNT == 0, "the last step ends with the heap");
@@ -81,22 +83,41 @@ void martlet_lua_close(martlet_lua *engine) {
   munmap(engine, engine->is_reserved ? OUTPUT_OFFSET : engine->heap_mapped_count);
 }
 
-// Makes the first `count` bytes of the heap or the output usable. Only scripts with very large arguments need more than
-// is mapped at the start.
+// Makes the first `count` bytes of the heap or the output usable. Few scripts need more than is mapped at the start.
 static void map_through(martlet_lua *engine, size_t offset, size_t *mapped_count, size_t count) {
   for (; *mapped_count < count; *mapped_count += STEP_BYTE_COUNT) {
     char *start = (char *)engine + offset + *mapped_count;
     if (engine->is_reserved ? mprotect(start, STEP_BYTE_COUNT, PROT_READ | PROT_WRITE) != 0
                             : !map_at(start, STEP_BYTE_COUNT)) {
       // As for any failed allocation: an error reply would make this replica differ from the others.
-      fputs("martlet: out of memory or address space (ulimit -v) for the arguments of a script\n", stderr);
+      fputs("martlet: out of memory or address space (ulimit -v) for a script\n", stderr);
       abort();
     }
     madvise(start, STEP_BYTE_COUNT, MADV_HUGEPAGE);
   }
 }
 
+void martlet_lua_poll(martlet_lua *engine) {
+  const martlet_lua_host *host = &engine->run.host;
+  martlet_lua_running = NULL;
+  bool may_continue = host->poll(host->context, engine->heap_top - engine->frozen_end + engine->run.host_memory);
+  martlet_lua_running = engine;
+  if (!may_continue) martlet_lua_stop(engine, MARTLET_LUA_INTERRUPTED);
+}
+
+void martlet_lua_charge_memory(martlet_lua *engine, int64_t count) {
+  engine->run.host_memory += count;
+  engine->run.spare_memory -= (count + 7) & ~(int64_t)7;
+  if (engine->run.spare_memory >= 0) return;
+  if (-engine->run.spare_memory > engine->heap_limit - engine->heap_top) {
+    martlet_lua_stop(engine, MARTLET_LUA_OUT_OF_MEMORY);
+  }
+  engine->heap_limit += engine->run.spare_memory;
+  engine->run.spare_memory = 0;
+}
+
 __attribute__((cold, noinline)) static void raise_heap_peak(martlet_lua *engine) {
+  if (engine->run.host.poll && engine->heap_top - engine->heap_peak >= POLLED_BYTE_COUNT) martlet_lua_poll(engine);
   engine->heap_peak = engine->heap_top;
   map_through(engine, 0, &engine->heap_mapped_count, (size_t)(engine->heap_peak - (char *)engine));
 }

@@ -31,6 +31,7 @@ static const Prototype *prototype_of(const Value *value) {
 void martlet_lua_count_instructions(lua_State *L, lua_Debug *event) {
   (void)event;
   spend(engine_of(L), HOOK_INTERVAL * (1 + prototype_of(L->frame->function)->register_count / 32));
+  if (engine_of(L)->run.host.poll) martlet_lua_poll(engine_of(L));
 }
 
 static void count_call(lua_State *L, const Value *function, int64_t units) {

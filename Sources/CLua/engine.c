@@ -127,6 +127,17 @@ static void begin(martlet_lua *engine, const martlet_lua_program *program, size_
   if (program->is_library) L->globals.table = engine->library_globals;
 }
 
+// Raises the memory limit of a run that has begun.
+static void grant_memory(martlet_lua *engine, size_t count) {
+  count &= ~(size_t)7;
+  size_t room = (size_t)((char *)engine + OUTPUT_OFFSET - engine->heap_limit) & ~(size_t)7;
+  size_t for_heap = count < room ? count : room;
+  engine->heap_limit += for_heap;
+  engine->run.spare_memory = (int64_t)(count - for_heap);
+  // The host copies the output, and neither counts against the limit.
+  engine->output_capacity += count / 4 < room ? count / 4 : room;
+}
+
 static void end(martlet_lua *engine) {
   martlet_lua_trim_heap(engine);
   martlet_lua_trim_output(engine);
@@ -342,10 +353,12 @@ martlet_lua_result martlet_lua_run(martlet_lua *engine, const martlet_lua_reques
   size_t word_byte_count = request->word_count * (WORD_OVERHEAD_BYTE_COUNT / 2);
   for (size_t index = 0; index < request->word_count; index++) word_byte_count += request->words[index].count;
   begin(engine, program, MARTLET_LUA_MEMORY_LIMIT + 2 * word_byte_count);
+  if (request->extra_memory > 0) grant_memory(engine, (size_t)request->extra_memory);
 
   // Making KEYS and ARGV has a budget of its own. Only words that are chosen to collide can use it up.
   martlet_lua_result result = {0};
   result.ending = attempt(engine, run_program, (void *)request, request->work_limit + 100 + (int64_t)word_byte_count);
+  engine->run.host.poll = NULL;
   result.work = engine->work_left > request->work_limit ? 0 : work_done(engine, request->work_limit);
   engine->output_count = 0;
   if (request->version != 0 && result.ending == MARTLET_LUA_RETURNED) {
@@ -353,6 +366,12 @@ martlet_lua_result martlet_lua_run(martlet_lua *engine, const martlet_lua_reques
   } else if (request->version != 0 && result.ending == MARTLET_LUA_FAILED) {
     result.reply = make_reply(engine, request, NO_WORK_LIMIT);
   }
+  result.is_reply_cut = result.reply.count > 0 && engine->output_count == 0;
   end(engine);
   return result;
+}
+
+void martlet_lua_release_reply(martlet_lua *engine) {
+  engine->output_count = 0;
+  martlet_lua_trim_output(engine);
 }

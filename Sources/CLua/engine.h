@@ -64,6 +64,9 @@ typedef struct {
   uint16_t recent_regions[RECENT_REGION_COUNT];
   _Alignas(16) char settings[MARTLET_LUA_SETTINGS_BYTE_COUNT];
   martlet_lua_host host;
+  // The part of the memory limit that the heap has no addresses for, and what the host's commands have taken.
+  int64_t spare_memory;
+  int64_t host_memory;
   uint64_t random_state;
   bool uses_resp3;
   // While a library is loaded: its functions' names in lower case, as keys; else NULL.
@@ -145,6 +148,10 @@ void *martlet_lua_take(martlet_lua *engine, size_t count);
 void *martlet_lua_reallocate(void *engine, void *block, size_t old_count, size_t count);
 // Makes the output usable up to `output_count`.
 __attribute__((cold)) void martlet_lua_raise_output_peak(martlet_lua *engine);
+// Takes bytes that the host has allocated from the run's memory limit.
+void martlet_lua_charge_memory(martlet_lua *engine, int64_t count);
+// Lets the host interrupt the run. It must have a `poll`.
+__attribute__((cold)) void martlet_lua_poll(martlet_lua *engine);
 // Give pages back to the system if many were used.
 void martlet_lua_trim_heap(martlet_lua *engine);
 void martlet_lua_trim_output(martlet_lua *engine);

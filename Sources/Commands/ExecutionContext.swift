@@ -27,6 +27,8 @@ package struct ExecutionContext: Sendable {
     package var scriptTerms = ScriptTerms()
     /// Whether looking a key up counts as a use of it: not after `CLIENT NO-TOUCH ON`.
     package var touchesKeys = true
+    /// Whether a read has a position in the log, so that an uncertain deadline doesn't make it run again.
+    package var isBound = false
     /// Whether a script has called the command.
     package var isInScript = false
     /// Whether all replicas keep the command's reply: after `ONCE`.
@@ -79,6 +81,11 @@ package struct ExecutionContext: Sendable {
 
     /// A counter whose increase during a write is charged to the entry's memory budget.
     package var grownByteCount: Int { madeByteCount + storedByteCount }
+
+    /// Forgets what an aborted script has added to the counters; the arguments are their values at its start.
+    package mutating func resetGrowth(made: Int, stored: Int) {
+        (madeByteCount, storedByteCount) = (made, stored)
+    }
 
     /// Announces about how much ``CommandReport/work`` follows, without counting it. The command must not have changed anything
     /// yet.
@@ -242,4 +249,8 @@ package enum KeyspaceFault: UInt8, Sendable {
     case scriptOrderByAddress = 15
     /// How much a script may do depends on the replica's clock.
     case scriptLimitByClock = 16
+    /// The worker executes a suspended script's last command again.
+    case resumedScriptRepeatsCall = 17
+    /// An aborted script keeps its writes.
+    case abortedScriptKeepsWrites = 18
 }

@@ -15,10 +15,13 @@ package enum Heap {
     package static func shareOneHeap() { martlet_share_one_heap() }
 
     /// Whether `ulimit -v` is set. A heap for each thread would then waste it, at 64 MiB each.
-    package static var isAddressSpaceLimited: Bool {
+    package static var isAddressSpaceLimited: Bool { addressSpaceLimit != .max }
+
+    /// `ulimit -v` in bytes; `Int.max` if it isn't set.
+    package static var addressSpaceLimit: Int {
         var limit = rlimit()
         return unsafe getrlimit(__rlimit_resource_t(RLIMIT_AS.rawValue), &limit) == 0
-            && limit.rlim_cur != .max
+            ? Int(clamping: limit.rlim_cur) : .max
     }
 
     /// Gives all free pages back to the system, also those in the middle of a heap. Each heap is locked meanwhile.

@@ -6,6 +6,7 @@ extension Keyspace {
     private static let slotCost = 4
     private static let keyCost = 64
     private static let keysAtOnce = 16
+    private static let outputByteLimit = 64 << 20
 
     package var isSnapshotUnderWay: Bool { walk.isActive }
 
@@ -52,6 +53,12 @@ extension Keyspace {
         return taken
     }
 
+    /// Whether output was dropped since the last call, which makes the snapshot useless. That happens when so many keys change
+    /// between two calls of ``takeSnapshotOutput()`` that their old values would fill the memory, as in a long script.
+    package mutating func takeSnapshotOverflow() -> Bool {
+        exchange(&walk.hasOverflowed, with: false)
+    }
+
     // MARK: Hot path
 
     /// Called before the entry, its value or deadline changes or goes.
@@ -70,6 +77,9 @@ extension Keyspace {
 
     /// Not inlined, so that a change without a snapshot pays for a comparison only.
     @inline(never) private mutating func preserve(_ entry: Entry) {
+        if walk.output.count > Self.outputByteLimit {
+            (walk.output, walk.hasOverflowed) = ([], true)
+        }
         if walk.missesChangedKeys, entry.isCompact {
             entry.era = era
             walk.missedKeyCount += 1

@@ -42,6 +42,8 @@ struct SnapshotWalk {
     /// See ``Keyspace/beginSnapshot(missesChangedKeys:)``.
     private(set) var missesChangedKeys = false
     var missedKeyCount = 0
+    /// See ``Keyspace/takeSnapshotOverflow()``.
+    var hasOverflowed = false
 
     /// No snapshot is under way.
     init() {}

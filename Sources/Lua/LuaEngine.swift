@@ -22,6 +22,12 @@ package import RESP
         package var seed: UInt64
         /// In units: each is an instruction of Lua's machine, or takes as long.
         package var workLimit: Int
+        /// For Lua's heap and for ``LuaEngine/charge(byteCount:)`` together; at least ``LuaEngine/memoryLimit``.
+        package var memoryLimit = LuaEngine.memoryLimit
+        /// Whether a command's reply that is too long ends the run, instead of being an error that the script can catch.
+        package var endsAtLongReply = false
+        /// If set, the run is suspended after so many units, and wherever it would meet a limit.
+        package var inlineWorkLimit: Int?
         /// Only for a planted bug: the script gets one more argument of so many bytes, which moves its tables.
         package var padding: Int?
         /// For `redis.acl_check_cmd`: whether the user may send a request, and the units that it took to find out. `nil` for a
@@ -44,12 +50,16 @@ package import RESP
         case answered
         case outOfWork
         case outOfMemory
+        /// By ``LuaEngine/supervisor``.
+        case interrupted
+        /// See ``LuaEngine/takeTranscript()``.
+        case suspended
     }
 
     /// Does a command for a script: gets the request, writes the reply, and returns how many units that took.
     package typealias Call = (Span<UInt8>, inout ReplyWriter) -> Int
 
-    /// The most memory that a script may take beside its arguments, in bytes.
+    /// The memory that every script may take beside its arguments, in bytes.
     package static let memoryLimit = 64 << 20
     /// Compiled texts are kept up to these limits, and then all are dropped.
     private static let keptLimits = (count: 4096, byteCount: 64 << 20)
@@ -61,7 +71,16 @@ package import RESP
     private var programs = SortedMap<ScriptID, LuaProgram>()
     private var keptByteCount = 0
     private var words: [martlet_lua_bytes] = unsafe []
+    /// In a run that may be suspended, it has the replies of all ``recorded`` calls.
     private var answer = ReplyWriter()
+    private var recorded: [CallTranscript.Call] = []
+    private var recordedCount = 0
+    private var replayed = CallTranscript()
+    private var replayedCount = 0
+    private var chargedByteCount = 0
+    private var isCallSuspended = false
+    /// Asked often during a run, with the memory that it takes; `false` interrupts it.
+    package var supervisor: ((_ byteCount: Int) -> Bool)?
     /// The apply level of the shard whose script runs, which decides what commands there are.
     package var level: UInt16 = 0
     private let hasCommand: (Span<UInt8>, _ level: UInt16) -> Bool
@@ -151,34 +170,96 @@ package import RESP
         if let padding { unsafe words.append(martlet_lua_bytes(padding.span)) }
         let hasRoom = reply.buffer.count < reply.byteLimit
         let version = reply.isDiscarding || !hasRoom ? 0 : Int32(reply.version.rawValue)
+        let (isInline, messageCount) = (job.inlineWorkLimit != nil, messages.count)
+        let workLimit = min(job.workLimit, job.inlineWorkLimit ?? .max)
+        let extraMemory = isInline ? 0 : job.memoryLimit - Self.memoryLimit
+        answer.buffer.truncate(to: 0)
+        recordedCount = 0
         let result = withoutActuallyEscaping(call) { call in
-            var host = Host(engine: self, call: call, check: job.check)
+            var host = Host(
+                engine: self, call: call, check: job.check, records: isInline,
+                replyLimit: max(Self.memoryLimit, job.memoryLimit / 2),
+                endsAtLongReply: job.endsAtLongReply)
             return unsafe withUnsafeMutablePointer(to: &host) { host in
                 unsafe words.withUnsafeBufferPointer { words in
                     var request = unsafe martlet_lua_request(
                         program: job.program.compiled, function: job.function,
                         words: words.baseAddress, word_count: words.count, key_count: job.keyCount,
-                        seed: job.seed, work_limit: Int64(job.workLimit), version: version,
-                        host: Host.functions(host))
+                        seed: job.seed, work_limit: Int64(workLimit), version: version,
+                        host: Host.functions(host), extra_memory: Int64(extraMemory))
                     return unsafe martlet_lua_run(open(), &request)
                 }
             }
         }
         withExtendedLifetime((job, padding)) {}
-        if answer.buffer.capacity > 1 << 20 { answer.buffer = ByteBuffer() }
         let work = unsafe Int(result.work)
+        let hasEnded =
+            unsafe result.ending == MARTLET_LUA_RETURNED || result.ending == MARTLET_LUA_FAILED
+        if isInline, unsafe !hasEnded || result.is_reply_cut {
+            // The next run logs them again.
+            messages.removeLast(messages.count - messageCount)
+            return (.suspended, work)
+        }
+        if !replayed.calls.isEmpty { resume(CallTranscript()) }
+        if answer.buffer.capacity > 1 << 20 { answer.buffer = ByteBuffer() }
+        if unsafe result.ending == MARTLET_LUA_INTERRUPTED { return (.interrupted, work) }
         if unsafe result.ending == MARTLET_LUA_OUT_OF_WORK { return (.outOfWork, work) }
         if unsafe result.ending == MARTLET_LUA_OUT_OF_MEMORY { return (.outOfMemory, work) }
         let written = unsafe result.reply.buffer
         unsafe reply.relay(written.span)
+        if written.count > 1 << 20 { unsafe martlet_lua_release_reply(open()) }
         return (.answered, work)
     }
+
+    /// During a call: counts memory that the command has taken against the run's limit.
+    package func charge(byteCount: Int) { chargedByteCount = byteCount }
+
+    /// During a call of a run with an ``Job/inlineWorkLimit``: the command was not done, and the run is suspended before it.
+    package func suspendCall() { isCallSuspended = true }
+
+    /// What another engine needs to continue the run that was just suspended.
+    package func takeTranscript() -> CallTranscript {
+        var transcript = CallTranscript()
+        transcript.calls = Array(recorded.prefix(recordedCount))
+        transcript.replies = answer.buffer.take()
+        return transcript
+    }
+
+    /// Has the next run continue a suspended one.
+    package func resume(_ transcript: CallTranscript) {
+        (replayed, replayedCount) = (transcript, 0)
+    }
+
+    private func record(_ call: CallTranscript.Call) {
+        if recordedCount < recorded.count {
+            recorded[recordedCount] = call
+        } else {
+            recorded.append(call)
+        }
+        recordedCount &+= 1
+    }
+
+    @inline(never)
+    private func replayCall() -> martlet_lua_answer {
+        let start = replayedCount == 0 ? 0 : replayed.calls[replayedCount - 1].end
+        let (call, replies) = (replayed.calls[replayedCount], replayed.replies)
+        replayedCount += 1
+        return unsafe martlet_lua_answer(
+            reply: martlet_lua_bytes(replies.span.extracting(start..<call.end)),
+            work: Int64(call.work), memory: Int64(call.memory))
+    }
+
+    /// More work or memory than any run may have.
+    package static var beyondLimits: Int { 1 << 60 }
 
     /// What C calls back while a script runs.
     private struct Host {
         let engine: LuaEngine
         let call: Call
         let check: ((Span<UInt8>) -> (isAllowed: Bool, work: Int))?
+        let records: Bool
+        let replyLimit: Int
+        let endsAtLongReply: Bool
 
         static func functions(_ host: UnsafeMutablePointer<Host>) -> martlet_lua_host {
             var functions = unsafe martlet_lua_host(
@@ -199,7 +280,13 @@ package import RESP
                 },
                 log: { context, level, text in
                     unsafe Host.at(context).pointee.log(text.buffer, level: level)
+                },
+                poll: { context, byteCount in
+                    unsafe Host.at(context).pointee.engine.supervisor?(Int(byteCount)) ?? true
                 })
+            if unsafe host.pointee.records || host.pointee.engine.supervisor == nil {
+                unsafe functions.poll = nil
+            }
             if unsafe host.pointee.check == nil { unsafe functions.check = nil }
             return unsafe functions
         }
@@ -212,22 +299,43 @@ package import RESP
         private func answer(
             _ request: UnsafeBufferPointer<UInt8>, version: Int32
         ) -> martlet_lua_answer {
-            engine.answer.buffer.truncate(to: 0)
+            if !records {
+                if engine.replayedCount < engine.replayed.calls.count {
+                    return unsafe engine.replayCall()
+                }
+                if engine.answer.buffer.capacity > 16 << 20 { engine.answer.buffer = ByteBuffer() }
+                engine.answer.buffer.truncate(to: 0)
+            }
             engine.answer.begin(version: version == 3 ? .three : .two, countsErrors: false)
-            engine.answer.byteLimit = LuaEngine.memoryLimit
+            engine.answer.byteLimit = engine.answer.replyStart &+ replyLimit
+            engine.chargedByteCount = 0
             var work = unsafe call(request.span, &engine.answer)
+            if engine.isCallSuspended {
+                engine.isCallSuspended = false
+                return unsafe martlet_lua_answer(
+                    reply: martlet_lua_bytes(), work: Int64(LuaEngine.beyondLimits), memory: 0)
+            }
             if engine.answer.isTooLong {
+                if endsAtLongReply { engine.chargedByteCount = LuaEngine.beyondLimits }
                 engine.answer.replaceTooLong(
                     by: "ERR the reply is too long for a script: more than 64 MiB")
                 work += LuaEngine.memoryLimit / 8
             }
+            if records {
+                engine.record(
+                    CallTranscript.Call(
+                        end: engine.answer.buffer.count, work: work, memory: engine.chargedByteCount
+                    ))
+            }
             // The engine keeps them until the next call.
             return unsafe martlet_lua_answer(
-                reply: Self.written(by: engine.answer), work: Int64(work))
+                reply: Self.written(by: engine.answer), work: Int64(work),
+                memory: Int64(engine.chargedByteCount))
         }
 
         private static func written(by writer: borrowing ReplyWriter) -> martlet_lua_bytes {
-            unsafe martlet_lua_bytes(writer.buffer.span)
+            unsafe martlet_lua_bytes(
+                writer.buffer.span.extracting(droppingFirst: writer.replyStart))
         }
 
         private func log(_ text: UnsafeBufferPointer<UInt8>, level: Int32) {

@@ -120,6 +120,10 @@ package enum LoopEffect: Sendable {
     case changeTLS(ticket: UInt64, [ParameterValue])
     /// Give the memory that the process has freed back to the system.
     case releaseFreeMemory
+    /// Have a ``JobRunner`` run it on another thread, then call ``LoopCore/jobFinished(_:now:)``.
+    case work(WorkerJob)
+    /// Stop the scripts of that job early. It is finished as usual.
+    case interrupt(job: UInt64)
     case log(LogLevel, String)
     case stop(StopReason)
 }
@@ -280,6 +284,8 @@ package struct GroupStatus: Equatable, Sendable {
     package var halves: ShardHalves?
     /// That of the log's last entry; not told to other nodes.
     package var lastTerm = Term.zero
+    /// Whether a worker thread has the replica's state; not told to other nodes.
+    package var isBusy = false
 
     package init(
         group: GroupID, replica: ReplicaID, term: Term, leader: Member?, isLeader: Bool,

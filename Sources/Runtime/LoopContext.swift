@@ -21,6 +21,7 @@ struct LoopContext: Sendable {
     /// Taken before any loop has read its data.
     let host = HostFacts.current()
     let trimmer = HeapTrimmer()
+    let workers = WorkerPool()
     let clients = ConnectionPlaces()
     /// Connections to the peer listener that haven't proven the secret yet.
     let unprovenLinks = ConnectionPlaces()

@@ -48,6 +48,8 @@ final class LoopShell {
     private var snapshots: DiskThread<SnapshotRequest, SnapshotOutcome>?
     /// Outcomes of the segments that were asked for.
     private var segments: Mailbox<DiskOutcome>?
+    /// What this loop has given to worker threads.
+    private var tasks: [WorkerPool.Task] = []
     /// Whether the core has handled events since its last end of a turn.
     var needsEndOfTurn = true
     /// An empty array, whose memory the effects of the next turn use.
@@ -144,6 +146,9 @@ final class LoopShell {
     /// Ends the disk threads; the loop doesn't run any more.
     func finish() {
         context.shortage.end()
+
+        for task in tasks { context.workers.interrupt(task) }
+        if index == 0 { context.workers.close() }
         home?.finish()
         disk?.finish()
         snapshots?.finish()
@@ -161,6 +166,9 @@ final class LoopShell {
         core.noteDescriptors(areUsedUp: context.shortage.isPresent)
         core.noteRefusalOfWrite(code: journal.refusalOfWrite, now: now)
         core.tick(now: now)
+        if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
+            context.workers.grow(core.settings, context)
+        }
         for link in links { link.tick(now: now.boot) }
         for link in incoming { link.tick(now: now.boot) }
         if tickCount % Self.usageTicks == 0, let usage = ProcessUsage.current() {
@@ -219,6 +227,9 @@ final class LoopShell {
             case .credentials(let credentials): use(credentials, now: now)
             case .tlsChanged(let ticket, let name, let failure):
                 core.tlsChanged(ticket: ticket, name, failure: failure)
+            case .jobFinished(let job):
+                tasks.removeAll { $0.job === job }
+                core.jobFinished(job, now: now)
             case .wake: break
             }
         }
@@ -325,6 +336,13 @@ final class LoopShell {
             context.configuration.changeTLS(values) { [mailbox = mailboxes[index]] in
                 mailbox.post(.tlsChanged(ticket: ticket, values[0].name, failure: $0))
             }
+        case .work(let job):
+            let task = WorkerPool.Task(job, mailbox: mailboxes[index])
+            tasks.append(task)
+            context.workers.submit(task)
+            context.workers.grow(core.settings, context)
+        case .interrupt(let number):
+            for task in tasks where task.job.number == number { context.workers.interrupt(task) }
         case .releaseFreeMemory: context.trimmer.start(log: context.configuration.log)
         case .log(let level, let text): context.log(level, text)
         case .stop(let reason): abandon(.stopped(reason))

@@ -171,6 +171,9 @@ struct LoopThread: Sendable {
         settings.serverCommit = configuration.serverCommit
         settings.host = context.host
         settings.preparesScripts = true
+        // Much address space is mapped and never used.
+        settings.processByteLimit = min(
+            AvailableMemory.current().byteCount, Heap.addressSpaceLimit / 2)
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }
         let recovery: Journal.Recovery
         do throws(JournalError) {

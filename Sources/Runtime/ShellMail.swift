@@ -50,6 +50,7 @@ enum ShellMail: Sendable {
     case credentials(NodeCredentials)
     /// The answer to a ``LoopEffect/changeTLS(ticket:_:)`` whose first parameter has this name.
     case tlsChanged(ticket: UInt64, String, failure: String?)
+    case jobFinished(WorkerJob)
     /// Take another turn.
     case wake
 }

@@ -121,6 +121,15 @@ final class LoopHarness {
         case .disk(let request): waiting.append(request)
         case .snapshot(let request): waitingSnapshots.append(request)
         case .post(let message, .loop): core.received(message, from: .loop(0), now: now)
+        case .work(let job):
+            var pollCount = 0
+            // No other replica could differ, and an endless script would take seconds.
+            JobRunner(settings: core.settings).run(job) { _ in
+                pollCount += 1
+                return pollCount < 10_000
+            }
+            core.jobFinished(job, now: now)
+        case .interrupt: break
         case .stop(let reason): stopReason = reason
         case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory,
             .changeTLS, .log:

@@ -59,6 +59,11 @@ final class ClusterRig {
     var beforeTurn: (_ node: Int, [ClosedRange<UInt16>]) -> Void = { _, _ in }
     /// Whether the loops of a node hear from each other who leads.
     var deliversStatusBetweenLoops = true
+    /// Whether worker threads take until ``finishJobs()``.
+    var holdsJobs = false
+    private(set) var jobCount = 0
+    private var jobs: [(node: Int, loop: Int, job: WorkerJob, isInterrupted: Bool)] = []
+    private var runners: [Int: JobRunner] = [:]
     private(set) var largestFrameByteCount = 0
     /// How many chunks of snapshots and acknowledgements of them have arrived.
     private(set) var bulkByteCount = 0
@@ -122,6 +127,7 @@ final class ClusterRig {
     /// Ends a node without any warning; what its disk has completed stays.
     func crash(_ node: Int) {
         machines[node].boxes = []
+        jobs.removeAll { $0.node == node }
         frames.removeAll { $0.from == node || $0.to == node }
     }
 
@@ -369,6 +375,23 @@ final class ClusterRig {
         settle()
     }
 
+    // MARK: Workers
+
+    func finishJobs(of node: Int? = nil) {
+        runJobs(of: node)
+        settle()
+    }
+
+    private func runJobs(of chosen: Int? = nil) {
+        while let index = jobs.firstIndex(where: { $0.node == chosen ?? $0.node }) {
+            let (node, loop, job, isInterrupted) = jobs.remove(at: index)
+            let box = core(node, loop: loop)
+            runners[node] = runners[node] ?? JobRunner(settings: box.core.settings)
+            runners[node]?.run(job) { _ in !isInterrupted }
+            box.core.jobFinished(job, now: now)
+        }
+    }
+
     // MARK: Time
 
     func advance(milliseconds: Int) {
@@ -452,6 +475,15 @@ final class ClusterRig {
             largestFrameByteCount = max(largestFrameByteCount, frame.body.count)
             frames.append((node, Int(target.rawValue) - 1, loop, frame))
         case .releaseFreeMemory, .changeTLS: break
+        case .work(let job):
+            jobCount += 1
+            jobs.append((node, loop, job, false))
+            if !holdsJobs { runJobs() }
+        case .interrupt(let number):
+            for index in jobs.indices
+            where jobs[index].node == node && jobs[index].job.number == number {
+                jobs[index].isInterrupted = true
+            }
         case .tellWhenSent(let target): core(node, loop: loop).core.linkIsFree(to: target, now: now)
         case .stop(let reason): machines[node].stops.append(reason)
         case .log(_, let text): machines[node].log.append(text)

@@ -414,6 +414,10 @@ final class LoopRig {
         case .post(let message, .home): homePosts.append(message)
         case .log(_, let text): log.append(text)
         case .releaseFreeMemory: purgeCount += 1
+        case .work(let job):
+            JobRunner(settings: cores[loop].core.settings).run(job)
+            cores[loop].core.jobFinished(job, now: now)
+        case .interrupt: break
         case .changeTLS: break
         case .pauseClient, .resumeClient, .frame, .tellWhenSent, .stop: break
         }

@@ -153,7 +153,6 @@ def test_scripts_give_the_same_results_under_an_address_limit():
 
     with harness.cluster(1, (*harness.CALM, "cluster.shards=2", "node.loops=2", "journal.segment-size=4mb")) as nodes:
         nodes.wait_ready()
-        harness.client_of(nodes, 1).config_set("script-work-limit", 20_000_000)
         unlimited = results()
         assert unlimited[0].startswith(b"*50") and unlimited[2] == b":%d\r\n" % (68 * MB - 3)
         assert restart_with_address_limit(nodes, 4 << 30).returncode == 0

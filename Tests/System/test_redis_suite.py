@@ -139,9 +139,6 @@ def main(arguments):
         one = stack.enter_context(cluster(1, [PERIODIC]))
         for nodes in (three, one):
             nodes.wait_ready()
-            # Some scripts of the units make 100,000 calls.
-            with nodes.connect() as client:
-                assert client.run("CONFIG", "SET", "script-work-limit", 50_000_000) == b"+OK\r\n"
         setups = [
             Plain(three, stack.enter_context(redis_server())[0], one),
             Cluster(one, stack.enter_context(redis_cluster_node()))]

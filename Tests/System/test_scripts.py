@@ -49,10 +49,11 @@ def as_redis(version, nodes):
 def nasty(nodes):
     """scripts that would never end are ended alike on all replicas"""
     with plain(nodes, 2) as client:
+        assert client.run("CONFIG", "SET", "script-work-limit", 4_000_000) == b"+OK\r\n"
         for script in (SCRIPTS / "nasty.txt").read_text().splitlines()[::4]:
             assert client.run("EVAL", f"redis.call('INCR', 'begun') {script}", 0).startswith(b"-"), script
         reply = client.run("EVAL", "while true do redis.call('INCR', 'turns') end", 0)
-        assert b"script-work-limit" in reply and client.run("STRLEN", "turns") == b":5\r\n"
+        assert b"script-work-limit" in reply and client.run("EXISTS", "turns") == b":0\r\n"
     check_states(nodes)
 
 

@@ -67,6 +67,8 @@ typedef struct {
   martlet_lua_bytes reply;
   // Units of work that the command took, beside those for its request and its reply.
   int64_t work;
+  // Bytes that the command has taken of the run's memory limit.
+  int64_t memory;
 } martlet_lua_answer;
 
 typedef struct {
@@ -86,6 +88,8 @@ typedef struct {
   martlet_lua_verdict (*check)(void *context, martlet_lua_bytes request);
   // `redis.log`; `level` is from 0 (debug) to 3 (warning).
   void (*log)(void *context, int level, martlet_lua_bytes text);
+  // Called often, with the bytes that the run has taken or is about to take. False interrupts it. May be NULL.
+  bool (*poll)(void *context, int64_t memory);
 } martlet_lua_host;
 
 typedef struct {
@@ -103,6 +107,8 @@ typedef struct {
   // Of RESP, for the script's reply; 0 if nobody wants one.
   int version;
   martlet_lua_host host;
+  // What the heap and the commands may take beyond MARTLET_LUA_MEMORY_LIMIT.
+  int64_t extra_memory;
 } martlet_lua_request;
 
 typedef enum {
@@ -111,6 +117,7 @@ typedef enum {
   MARTLET_LUA_FAILED,
   MARTLET_LUA_OUT_OF_WORK,
   MARTLET_LUA_OUT_OF_MEMORY,
+  MARTLET_LUA_INTERRUPTED,
 } martlet_lua_ending;
 
 typedef struct {
@@ -119,11 +126,15 @@ typedef struct {
   martlet_lua_bytes reply;
   // Units of work, without those for the reply: the same whatever `version` is.
   int64_t work;
+  // Whether the limits didn't suffice for the reply, which is an error then.
+  bool is_reply_cut;
 } martlet_lua_result;
 
 // How much memory a run may take, beside twice the bytes of its words.
 #define MARTLET_LUA_MEMORY_LIMIT (64 << 20)
 
 martlet_lua_result martlet_lua_run(martlet_lua *engine, const martlet_lua_request *request);
+// Gives the pages of the last reply back to the system, if they are many.
+void martlet_lua_release_reply(martlet_lua *engine);
 
 #endif

@@ -166,8 +166,10 @@ package enum ParameterTable {
             "notify-keyspace-events", .eventClasses, "", .works,
             note: "Enabled classes of keyspace notifications."),
         Parameter(
-            "lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000",
-            note: "`script-work-limit` ends a script."),
+            "lua-time-limit", alias: "busy-reply-threshold", .integer(size), "5000", .works,
+            note:
+                "Milliseconds that a script may run before other requests for its shard get `-BUSY` instead of waiting; 0: never."
+        ),
     ]
 
     private static let access =
@@ -267,10 +269,10 @@ package enum ParameterTable {
                 + "`CLUSTERDOWN` or `LOADING`, for libraries that retry only on connection loss. Martlet only."
         ),
         Parameter(
-            "script-work-limit", .integer(1000...100_000_000), "\(ScriptTerms.usualWorkLimit)",
+            "script-work-limit", .integer(1000...4_000_000_000), "\(ScriptTerms.usualWorkLimit)",
             .works,
             note:
-                "How many units of work a script may do before it is ended; a million take about 5 ms. Redis has no such "
+                "Units of work after which a script is aborted and rolled back; a million take about 5 ms. Redis has no such "
                 + "parameter."),
         Parameter(
             "min-replicas-to-write", alias: "min-slaves-to-write", .integer(count), "0",

@@ -79,6 +79,7 @@ package struct ScriptCall {
 extension CommandError {
     fileprivate static let noScript = CommandError("NOSCRIPT No matching script. Please use EVAL.")
     fileprivate static let badKeyCount = CommandError("ERR Bad number of keys provided")
+    package static let notBusy = CommandError("NOTBUSY No scripts in execution right now.")
     package static let outOfMemory = CommandError(
         "OOM command not allowed when used memory > 'maxmemory'.")
 }

@@ -30,7 +30,7 @@ enum ScriptCommands {
                 .help(of: "SCRIPT", since: "5.0.0", .scripting),
                 subcommand(
                     "SCRIPT KILL", kill, since: "2.6.0", flags: .allowBusy, tips: oneShard,
-                    differs: neverBusy),
+                    differs: unkillable),
                 subcommand(
                     "SCRIPT LOAD script", "Keeps a script, and answers its SHA-1.", since: "2.6.0",
                     flags: .stale, tips: allNodes,
@@ -49,7 +49,7 @@ enum ScriptCommands {
                     tips: allShards, level: ApplyLevel.first),
                 .help(of: "FUNCTION", since: "7.0.0", .scripting),
                 subcommand(
-                    "FUNCTION KILL", kill, flags: .allowBusy, tips: oneShard, differs: neverBusy),
+                    "FUNCTION KILL", kill, flags: .allowBusy, tips: oneShard, differs: unkillable),
                 subcommand(
                     "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]",
                     "Describes libraries and their functions.",
@@ -71,10 +71,11 @@ enum ScriptCommands {
             ]),
     ]
 
-    private static let limit = "It is ended when it has done `script-work-limit` units of work."
-    private static let kill = "Answers that no script is running."
-    private static let neverBusy =
-        "Always `NOTBUSY`: a script that takes long is ended by `script-work-limit`."
+    private static let limit =
+        "At `script-work-limit` or at its memory limit it is aborted and changes nothing."
+    private static let kill = "Stops running read-only scripts."
+    private static let unkillable =
+        "A script that is allowed to write is `UNKILLABLE` even before its first write, since all replicas run it."
     private static let allNodes = "request_policy:all_nodes response_policy:all_succeeded"
     private static let allShards = "request_policy:all_shards response_policy:all_succeeded"
     private static let oneShard = "request_policy:all_shards response_policy:one_succeeded"

@@ -1,29 +1,54 @@
+import Primitives
+
 /// What the leader decides about scripts. It travels in the log, so that all replicas go by the same.
 package struct ScriptTerms: Equatable, Sendable {
-    /// Holds where an entry names none. A unit takes about 5 ns.
-    package static let usualWorkLimit: UInt32 = 4_000_000
+    /// The default of `script-work-limit`. A unit takes about 5 ns.
+    package static let usualWorkLimit: UInt32 = 2_000_000_000
+    /// The default and the maximum below ``ApplyLevel/longCommands``, where a script blocks its event loop.
+    private static let formerWorkLimits: (usual: UInt32, most: UInt32) = (4_000_000, 100_000_000)
+    package static let leastMemoryLimit = 64 << 20
     /// How much of ``CommandReport/work`` a unit is.
     package static let workOfUnit = 4
 
     /// In units: each is an instruction of Lua's machine, or takes as long.
     package var workLimit: UInt32
+    private var memoryMebibytes = UInt16(leastMemoryLimit >> 20)
     package var isMemoryFull: Bool
     package var memoryLimit = 128 << 20
+
+    /// The bytes that a script may take on each replica: its Lua values, what it stores, and its undo log. Whole MiB.
+    package var memoryLimit: Int {
+        get { Int(memoryMebibytes) << 20 }
+        set { memoryMebibytes = UInt16(clamping: max(Self.leastMemoryLimit, newValue) >> 20) }
+    }
 
     package init(workLimit: UInt32 = usualWorkLimit, isMemoryFull: Bool = false) {
         self.workLimit = workLimit
         self.isMemoryFull = isMemoryFull
     }
 
-    /// The limit, lowest byte first, and 1 if memory is full.
+    /// These terms as far as a level supports them. Where an entry names none, the default ones at its level hold.
+    package func supported(at level: UInt16) -> ScriptTerms {
+        guard level < ApplyLevel.longCommands else { return self }
+        let (usual, most) = Self.formerWorkLimits
+        return ScriptTerms(
+            workLimit: workLimit > most ? usual : workLimit, isMemoryFull: isMemoryFull)
+    }
+
+    /// `UInt32` work limit · `UInt8` 1 if memory is full · `UInt16` memory limit in MiB, unless it is the least one.
     package var bytes: [UInt8] {
-        (0..<4).map { UInt8(truncatingIfNeeded: workLimit >> (8 * $0)) } + [isMemoryFull ? 1 : 0]
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(7)
+        bytes.append(littleEndian: workLimit)
+        bytes.append(isMemoryFull ? 1 : 0)
+        if memoryLimit > Self.leastMemoryLimit { bytes.append(littleEndian: memoryMebibytes) }
+        return bytes
     }
 
     package init?(_ bytes: Span<UInt8>) {
-        guard bytes.count == 5 else { return nil }
-        workLimit = 0
-        for index in 0..<4 { workLimit |= UInt32(bytes[index]) << (8 * index) }
+        guard bytes.count == 5 || bytes.count == 7 else { return nil }
+        workLimit = bytes.littleEndian(UInt32.self, at: 0)
         isMemoryFull = bytes[4] != 0
+        if bytes.count == 7 { memoryLimit = Int(bytes.littleEndian(UInt16.self, at: 5)) << 20 }
     }
 }

@@ -31,6 +31,11 @@ package enum StorePlan: Sendable {
                 .ask((own.map { [$0] } ?? slots).map { .init(.readScripts, words, $0) }) {
                     replies, _ in .answer(Self.inAll(replies))
                 })
+        case "script|kill", "function|kill":
+            self = .steps(
+                .ask(slots.map { .init(.readScripts, words, $0) }) { replies, _ in
+                    .answer(Self.killed(replies))
+                })
         case "script|load", "script|flush":
             self = .steps(Self.repeating(slots.map { .init(.writeScripts, words, $0) }) { $0 })
         case "function|list", "function|dump":
@@ -56,7 +61,9 @@ package enum StorePlan: Sendable {
     package static func catchingUp(
         _ request: borrowing Request, _ command: Command, slots: [SlotID], answering reply: Reply
     ) -> PartitionStep? {
-        guard reply.errorText == nil, command.fullName != "script|exists" else { return nil }
+        guard reply.errorText == nil, command.name != "exists", command.name != "kill" else {
+            return nil
+        }
         guard command.fullName.hasPrefix("script|") else {
             return spread(after: [], to: slots) { _ in reply }
         }
@@ -67,9 +74,6 @@ package enum StorePlan: Sendable {
     /// Refuses what no shard has to see.
     private static func check(_ request: borrowing Request, _ command: Command) throws(CommandError)
     {
-        if command.name == "kill" {
-            throw CommandError("NOTBUSY No scripts in execution right now.")
-        }
         guard command.name == "flush", request.count > 2 else { return }
         let isOfScripts = command.fullName == "script|flush"
         if request.count > 3, !isOfScripts {
@@ -94,6 +98,14 @@ package enum StorePlan: Sendable {
         var unused = ReplyWriter(isDiscarding: true)
         try FunctionReplies.list(Libraries(), request, &unused)
         return .array([])
+    }
+
+    /// Only a shard that is busy with a script answers other than by a plain error.
+    private static func killed(_ replies: [Reply]) -> Reply {
+        replies.first { $0.errorText == nil } ?? replies.first {
+            $0.errorText?.hasPrefix("UNKILLABLE") == true
+        }
+            ?? .error(CommandError.notBusy.text)
     }
 
     /// A script exists if each of the shards has it.

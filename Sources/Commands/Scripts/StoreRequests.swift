@@ -44,6 +44,12 @@ package enum StoreRequests {
 
     // MARK: SCRIPT
 
+    /// Whether it is a shard's part of `SCRIPT KILL` or `FUNCTION KILL`, which must not wait for the script.
+    package static func isKill(_ request: borrowing Request) -> Bool {
+        request.count == 2 && request[1].equalsIgnoringCase("kill")
+            && request.copy(0).elementsEqual(Name.readScripts.rawValue.utf8)
+    }
+
     package static func scripts(
         _ request: borrowing Request, _ store: inout ScriptStore, _ lua: LuaEngine,
         _ context: borrowing ExecutionContext, _ reply: inout ReplyWriter
@@ -57,6 +63,7 @@ package enum StoreRequests {
         case "flush":
             store.removeScripts(at: context.level >= ApplyLevel.longCommands ? context.now : nil)
             reply.ok()
+        case "kill": throw .notBusy
         case "exists":
             reply.array(request.count - 2)
             for index in 2..<request.count {

@@ -336,7 +336,7 @@ struct Connections: ~Copyable {
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
                 && sessions[index].replies.readyByteCount <= settings.limits.outputPauseByteCount
                     / 2
-        case .backlog, .longRequest, .memory, .longReply, .leader, .pause, .turn: true
+        case .backlog, .longRequest, .busy, .memory, .longReply, .leader, .pause, .turn: true
         }
     }
 
@@ -357,7 +357,7 @@ struct Connections: ~Copyable {
         suspended.contains { index in
             switch sessions[index].waitReason {
             case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
-                .round(let awaited):
+                .busy(let awaited), .round(let awaited):
                 awaited == group
             case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, nil: false
             }

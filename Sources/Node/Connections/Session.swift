@@ -21,6 +21,8 @@ enum WaitReason: Equatable, Sendable {
     case backlog(GroupID)
     /// A long request is on its way into the shard's log, in parts.
     case longRequest(GroupID)
+    /// A worker thread has the shard's state.
+    case busy(GroupID)
     /// A write waits until there is memory for it.
     case memory
     /// A long reply to the channel is on its way to its client's node.
@@ -42,7 +44,7 @@ enum WaitReason: Equatable, Sendable {
     /// nothing until then.
     var isPolled: Bool {
         switch self {
-        case .leader, .backlog, .longRequest, .memory, .longReply, .pause, .turn: true
+        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .pause, .turn: true
         case .round, .replies, .output, .pendingReplies: false
         }
     }

@@ -62,7 +62,7 @@ struct ChangedKeys {
 /// them for theirs.
 extension StateMachine {
     func mayWait(for key: UInt64) -> Bool {
-        waiters.mayWait(for: key) || waitingReads.mayWait(for: key)
+        waiters.mayWait(for: key) || local?.waitingReads.mayWait(for: key) == true
     }
 
     func takeChanges(in database: DatabaseID) -> ChangedKeys {

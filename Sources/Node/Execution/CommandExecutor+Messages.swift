@@ -13,8 +13,9 @@ extension CommandExecutor {
         _ command: MessageCommand, _ request: borrowing Request, on machine: StateMachine,
         into reply: inout ReplyWriter
     ) {
+        guard let local = machine.local else { preconditionFailure("a worker publishes") }
         reply.integer(
-            machine.audience.send(
+            local.audience.send(
                 command.isPublishing ? .message : .doubt, detail: command.kind.rawValue,
                 channel: request[1], text: command.isPublishing ? request[2] : Span(),
                 work: &workInTurn))
@@ -27,7 +28,8 @@ extension CommandExecutor {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
         if command == .termSent {
-            machine.recentChannels.forget(Term(UInt64(clamping: request[1].decimalInteger() ?? 0)))
+            machine.local?.recentChannels.forget(
+                Term(UInt64(clamping: request[1].decimalInteger() ?? 0)))
             return reply.ok()
         }
         // Only a command by itself may wait.
@@ -49,7 +51,7 @@ extension CommandExecutor {
     ) throws(CommandError) {
         let census = try Census(request)
         // Every shard knows the channels of events.
-        let counts = machine.audience.counts(for: census).filter {
+        let counts = (machine.local?.audience.counts(for: census) ?? []).filter {
             census.kind == .pattern || machine.slots.serves(SlotID(key: $0.name.span))
         }
         Census.write(counts, into: &reply)
@@ -67,11 +69,12 @@ extension CommandExecutor {
         guard let body = table.bodies[row].write else {
             preconditionFailure("a write without a body")
         }
-        let (wantsEvents, database) = (machine.audience.wantsEvents, context.database)
-        guard wantsEvents || machine.audience.wantsKeys else {
+        let (wantsEvents, database) = (machine.interest.wantsEvents, context.database)
+        guard wantsEvents || machine.interest.wantsKeys else {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)
         }
-        tellMisses(of: row, request, on: machine, context)
+        let misses = misses(of: row, request, on: machine, context)
+        let listener = context.isInScript ? nil : machine.local
         // What earlier commands of a transaction have changed is kept for those who wait.
         var earlier = KeyChanges()
         var events: KeyEvents?
@@ -89,11 +92,22 @@ extension CommandExecutor {
                 swap(&earlier, &keyspace.changes)
             }
         }
-        try machine.write(body, request, isHeard: true, &context, &reply)
+        do throws(CommandError) {
+            defer {
+                if !context.report.isSuspended {
+                    tell(misses, to: listener, of: machine, in: database)
+                }
+            }
+            try machine.write(body, request, isHeard: true, &context, &reply)
+        }
         machine.withKeyspace(of: database) { keyspace in
             let told = events.take()?.events(after: request, in: keyspace) ?? []
-            machine.audience.tell(told, in: database, work: &workInTurn)
-            machine.audience.note(keyspace.changes, in: database)
+            tell(told, to: listener, of: machine, in: database)
+            if let listener {
+                listener.audience.note(keyspace.changes, in: database)
+            } else if machine.interest.wantsKeys {
+                machine.heldNotifications.add(keyspace.changes)
+            }
         }
     }
 
@@ -103,17 +117,39 @@ extension CommandExecutor {
         of row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: borrowing ExecutionContext
     ) {
+        let events = misses(of: row, request, on: machine, context)
+        tell(
+            events, to: context.isInScript ? nil : machine.local, of: machine, in: context.database)
+    }
+
+    /// Without a listener the events are held.
+    private mutating func tell(
+        _ events: [KeyEvents.Event], to listener: LocalShardState?, of machine: StateMachine,
+        in database: DatabaseID
+    ) {
+        if events.isEmpty { return }
+        guard let listener else {
+            return machine.heldNotifications.add(events, of: machine.interest.eventClasses)
+        }
+        listener.audience.tell(events, in: database, work: &workInTurn)
+    }
+
+    private func misses(
+        of row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ context: borrowing ExecutionContext
+    ) -> [KeyEvents.Event] {
         // A read that met such a deadline is done again.
-        guard machine.audience.eventClasses.contains(.miss), machine.audience.wantsEvents,
-            !context.report.sawUncertainDeadline, context.waiter == nil
-        else { return }
+        guard machine.interest.eventClasses.contains(.miss), machine.interest.wantsEvents,
+            !context.report.sawUncertainDeadline, !context.report.isSuspended, context.waiter == nil
+        else { return [] }
+        var events: [KeyEvents.Event] = []
         let (database, now) = (context.database, context.now)
         machine.withKeyspace(of: database) { keyspace in
-            let events = KeyEvents.events(
+            events = KeyEvents.events(
                 ofMisses: request, table.rows[row].keys, table.heard[row].misses, in: keyspace,
                 now: now)
-            machine.audience.tell(events, in: database, work: &workInTurn)
         }
+        return events
     }
 }
 

@@ -7,21 +7,6 @@ import RESP
 /// Scripts, and the commands that they call. All replicas run a script that may write, and its reads too: nothing here may go by
 /// what only one of them knows.
 extension CommandExecutor {
-    /// What the commands of one script have in common.
-    private struct ScriptRun {
-        let seed: UInt64
-        let mayWrite: Bool
-        /// Until it has written: then it may go on, so that it doesn't stay half done.
-        var lacksMemory: Bool
-        /// Whether this node has the client.
-        let counts: Bool
-        /// Of its user; `nil`: all.
-        let rights: Rights?
-        var callCount: UInt64 = 0
-        var hasWritten = false
-        var hits = 0
-        var misses = 0
-    }
 
     /// Does a command that has no body of its own; `isRead` if it isn't in the log as a write.
     @inline(never)
@@ -73,24 +58,45 @@ extension CommandExecutor {
             seed: SplitMix64.mix(context.seed),
             mayWrite: !isRead && !call.flags.contains(.noWrites),
             lacksMemory: try call.admit(asRead: isRead, context), counts: !reply.isDiscarding,
-            rights: rights(in: request[0]))
+            rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
+            before: (context.madeByteCount, context.storedByteCount))
+        if continuation.script != nil {
+            resume(&script)
+        } else if script.canRollBack {
+            // Only the replica with the client runs a script that can't write, so that it may be killed there.
+            guard script.mayWrite || script.counts else { return }
+            context.scriptMemoryLeft = context.scriptTerms.memoryLimit
+        }
         let limit = Int(context.scriptTerms.workLimit)
         var job = LuaEngine.Job(
             program, function: call.function, keyCount: call.keyCount, seed: script.seed,
             workLimit: limit)
         if let rights = script.rights { job.check = { Self.check($0, by: rights) } }
+        if script.canRollBack {
+            (job.memoryLimit, job.endsAtLongReply) = (context.scriptTerms.memoryLimit, true)
+        }
+        if context.inlineWork < .max {
+            let left = context.inlineWork &- request.count &* workOfWord &- request.bytes.count
+            guard left > 0 else { return suspend(script, CallTranscript(), on: machine, &context) }
+            job.inlineWorkLimit = left / ScriptTerms.workOfUnit
+        }
         plantFault(in: &job)
         let (mayWait, lua) = (context.mayWait, lua)
         // A replica of an earlier release knows no command of a later level.
         lua.level = max(machine.level, ApplyLevel.scripts)
         (context.mayWait, context.isInScript) = (false, true)
-        let grownBefore = grownByteCount(context)
+
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
             self.call(bytes, from: &script, on: machine, &context, into: &answer)
         }
         (context.mayWait, context.isInScript) = (mayWait, false)
+        guard ending != .suspended else {
+            context.report.work = work * ScriptTerms.workOfUnit
+            return suspend(script, lua.takeTranscript(), on: machine, &context)
+        }
+        end(script, isAborted: ending != .answered, on: machine, &context)
         if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
-            let byteCount = grownByteCount(context) - grownBefore
+            let byteCount = context.grownByteCount - script.before.made - script.before.stored
             scriptForecast.record(byteCount, of: request[1], now: present.boot)
         }
         if reply.isDiscarding { lua.messages.removeAll() }
@@ -98,15 +104,58 @@ extension CommandExecutor {
         context.report.work = min(work, limit) * ScriptTerms.workOfUnit
         context.report.commonWork = context.report.work
         switch ending {
-        case .answered: break
+        case .answered, .suspended: break
+        case .interrupted: throw CommandError("ERR Script killed by user with SCRIPT KILL...")
         case .outOfWork: throw ended("done \(limit) units of work (script-work-limit)", script)
-        case .outOfMemory: throw ended("taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
+        case .outOfMemory:
+            throw ended(
+                script.canRollBack
+                    ? "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, going by the free memory of the shard's nodes"
+                    : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
     }
 
-    /// A counter whose increase during a write is what an ``EntryBudget`` is charged.
-    func grownByteCount(_ context: borrowing ExecutionContext) -> Int {
-        context.madeByteCount + scriptStoredByteCount
+    /// Its writes so far stay, unseen: the state goes to the worker before anything else is done with it.
+    @inline(never)
+    private mutating func suspend(
+        _ script: ScriptRun, _ transcript: CallTranscript, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) {
+        continuation.script = (script, transcript)
+        context.report.isSuspended = true
+        // A read may start again instead.
+        if !script.mayWrite { releaseNotifications(of: machine, in: context.database) }
+    }
+
+    @inline(never)
+    private mutating func resume(_ script: inout ScriptRun) {
+        guard var suspended = continuation.script.take() else { return }
+        if fault == .resumedScriptRepeatsCall { suspended.transcript.forgetLastCall() }
+        script = suspended.run
+        lua.resume(suspended.transcript)
+    }
+
+    private mutating func end(
+        _ script: borrowing ScriptRun, isAborted: Bool, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) {
+        context.scriptMemoryLeft = .max
+        if isAborted, fault != .abortedScriptKeepsWrites {
+            machine.rollBack(script, in: context.database)
+        } else if script.checkpoint != nil {
+            machine.withKeyspace(of: context.database) { $0.commitUndo() }
+        }
+        if script.canRollBack, isAborted || !script.mayWrite {
+            context.resetGrowth(made: script.before.made, stored: script.before.stored)
+        }
+        if machine.isHeard { releaseNotifications(of: machine, in: context.database) }
+    }
+
+    @inline(never)
+    private mutating func releaseNotifications(of machine: StateMachine, in database: DatabaseID) {
+        guard let local = machine.local, machine.interest.wantsEvents || machine.interest.wantsKeys
+        else { return }
+        machine.heldNotifications.release(to: &local.audience, in: database, work: &workInTurn)
     }
 
     /// The ``ScriptRights`` in the first word of a request.
@@ -135,7 +184,7 @@ extension CommandExecutor {
 
     private func ended(_ cause: String, _ script: ScriptRun) -> CommandError {
         let outcome =
-            script.hasWritten
+            script.hasWritten && !script.canRollBack
             ? "What it has written in its \(script.callCount) commands stays"
             : "Nothing was written"
         return CommandError("ERR the script was ended when it had \(cause). \(outcome)")
@@ -159,7 +208,7 @@ extension CommandExecutor {
         context.begin(
             in: context.database, slot: context.slot ?? SlotID(0),
             seed: SplitMix64.mix(script.seed &+ script.callCount))
-        let madeBefore = context.madeByteCount
+        let (madeBefore, memoryBefore) = (context.madeByteCount, context.scriptMemoryLeft)
         var workOfRights = 0
         var frame = RequestFrame()
         let row = parseKept(bytes, into: &frame).flatMap {
@@ -174,13 +223,21 @@ extension CommandExecutor {
             }
             try check(request, row, from: script, context, work: &workOfRights)
             try call(request, row, from: &script, on: machine, &context, into: &reply)
-            if script.counts {
-                calls.count(
-                    row, failed: !reply.buffer.isEmpty && reply.buffer[0] == UInt8(ascii: "-"))
+            if script.counts, !context.report.isSuspended {
+                calls.count(row, failed: reply.isError)
             }
         } catch {
             reply.error(error.text)
-            if script.counts, let row { calls.rejected(row) }
+            if script.counts, !context.report.isSuspended, let row { calls.rejected(row) }
+        }
+        if context.report.isSuspended {
+            script.callCount -= 1
+            lua.suspendCall()
+        } else if script.canRollBack {
+            context.scriptMemoryLeft &-= context.madeByteCount &- madeBefore
+            lua.charge(
+                byteCount: context.scriptMemoryLeft < 0
+                    ? LuaEngine.beyondLimits : memoryBefore &- context.scriptMemoryLeft)
         }
         let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
         return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
@@ -245,10 +302,26 @@ extension CommandExecutor {
     ) throws(CommandError) {
         switch table.rows[row].kind(onOneShard: true) {
         case .write:
-            if table.heard[row].message == nil { script.lacksMemory = false }
-            script.hasWritten = true
-            if table.rows[row].needsMemory { scriptStoredByteCount += request.bytes.count }
+            if script.canRollBack, script.checkpoint == nil {
+                machine.beginUndo(for: &script, in: context.database)
+            }
             write(row, request, on: machine, &context, into: &reply)
+            if context.report.isSuspended { return }
+            script.hasWritten = true
+            var byteCount = 0
+            if table.heard[row].message == nil {
+                script.lacksMemory = false
+            } else {
+                byteCount = request.bytes.count &+ memoryOfMessage
+            }
+            if table.rows[row].needsMemory {
+                context.storedByteCount += request.bytes.count
+                byteCount &+= request.bytes.count &+ (request.count &- 1) &* memoryOfArgument
+            }
+            if script.canRollBack {
+                context.scriptMemoryLeft &-=
+                    byteCount &+ machine.takeUndoGrowth(of: &script, in: context.database)
+            }
         case .read:
             if let walk = table.bodies[row].scriptWalk {
                 try machine.read(walk, request, &context, &reply)
@@ -291,6 +364,9 @@ extension CommandExecutor {
 
 /// In units: what a small command takes, and each of its arguments.
 private let (workOfCall, workOfArgument) = (30, 10)
+/// In bytes: about what a stored argument and a published message take beside their own.
+private var memoryOfArgument: Int { 24 }
+private var memoryOfMessage: Int { 512 }
 private let keptRightsLimit = 1024
 
 extension CommandError {

@@ -37,14 +37,16 @@ struct CommandExecutor: ~Copyable {
         CommandTable.standard.find(name).map { CommandTable.standard[$0].level <= level } ?? false
     }
     var scriptForecast = ScriptForecast()
-    /// Bytes of all requests by which scripts have stored something. Each script adds the same on all replicas.
-    var scriptStoredByteCount = 0
-    /// For scripts that this node has run as their leader.
-    private(set) var scriptWorkLimit = ScriptTerms.usualWorkLimit
+    /// For scripts that this node runs as reads; a leader logs the same work limit.
+    var scriptTerms = ScriptTerms()
+    private let inlineWork: Int
+    /// Written by a request that is suspended; on a worker, taken by the request that continues.
+    var continuation = Continuation()
 
     init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
         replyByteCount = settings.replyByteCount
+        inlineWork = settings.inlineWork
         calls = CommandCalls(table.commands.map(\.fullName), stopwatch: settings.stopwatch)
         readSeeds = SplitMix64(state: SplitMix64.mix(seed))
         fault =
@@ -65,6 +67,8 @@ struct CommandExecutor: ~Copyable {
             case .lowerScoreIgnored: .lowerScoreIgnored
             case .scriptOrderByAddress: .scriptOrderByAddress
             case .scriptLimitByClock: .scriptLimitByClock
+            case .resumedScriptRepeatsCall: .resumedScriptRepeatsCall
+            case .abortedScriptKeepsWrites: .abortedScriptKeepsWrites
             default: nil
             }
         calls.adopt(LoopParameters())
@@ -81,7 +85,7 @@ struct CommandExecutor: ~Copyable {
         var context = ExecutionContext(
             now: appliedStamp, present: present, index: index.rawValue, seed: readSeeds.next(),
             database: location.database, slot: location.slot, fault: fault)
-        context.scriptTerms.workLimit = scriptWorkLimit
+        (context.scriptTerms, context.inlineWork) = (scriptTerms, inlineWork)
         return context
     }
 
@@ -91,7 +95,7 @@ struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, forReadAt location: KeyLocation, isLast: Bool
     ) {
         if !isLast { context.index -= 1 }
-        context.scriptTerms = ScriptTerms(workLimit: scriptWorkLimit)
+        (context.scriptTerms, context.inlineWork, context.isBound) = (scriptTerms, inlineWork, true)
         context.begin(in: location.database, slot: location.slot, seed: readSeeds.next())
     }
 
@@ -106,6 +110,7 @@ struct CommandExecutor: ~Copyable {
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
             if let body = table.bodies[row].read {
+                try context.willWork(request.count &* workOfWord)
                 try machine.read(body, request, &context, &reply)
 
             } else if table.heard[row].message != nil {
@@ -117,7 +122,7 @@ struct CommandExecutor: ~Copyable {
                 try run(script, request, isRead: true, on: machine, &context, into: &reply)
             }
         } catch {
-            reply.replace(by: error)
+            reply.replace(by: error, isSuspended: context.report.isSuspended)
         }
         if machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         workInTurn += context.report.work
@@ -144,6 +149,7 @@ struct CommandExecutor: ~Copyable {
                 }
                 return try run(script, request, isRead: false, on: machine, &context, into: &reply)
             }
+            try context.willWork(request.count &* workOfWord)
             let found = shardedStream(
                 in: request, row: row, of: machine, in: context.database, now: context.now)
             if let found { throw context.foundShardedStream(request[found.keyIndex]) }
@@ -153,7 +159,7 @@ struct CommandExecutor: ~Copyable {
                 try machine.write(body, request, isHeard: false, &context, &reply)
             }
         } catch {
-            reply.replace(by: error)
+            reply.replace(by: error, isSuspended: context.report.isSuspended)
         }
         if table.rows[row].coordinates { machine.lastToken = context.shard.lastToken }
     }
@@ -170,7 +176,7 @@ struct CommandExecutor: ~Copyable {
         do throws(CommandError) {
             try machine.write(body, request, isHeard: false, &context, &reply)
         } catch {
-            reply.replace(by: error)
+            reply.replace(by: error, isSuspended: context.report.isSuspended)
         }
         reply.byteLimit = byteLimit
     }
@@ -232,7 +238,7 @@ struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
         guard let body = table.bodies[row].dryRun else {
-            if let message = table.heard[row].message, machine.audience.term != nil {
+            if let message = table.heard[row].message, machine.local?.audience.term != nil {
                 send(message, request, on: machine, into: &reply)
                 return true
             }
@@ -241,16 +247,19 @@ struct CommandExecutor: ~Copyable {
                 return false
             }
             read(row, request, on: machine, &context, into: &reply)
+            if context.report.isSuspended { dropContinuation() }
             return !context.report.sawUncertainDeadline && !reply.isTooLong
+                && !context.report.isSuspended
         }
         context.level = machine.level
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         var isFinal: Bool
         do throws(CommandError) {
+            try context.willWork(request.count &* workOfWord)
             isFinal = try machine.dryRun(body, request, &context, &reply)
         } catch {
-            reply.replace(by: error)
-            isFinal = true
+            reply.replace(by: error, isSuspended: context.report.isSuspended)
+            isFinal = !context.report.isSuspended
         }
         workInTurn += context.report.work
         if isFinal { machine.readCount &+= 1 }
@@ -377,6 +386,37 @@ struct CommandExecutor: ~Copyable {
         return hashes
     }
 
+    // MARK: Workers
+
+    /// Forgets how far a suspended request has come.
+    @inline(never)
+    mutating func dropContinuation() { continuation = Continuation() }
+
+    /// What a worker's executor has recorded for `INFO`, `ACL LOG` and the log.
+    struct Records {
+        fileprivate let calls: CommandCalls
+        fileprivate let accessLog: AccessLog
+        fileprivate let denialCounts: [Int]
+        fileprivate let messages: [(isWarning: Bool, text: [UInt8])]
+    }
+
+    mutating func takeRecords() -> Records {
+        calls.pause()
+        defer { calls.reset() }
+        let zeros = denialCounts.map { _ in 0 }
+        return Records(
+            calls: calls, accessLog: exchange(&accessLog, with: AccessLog()),
+            denialCounts: exchange(&denialCounts, with: zeros),
+            messages: exchange(&lua.messages, with: []))
+    }
+
+    mutating func add(_ records: Records) {
+        calls.add(records.calls)
+        accessLog.add(records.accessLog)
+        denialCounts = zip(denialCounts, records.denialCounts).map(+)
+        lua.messages += records.messages
+    }
+
     // MARK: What is denied, and what is slow
 
     mutating func deny(_ event: AccessLog.Event, client: String) {
@@ -418,7 +458,7 @@ struct CommandExecutor: ~Copyable {
     /// Takes over parameters that `CONFIG SET` changes.
     mutating func adopt(_ parameters: LoopParameters) {
         calls.adopt(parameters)
-        scriptWorkLimit = parameters.scriptWorkLimit
+        scriptTerms.workLimit = parameters.scriptWorkLimit
         slowLogCount = parameters.slowLogCount
         slowLog.trim(to: slowLogCount)
         accessLog.limit = parameters.accessLogCount
@@ -426,9 +466,12 @@ struct CommandExecutor: ~Copyable {
 }
 
 extension ReplyWriter {
-    /// Writes an error instead of what is written of the reply.
-    fileprivate mutating func replace(by error: CommandError) {
+    /// Writes an error instead of what is written of the reply; a suspended command has no reply.
+    fileprivate mutating func replace(by error: CommandError, isSuspended: Bool) {
         dropReply()
-        self.error(error.text)
+        if !isSuspended { self.error(error.text) }
     }
 }
+
+/// About the ``CommandReport/work`` that each word of a request causes.
+var workOfWord: Int { 256 }

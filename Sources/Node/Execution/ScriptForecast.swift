@@ -5,7 +5,7 @@ import Primitives
 ///
 /// A script is identified by the first argument of its request: its text, its SHA-1 or the name of a function.
 struct ScriptForecast {
-    /// About what the default work limit lets a script copy.
+    /// Assumed for a script that hasn't run yet.
     private static let worstByteCount = 16 << 20
     private static let slotCount = 512
 

@@ -96,11 +96,12 @@ extension StateMachine {
     func tellOwnChanges(
         of keyspace: inout Keyspace, in database: DatabaseID, work: inout Int
     ) -> ChangedKeys {
-        if audience.wantsEvents {
-            audience.tell(KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &work)
+        if interest.wantsEvents {
+            local?.audience.tell(
+                KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &work)
         }
-        audience.note(keyspace.changes, in: database)
-        audience.tellChangedKeys(by: nil)
+        local?.audience.note(keyspace.changes, in: database)
+        local?.audience.tellChangedKeys(by: nil)
         return takeChanges(of: &keyspace, in: database)
     }
 
@@ -127,7 +128,7 @@ extension StateMachine {
         withKeyspace(of: database) { keyspace in
             keyspace.changes.areHeard = isHeard
             keyspace.removeAll()
-            audience.note(keyspace.changes, in: database)
+            local?.audience.note(keyspace.changes, in: database)
         }
     }
 
@@ -171,7 +172,8 @@ extension StateMachine {
         switch kind {
         case .directory: return directory.encode()
         case .shard:
-            changeCountAtSnapshot = changeCount
+            local?.changeCountAtSnapshot = changeCount
+            local?.replayWork = 0
             beginWalk(missesChangedKeys: missesChangedKeys)
             var bytes: [UInt8] = []
             slots.encode(into: &bytes)
@@ -186,6 +188,7 @@ extension StateMachine {
 
     /// Begins a walk through all databases that have keys, and the sharded one.
     func beginWalk(missesChangedKeys: Bool = false) {
+        hasWalkOverflowed = false
         keyspace.beginSnapshot(missesChangedKeys: missesChangedKeys)
         for database in numberedDatabases where database.keyspace.keyCount > 0 {
             database.keyspace.beginSnapshot(missesChangedKeys: missesChangedKeys)
@@ -201,6 +204,10 @@ extension StateMachine {
     ///
     /// - Returns: Whether all of it is written.
     func continueSnapshot(byteBudget: Int) -> Bool {
+        if keyspace.takeSnapshotOverflow() { hasWalkOverflowed = true }
+        for database in numberedDatabases where database.keyspace.takeSnapshotOverflow() {
+            hasWalkOverflowed = true
+        }
         mayHaveGarbage = true
         if keyspace.isSnapshotUnderWay {
             _ = keyspace.continueSnapshot(byteBudget: byteBudget)

@@ -21,7 +21,7 @@ extension StateMachine {
             swap(&numberedDatabases[number].keyspace, &child.numberedDatabases[number].keyspace)
         }
         // Nothing is evicted or sampled until the counts are right again.
-        memory.databases.removeAll()
+        local?.memory.databases.removeAll()
         heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
     }
 
@@ -45,15 +45,19 @@ extension StateMachine {
         child.slots = heir.slots
         child.waiters = waiters.heir()
         (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
-        child.memory.toldRoundCount = memory.toldRoundCount
+        child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
     }
 
     /// Drops the heir, if there is one; the memory is freed later, in slices.
     func dropHeir() {
-        guard let heir = heir.take()?.machine else { return }
-        keyspace.bury(&heir.keyspace)
-        for database in heir.numberedDatabases { keyspace.bury(&database.keyspace) }
+        if let heir = heir.take()?.machine { bury(heir) }
+    }
+
+    /// Takes the keys of a state that is no longer used, to free them in slices.
+    func bury(_ other: StateMachine) {
+        keyspace.bury(&other.keyspace)
+        for database in other.numberedDatabases { keyspace.bury(&database.keyspace) }
         mayHaveGarbage = true
     }
 

@@ -4,7 +4,8 @@ import Primitives
 import RESP
 import Topology
 
-/// What a replica's log is applied to.
+/// What a replica's log is applied to: the replicated state, and what executing a command needs besides. One thread has it at a
+/// time: the event loop, or a worker (``Loan``).
 ///
 /// A class so that a loop can hold many in an array though a ``Keyspace`` can't be copied.
 final class StateMachine {
@@ -56,34 +57,34 @@ final class StateMachine {
     var budget = EntryBudget()
     /// Memory for what that request will store; no part of the state.
     var spare = SpareBlock()
-    /// Reads that wait here, on the leader; no part of the state.
-    var waitingReads = WaiterQueue() { didSet { noteListeners() } }
-    /// Whether there is one in either.
-    var hasWaiters: Bool { !waiters.isEmpty || !waitingReads.isEmpty }
-    /// Who hears of messages and changes from this replica; no part of the state.
-    var audience = Audience() { didSet { noteListeners() } }
+    /// `nil` on a worker thread.
+    var local: LocalShardState?
+    /// That of ``local``; on a worker thread, as it was at the hand-over.
+    var interest = LocalShardState.Interest() { didSet { noteListeners() } }
+    var heldNotifications = HeldNotifications()
+    /// Whether a request or a read is blocked.
+    var hasWaiters: Bool { !waiters.isEmpty || interest.hasWaitingReads }
     /// What the transaction or script that is being applied has published.
     var loggedMessages: [LoggedMessage] = [] { didSet { noteListeners() } }
-    /// No part of the state.
-    var recentChannels = RecentChannels()
+
     /// Whether anybody has to learn what a write does: looked at with each one.
     private(set) var isHeard = false
 
     private func noteListeners() {
         isHeard =
-            hasWaiters || !loggedMessages.isEmpty || audience.wantsKeys || audience.wantsEvents
+            hasWaiters || !loggedMessages.isEmpty || interest.wantsKeys || interest.wantsEvents
     }
-    /// Writes applied since the last complete snapshot was begun, and how many there were when the present
-    /// one was begun.
+    /// Writes applied since the start.
     var changeCount = 0
-    var changeCountAtSnapshot = 0
-    /// What this replica has served since it was started, and what it keeps in order to make room; no part of the state.
+    /// Whether the present walk has lost output (``Keyspace/takeSnapshotOverflow()``).
+    var hasWalkOverflowed = false
+    /// What this replica has served since it was started; no part of the state.
     var readCount = 0
     var writeCount = 0
     var writtenByteCount = 0
     /// That of the last request.
     var lastSlot: SlotID?
-    var memory = ShardMemory()
+
     /// Up to which size hashes are kept in one block, in every database.
     var compactLimits = CompactLimits() {
         didSet {
@@ -188,7 +189,7 @@ final class StateMachine {
         level = ApplyLevel.first
         requestInParts = RequestInParts()
         scripts = ScriptStore()
-        memory = ShardMemory()
+        local?.memory = ShardMemory()
         budget = EntryBudget()
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)

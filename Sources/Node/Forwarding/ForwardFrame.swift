@@ -59,6 +59,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 12 wishes  UInt32 attempt · UInt64 offset · UInt32 byte count · bytes: a ``FeedChunk`` for a leader; the connection is 0
 /// 13 news    the same from a leader
 /// 14 keepalive  UInt8 1 in the first frame of a link, else 0; connection and group are 0 (from apply level 10 on)
+/// 15 busy    nothing: the shard's replies are late since a worker thread has its state (from apply level 11 on)
 /// ```
 ///
 /// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes` and `keepalive` go to a leader, the others come from one.
@@ -82,6 +83,7 @@ package enum ForwardFrame {
         case wishes = 12
         case news = 13
         case keepalive = 14
+        case busy = 15
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -194,6 +196,10 @@ package enum ForwardFrame {
         bytes.append(isNewLink ? 1 : 0)
     }
 
+    package static func append(busy channel: ChannelKey, to bytes: inout [UInt8]) {
+        append(.busy, channel, to: &bytes)
+    }
+
     /// Hands on a part as it has come.
     package static func append(
         part: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
@@ -246,6 +252,7 @@ package struct ForwardReader {
         case wishes(ChunkPlace)
         case news(ChunkPlace)
         case keepalive(isNewLink: Bool)
+        case busy(GroupID)
     }
 
     /// A ``FeedChunk`` within its frame. An item that held it would be slower to read, whatever its kind.
@@ -280,6 +287,7 @@ package struct ForwardReader {
             group: GroupID(try reader.read(UInt32.self, "group")))
         switch kind {
         case .closed: return .closed(channel.connection)
+        case .busy: return .busy(channel.group)
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
         case .request, .subrequest, .again, .replica:
             let occasion: ForwardOccasion =

@@ -31,6 +31,16 @@ extension Forwarding {
         }
     }
 
+    /// A node has the requests for a shard, and a long command delays their replies.
+    mutating func noteBusy(_ group: GroupID, at node: NodeID, now: Moment) {
+        for session in clients.indices {
+            guard let channel = clients[session].channel(to: group),
+                clients[session].channels[channel].target == .node(node)
+            else { continue }
+            clients[session].channels[channel].lastReplyAt = now.boot
+        }
+    }
+
     /// A node has reconnected. It has cancelled the waits of this loop's clients, and what it said of them may be lost.
     mutating func doubtWaits(at node: NodeID, now: Moment) {
         for session in clients.indices {

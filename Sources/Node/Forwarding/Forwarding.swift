@@ -172,7 +172,7 @@ struct Forwarding: ~Copyable {
     ///
     /// - Returns: The news of feeds that came with the replies.
     mutating func receiveReplies(
-        _ frame: PeerFrame, now: Moment, using services: inout LoopServices
+        _ frame: PeerFrame, from node: NodeID, now: Moment, using services: inout LoopServices
     ) throws(DecodingFailure) -> [FeedChunk] {
         var reader = try ForwardReader(frame.body)
         var news: [FeedChunk] = []
@@ -183,6 +183,7 @@ struct Forwarding: ~Copyable {
                 take(
                     frame.body.span.extracting(bytes), before: before, after: after, of: key,
                     number, now: now, using: &services)
+            case .busy(let group): noteBusy(group, at: node, now: now)
             case .refusal(let key, let number):
                 refuse(key, from: number, now: now, using: &services)
             case .waits(let key, let number, let waiter, let request):

@@ -80,6 +80,7 @@ struct IncomingChannels: ~Copyable {
     private var origins = SortedMap<ForwardOrigin.Key, ForwardOrigin>()
     private var lastSweepAt = Instant.zero
     private var lastTickAt = Instant.zero
+    private var lastBusyReportAt = Instant.zero
 
     // MARK: Requests
 
@@ -225,6 +226,28 @@ struct IncomingChannels: ~Copyable {
         }
     }
 
+    /// Keeps the clients' nodes from giving up on shards that are busy with long commands. Called with each tick.
+    mutating func report(busy groups: [GroupID], now: Moment, using services: inout LoopServices) {
+        guard !groups.isEmpty,
+            now.boot.milliseconds(since: lastBusyReportAt) >= busyReportMilliseconds
+        else { return }
+        lastBusyReportAt = now.boot
+        var told: [ChannelAddress] = []
+        for session in channels.indices {
+            guard let address = channels[session]?.address, groups.contains(address.key.group)
+            else { continue }
+            channels[session]?.lastUsedAt = now.boot
+            guard address.origin.node != services.settings.nodeID,
+                services.cluster.knows(ApplyLevel.longCommands, address.origin.node),
+                !told.contains(where: {
+                    $0.origin == address.origin && $0.key.group == address.key.group
+                })
+            else { continue }
+            told.append(address)
+            services.outbox.sendBusy(to: address)
+        }
+    }
+
     // MARK: Ends
 
     /// Cancels a blocking request that the channel has received. Unless it is served first, the client's node gets a refusal.
@@ -328,3 +351,4 @@ private let idleMilliseconds = 60_000
 /// Five keepalives: one retransmission by TCP must not cost a client its place in the queue.
 private let shortestSilenceMilliseconds = 500
 private let longestTickMilliseconds = 100
+private let busyReportMilliseconds = 200

@@ -218,5 +218,7 @@ struct UnfinishedPart: Sendable {
         /// Remove every key.
         case flush(UInt64)
         case scan(ScanWalk)
+        /// Answer a query about a slot whose shard is busy.
+        case query(UInt64, NodeQuery)
     }
 }

@@ -33,7 +33,9 @@ extension HomeCore {
             progress.goal = report.status.lastIndex
             progress.beganAt = report.at
         }
-        if own.appliedIndex >= progress.goal {
+        // A long command holds up all replicas alike: one that had caught up stays so while its log does.
+        let isOnlyBusy = own.isBusy && progress.currentAt != nil
+        if (isOnlyBusy ? own.commitIndex : own.appliedIndex) >= progress.goal {
             progress.currentAt = progress.beganAt
             progress.goal = report.status.lastIndex
             progress.beganAt = report.at

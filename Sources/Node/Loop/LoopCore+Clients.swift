@@ -121,6 +121,34 @@ extension LoopCore {
         return .close
     }
 
+    // MARK: Busy shards
+
+    /// Handles a request for a shard whose state a worker has: it waits, is refused, or stops the script.
+    @inline(never)
+    mutating func holdBack(
+        _ request: borrowing Request, from shard: ShardIndex, for requester: Requester, now: Moment
+    ) -> Disposition {
+        let wait = Disposition.wait(.busy(replicas.shards[shard].group))
+        guard let loan = replicas.shards[shard].loan else { return wait }
+        if StoreRequests.isKill(request) {
+            guard loan.kind == .readOnlyScript else {
+                return services.refuse(requester, loan.kind == .command ? .notBusy : .unkillable)
+            }
+            services.outbox.add(.interrupt(job: loan.number))
+            let reply = services.connections.beginReply(to: requester)
+            services.connections.writer.ok()
+            services.endReply(reply)
+            return .executed
+        }
+        // `BUSY` says that nothing was done, which isn't certain for a part of a command or for a former wait.
+        guard
+            loan.refusesRequests(
+                afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot),
+            requester.formerWait == nil, !services.connections[requester.session].carriesSubrequests
+        else { return wait }
+        return services.refuse(requester, .busy)
+    }
+
     // MARK: Blocking requests
 
     /// Dispatches a client's request that may block, and remembers it until it is answered.

@@ -69,7 +69,7 @@ extension LoopCore {
             appliedStamp: replicas.shards[shard].appliedStamp,
             isPartlyApplied: replicas.isPartlyApplied(shard),
             isAmnesiac: replicas.shards[shard].raft.isAmnesiac,
-            isReady: replicas.shards[shard].machine.isReady,
+            isReady: replicas.shards[shard].isReady,
             isHalted: replicas.shards[shard].isHalted, awaitsParent: replicas.awaitsParent(shard),
             configuration: replicas.shards[shard].raft.configuration,
             configurationIndex: replicas.shards[shard].raft.configurationIndex,
@@ -96,13 +96,20 @@ extension LoopCore {
 
     /// What the applied data of this loop's replicas takes in memory.
     package var dataByteCount: Int {
-        replicas.shards.indices.reduce(0) { $0 + replicas.shards[$1].machine.memoryByteCount }
+        replicas.shards.indices.reduce(0) {
+            $0
+                + (replicas.shards[$1].machine?.memoryByteCount
+                    ?? replicas.shards[$1].summary.memoryByteCount)
+        }
     }
 
     /// The same for the keys of one database.
     package func dataByteCount(in database: DatabaseID) -> Int {
         replicas.shards.indices.reduce(0) { sum, index in
-            let machine = replicas.shards[index].machine
+            guard let machine = replicas.shards[index].machine else {
+                return sum
+                    + replicas.shards[index].summary.databaseByteCounts[Int(database.rawValue)]
+            }
             return sum + (machine.kind == .shard ? machine.memoryByteCount(of: database) : 0)
         }
     }
@@ -112,7 +119,7 @@ extension LoopCore {
         guard let index = replicas.shardIndexes[group], !replicas.isPartlyApplied(index) else {
             return nil
         }
-        return replicas.shards[index].machine.stateHash()
+        return replicas.shards[index].ownedMachine.stateHash()
     }
 
     /// The hash that the group's state would have without `key`.
@@ -120,20 +127,20 @@ extension LoopCore {
         guard let index = replicas.shardIndexes[group], !replicas.isPartlyApplied(index) else {
             return nil
         }
-        let machine = replicas.shards[index].machine
+        let machine = replicas.shards[index].ownedMachine
         guard machine.kind == .shard else { return machine.stateHash() }
         return machine.stateHash(without: key)
     }
 
     /// The slots that a replica's state has; `nil` where there is no replica.
     package func slots(of group: GroupID) -> [ClosedRange<UInt16>]? {
-        replicas.shardIndexes[group].map { replicas.shards[$0].machine.slots.ranges.map(\.slots) }
+        replicas.shardIndexes[group].map { replicas.shards[$0].slots.ranges.map(\.slots) }
     }
 
-    /// Whether this replica's state has a key; `nil` where there is no replica.
+    /// Whether this replica's state has a key; `nil` where there is no replica, or a worker has the state.
     package func holds(_ key: [UInt8], in group: GroupID) -> Bool? {
-        replicas.shardIndexes[group].map {
-            replicas.shards[$0].machine.keyspace.locate(key.span, now: .min).isPresent
+        replicas.shardIndexes[group].flatMap {
+            replicas.shards[$0].machine?.keyspace.locate(key.span, now: .min).isPresent
         }
     }
 
@@ -225,6 +232,7 @@ extension LoopCore {
                 for: requester, now: now)
         }
         let group = replicas.shards[shard].group
+        if replicas.shards[shard].loan != nil { return .wait(.busy(group)) }
         guard action == "POISON" else {
             spoil(request.copy(2), of: group)
             let reply = services.connections.beginReply(to: requester)
@@ -245,8 +253,8 @@ extension LoopCore {
 
     /// Sets a key in the state of this replica alone, as a fault of memory would.
     package mutating func spoil(_ key: [UInt8], of group: GroupID) {
-        guard let index = replicas.shardIndexes[group] else { return }
-        let machine = replicas.shards[index].machine
+        guard let index = replicas.shardIndexes[group], let machine = replicas.shards[index].machine
+        else { return }
         var found = machine.keyspace.locate(key.span, now: .min)
         let value = Array("spoilt".utf8)
         machine.mayHaveGarbage = true

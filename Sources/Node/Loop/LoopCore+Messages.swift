@@ -126,7 +126,8 @@ extension LoopCore {
                 receive(
                     chunk, from: Audience.Address(origin: origin, incarnation: reader.incarnation),
                     now: now)
-            case .reply, .refusal, .waits, .sharded, .news: services.statistics.badFrames += 1
+            case .reply, .refusal, .waits, .sharded, .news, .busy:
+                services.statistics.badFrames += 1
             }
         }
     }
@@ -243,7 +244,7 @@ extension LoopCore {
             return services.outbox.post(.frame(from: node, frame), to: reader.loop)
         }
         guard services.outbox.isOwn(reader.incarnation) else { return }
-        for chunk in try forwarding.receiveReplies(frame, now: now, using: &services) {
+        for chunk in try forwarding.receiveReplies(frame, from: node, now: now, using: &services) {
             subscribers.receive(
                 chunk, isOwn: node == services.settings.nodeID, now: now.boot, using: &services)
         }

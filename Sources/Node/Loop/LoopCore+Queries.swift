@@ -71,6 +71,9 @@ extension LoopCore {
         case .monitor(let loop):
             subscribers.note(monitors: true, of: loop, using: &services)
             result = .done
+        case .keyCountInSlot(let slot) where replicas.isLent(slot),
+            .keysInSlot(let slot, _) where replicas.isLent(slot):
+            return gathers.keep(UnfinishedPart(task: .query(number, query), since: now.boot))
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }

@@ -550,6 +550,13 @@ extension LoopCore {
             } ?? true
         case .longRequest(let group):
             replicas.shardIndexes[group].map { replicas.shards[$0].longRequest == nil } ?? true
+        case .busy(let group):
+            replicas.shardIndexes[group].map {
+                !replicas.shards[$0].isLeader
+                    || replicas.shards[$0].loan?.refusesRequests(
+                        afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot
+                    ) != false
+            } ?? true
         case .memory: replicas.memory.isJustCounted
         case .longReply: !isSendingReply(to: index)
         case .turn: !services.isTurnSpent

@@ -193,6 +193,9 @@ extension LoopCore {
             let error = replicas.haltError(of: shard, using: services)
             return services.refuse(requester, error)
         }
+        if replicas.shards[shard].loan != nil {
+            return holdBack(request, from: shard, for: requester, now: now)
+        }
         let found = replicas.shardedStream(
             in: request, row, at: location, on: shard, using: services)
         if let found {
@@ -443,6 +446,11 @@ extension LoopCore {
     mutating func waitForLeader(
         _ group: GroupID, for requester: Requester, now: Moment
     ) -> Disposition {
+        if let shard = replicas.shardIndexes[group], replicas.shards[shard].loan != nil,
+            replicas.shards[shard].isLeader
+        {
+            return .wait(.busy(group))
+        }
         let waited = services.connections.waitedMilliseconds(
             requester.session, for: .leader(group), now: now)
         guard waited >= services.settings.parkMilliseconds else { return .wait(.leader(group)) }
@@ -554,12 +562,12 @@ extension LoopCore {
             for: Requester(index, sequence: record.sequence, formerWait: record.formerWait),
             now: now)
         if replicas.hasEvents { takeReplicaEvents(now: now) }
-        // The client's own earlier requests may take as long as they like.
-        if case .wait(.turn) = disposition {
+        guard case .wait(let reason) = disposition else { return true }
+        // The client's own earlier requests, and a worker, may take as long as they like.
+        if reason == .turn || reason == .busy(record.group) {
             forwarding.noteWaitForOwn(of: index, record.group, now: now)
         }
-        if case .wait = disposition { return false }
-        return true
+        return false
     }
 
     private mutating func resend(

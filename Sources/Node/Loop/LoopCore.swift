@@ -89,6 +89,7 @@ package struct LoopCore: ~Copyable {
         dropIdleClients(now: now)
         scriptCache.tick(now: now.boot, services.connections)
         replicas.keepSnapshots(now: now, using: &services)
+        incoming.report(busy: replicas.paceLoans(now: now), now: now, using: &services)
         resumeSuspended(now: now)
         if administration.rates.measure(services.statistics, now: now.boot) { reportActivity() }
         replicas.reportStatus(now: now, using: &services)
@@ -151,6 +152,24 @@ package struct LoopCore: ~Copyable {
         services.outbox.take(into: &taken)
         services.connections.takeListed(into: &taken)
     }
+
+    /// A worker thread has run the job of a ``LoopEffect/work(_:)``.
+    package mutating func jobFinished(_ job: WorkerJob, now: Moment) {
+        if replicas.hasFailed || replicas.isJournalEnded { return }
+        services.executor.present = now
+        services.executor.calls.pause()
+        replicas.finish(job, now: now, using: &services)
+        services.executor.calls.pause()
+        takeReplicaEvents(now: now)
+        // Before the next long command takes the state again.
+        replicas.serveUnservedReads(now: now, using: &services)
+        continueParts(now: now)
+        resendRefused(now: now)
+        resumeSuspended(now: now)
+    }
+
+    /// For the ``JobRunner``s of this loop's jobs.
+    package var settings: LoopSettings { services.settings }
 
     // MARK: Disk
 

@@ -47,7 +47,7 @@ extension LoopServices {
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
         let (database, terms) = (context.database, context.scriptTerms)
-        let grownBefore = executor.grownByteCount(context)
+        let grownBefore = executor.continuation.grownBefore.take() ?? context.grownByteCount
         var refusal: CommandError?
         if machine.budget.isSpent(for: database, in: context.index) {
             refusal = executor.memoryError(row, request)
@@ -55,8 +55,12 @@ extension LoopServices {
         }
         defer {
             context.scriptTerms = terms
-            machine.budget.charge(
-                executor.grownByteCount(context) - grownBefore, to: database, in: context.index)
+            if context.report.isSuspended {
+                executor.continuation.grownBefore = grownBefore
+            } else {
+                machine.budget.charge(
+                    context.grownByteCount - grownBefore, to: database, in: context.index)
+            }
         }
         guard executor.table.isTransaction(row) else {
             if let refusal { return connections.writer.error(refusal.text) }
@@ -89,17 +93,19 @@ extension LoopServices {
             guard let queued = TransactionRequest.queued(in: request) else {
                 throw .unreadableTransaction
             }
-            let peek =
-                settings.fault == .onceLookedUpEarly
-                ? TransactionRequest.checkWatched : TransactionRequest.peek
-            if comparesWatched,
-                try machine.dryRun(peek, request, &context, &connections.writer)
-            {
-                return
+            if executor.continuation.transaction == nil {
+                let peek =
+                    settings.fault == .onceLookedUpEarly
+                    ? TransactionRequest.checkWatched : TransactionRequest.peek
+                if comparesWatched,
+                    try machine.dryRun(peek, request, &context, &connections.writer)
+                {
+                    return
+                }
+                // A repeated `ONCE` has got its replies by now.
+                if let refusal { throw refusal }
+                try checkConditions(queued, of: request, on: machine, &context)
             }
-            // A repeated `ONCE` has got its replies by now.
-            if let refusal { throw refusal }
-            try checkConditions(queued, of: request, on: machine, &context)
             guard let once = try OnceCommand(of: request) else {
                 return run(queued, of: request, on: machine, &context, for: session)
             }
@@ -126,7 +132,10 @@ extension LoopServices {
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
             once.keep(reply.buffer.span.extracting(start...), to: request, in: &keyspace, &context)
         }
-        try machine.write(keep, request, isHeard: machine.hasWaiters, &context, &connections.writer)
+        if !context.report.isSuspended {
+            try machine.write(
+                keep, request, isHeard: machine.hasWaiters, &context, &connections.writer)
+        }
         connections.writer.version = version
         if isDiscarding {
             connections.writer.dropReply()
@@ -158,13 +167,25 @@ extension LoopServices {
         _ queued: Range<Int>, of request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
-        let seed = context.seed
-        var (hits, misses, work) = (0, 0, 0)
-        var (spentByteCount, writeWork) = (0, 0)
+        var progress = TransactionProgress(seed: context.seed, position: queued.lowerBound)
         var frame = RequestFrame()
-        connections.writer.array(queued.count)
+        let (replyStart, workBefore) = (connections.writer.buffer.count, executor.workInTurn)
+        if executor.continuation.transaction == nil {
+            connections.writer.array(queued.count)
+        } else {
+            resume(&progress)
+        }
         // A read that must wait for an entry is done again.
-        for position in queued where !context.report.sawUncertainDeadline {
+        while progress.position < queued.upperBound,
+            !context.report.sawUncertainDeadline || context.isBound
+        {
+            let position = progress.position
+            let work =
+                progress.work &+ progress.spentByteCount &+ executor.workInTurn &- workBefore
+                &+ position &* workOfQueued
+            guard work <= context.inlineWork else {
+                return suspend(progress, replyFrom: replyStart, &context)
+            }
             let word = request[position]
             let start = connections.writer.beginElement()
             switch TransactionRequest.Queued(word) {
@@ -175,25 +196,49 @@ extension LoopServices {
             case .command?, .condition?:
                 context.begin(
                     in: context.database, slot: context.slot ?? SlotID(0),
-                    seed: SplitMix64.mix(seed &+ UInt64(position)))
+                    seed: SplitMix64.mix(progress.seed &+ UInt64(position)))
                 runQueued(
                     word.extracting(1..<word.count), frame: &frame, on: machine, &context,
-                    spentByteCount: &spentByteCount, writeWork: &writeWork, for: session)
-                hits += context.report.hits
-                misses += context.report.misses
-                work += context.report.work
+                    spentByteCount: &progress.spentByteCount, writeWork: &progress.writeWork,
+                    for: session)
+                if context.report.isSuspended {
+                    connections.writer.endElements(of: start)
+                    return suspend(progress, replyFrom: replyStart, &context)
+                }
+                progress.hits &+= context.report.hits
+                progress.misses &+= context.report.misses
+                progress.work &+= context.report.work
             case nil: connections.writer.error(CommandError.unreadableTransaction.text)
             }
             connections.writer.endElements(of: start)
+            progress.position &+= 1
         }
-        (context.report.hits, context.report.misses, context.report.work) = (hits, misses, work)
+        (context.report.hits, context.report.misses, context.report.work) = (
+            progress.hits, progress.misses, progress.work
+        )
+    }
+
+    @inline(never)
+    private mutating func suspend(
+        _ progress: TransactionProgress, replyFrom start: Int, _ context: inout ExecutionContext
+    ) {
+        executor.continuation.transaction = (
+            progress, [UInt8](copying: connections.writer.buffer.span.extracting(start...))
+        )
+        (context.report.isSuspended, context.report.hits, context.report.misses) = (true, 0, 0)
+    }
+
+    @inline(never)
+    private mutating func resume(_ progress: inout TransactionProgress) {
+        guard let suspended = executor.continuation.transaction.take() else { return }
+        progress = suspended.progress
+        connections.writer.raw(suspended.reply)
     }
 
     /// Runs one command of a transaction, and counts it.
     ///
-    /// A turn can't end within a transaction. So once its replies and reads have cost as much as the longest reply, no
-    /// more is read for it: `spentByteCount` is what they have cost. Writes that may work on whole collections have a
-    /// limit too, by `writeWork`, which is the same on all replicas.
+    /// Once its replies are as long as the longest reply, no more is read for it. Below ``ApplyLevel/longCommands`` the work of reads
+    /// counts too, and writes on collections are limited by `writeWork`.
     private mutating func runQueued(
         _ bytes: Span<UInt8>, frame: inout RequestFrame, on machine: StateMachine,
         _ context: inout ExecutionContext, spentByteCount: inout Int, writeWork: inout Int,
@@ -209,7 +254,8 @@ extension LoopServices {
         let isSpent = spentByteCount >= settings.replyByteCount
         beginCall(row)
         if isWrite {
-            if writeWork >= writeWorkLimit, executor.table.rows[row].level >= ApplyLevel.collections
+            if writeWork >= writeWorkLimit, context.level < ApplyLevel.longCommands,
+                executor.table.rows[row].level >= ApplyLevel.collections
             {
                 return connections.writer.error(
                     "ERR the transaction has worked on too many elements while all other clients wait. "
@@ -228,17 +274,18 @@ extension LoopServices {
             return connections.writer.error(CommandError.replyTooLong(byteLimit).text)
         } else {
             executor.read(row, request, on: machine, &context, into: &connections.writer)
-            spentByteCount += context.report.work
+            if context.level < ApplyLevel.longCommands { spentByteCount += context.report.work }
             // It is counted with ``CommandExecutor/workInTurn`` already.
             context.report.work = 0
         }
+        if context.report.isSuspended { return }
         spentByteCount += connections.writer.replyByteCount
         if connections.writer.isTooLong {
             connections.replaceTooLongReply(
                 by: isWrite ? .replyTooLongOfWrite(byteLimit) : nil)
         }
         // Followers have no client.
-        if session == nil { return }
+        if session == nil, !countsWithoutSession { return }
         countCall(
             row, bytes, of: session, hasFailed: connections.writer.errorCount != errorCount,
             isFollowed: true)
@@ -249,3 +296,5 @@ extension LoopServices {
 private let writeWorkLimit = 1 << 30
 /// So much of it for each argument doesn't count: the size of a transaction limits that.
 private let workOfArgument = 2048
+/// The ``CommandReport/work`` of a small command in a transaction.
+private var workOfQueued: Int { 512 }

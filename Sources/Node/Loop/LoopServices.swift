@@ -19,6 +19,11 @@ struct LoopServices: ~Copyable {
     /// share this. See ``array(of:)``.
     var longInput: [UInt8] = []
 
+    /// From a request's suspension until its shard's state is lent, within one call.
+    var suspended: SuspendedRequest?
+    /// Whether a worker counts the commands of a transaction, although it has no sessions.
+    var countsWithoutSession = false
+
     init(_ settings: LoopSettings, seed: UInt64) {
         self.settings = settings
         generator = SeededGenerator(seed: seed)
@@ -118,6 +123,50 @@ struct LoopServices: ~Copyable {
     mutating func replaceTooLongReplyOfWrite() {
         guard connections.writer.isTooLong else { return }
         connections.replaceTooLongReply(by: .replyTooLongOfWrite(connections.writer.byteLimit))
+    }
+
+    // MARK: Workers
+
+    /// Keeps a request that has just reported ``CommandReport/isSuspended``.
+    @inline(never)
+    mutating func suspend(
+        _ row: Int, _ bytes: Span<UInt8>, isRead: Bool, _ context: ExecutionContext,
+        for ticket: ReplyTicket?
+    ) {
+        suspended = SuspendedRequest(
+            row: row, bytes: [UInt8](copying: bytes), isRead: isRead, ticket: ticket,
+            version: connections.writer.version,
+            isDiscarding: connections.writer.isDiscarding, present: executor.present,
+            dataByteCount: executor.dataByteCount,
+            context: context, continuation: executor.continuation)
+        executor.dropContinuation()
+    }
+
+    /// Writes the reply that a worker has made, and counts the call.
+    mutating func relay(
+        _ outcome: inout WorkerJob.Outcome, of suspended: SuspendedRequest,
+        _ request: borrowing Request, to session: SessionIndex?
+    ) {
+        guard suspended.ticket != nil else { return }
+        let (row, hasFailed) = (suspended.row, outcome.reply.first == UInt8(ascii: "-"))
+        if hasFailed {
+            connections.writer.relay(outcome.reply.span)
+        } else {
+            connections.writer.raw(taking: &outcome.reply)
+        }
+        if suspended.isRead || executor.table.isTransaction(row) { countLookups(suspended.context) }
+        if executor.table.isTransaction(row) { return }
+        if suspended.continuation.script != nil, let before = suspended.continuation.grownBefore {
+            executor.scriptForecast.record(
+                suspended.context.grownByteCount - before, of: request[1],
+                now: executor.present.boot)
+        }
+        if let session, connections[session].carriesSubrequests {
+            connections[session].noteSubrequest(nanoseconds: outcome.nanoseconds)
+        } else {
+            executor.calls.executed(row, failed: hasFailed, inSubrequests: outcome.nanoseconds)
+        }
+        noteSlow(row, request.bytes, outcome.nanoseconds, session)
     }
 
     // MARK: Counting and timing calls

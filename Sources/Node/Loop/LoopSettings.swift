@@ -44,6 +44,10 @@ package struct LoopSettings: Sendable {
     /// How much work requests may cause in one turn (``LoopServices/workInTurn``); then the others wait for
     /// the next turn.
     package var turnWorkByteCount = 4 << 20
+    /// The ``CommandReport/work`` after which a request continues on a worker thread: about 10 ms.
+    package var inlineWork = 8 << 20
+    /// The memory that the process can have (``ScriptHeadroom``); `nil`: scripts get the least limit.
+    package var processByteLimit: Int?
     /// Whether to note each applied entry, for the simulator's checkers.
     package var tracksHistory = false
     /// Whether simple requests skip the questions of routing. The simulator compares both ways.
@@ -195,4 +199,10 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case unappliedWaiterServed
     /// The blocked clients of a silent node keep their waits.
     case hungNodeServed
+    /// The worker executes a suspended script's last command again.
+    case resumedScriptRepeatsCall
+    /// An aborted script keeps its writes.
+    case abortedScriptKeepsWrites
+    /// A write that a worker has finished serves no blocked client.
+    case workerWakesNobody
 }

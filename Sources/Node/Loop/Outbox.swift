@@ -268,6 +268,12 @@ struct Outbox: Sendable {
             refusalFrom: number, of: address.key, to: &replies[address.origin, default: []])
     }
 
+    /// Tells the loop of a channel that all of its requests to that shard wait for a worker.
+    mutating func sendBusy(to address: ChannelAddress) {
+        beginReplies(to: address)
+        ForwardFrame.append(busy: address.key, to: &replies[address.origin, default: []])
+    }
+
     /// Tells a client's node that its request waits until it can be served.
     ///
     /// - Parameters:

@@ -13,6 +13,8 @@ struct MemoryNotice: Equatable, Sendable {
         case uses(DatabaseID, turnaround: Int, endsRound: Bool, records: [UInt8])
         /// To all: what the sender's rules let go.
         case consent(EvictionConsent)
+        /// To all, from ``ApplyLevel/longCommands`` on: the sender's ``ScriptHeadroom``.
+        case scriptHeadroom(Int)
     }
 
     var group: GroupID
@@ -42,6 +44,7 @@ struct MemoryNotice: Equatable, Sendable {
             bytes += [database.rawValue, endsRound ? 1 : 0]
             bytes.append(sized: records)
         case .consent(let consent): begin(kind: 5, consent.rawValue)
+        case .scriptHeadroom(let byteCount): begin(kind: 6, byteCount)
         }
         return bytes
     }
@@ -64,6 +67,7 @@ struct MemoryNotice: Equatable, Sendable {
                 endsRound: try reader.read(UInt8.self, "end of a round") != 0,
                 records: try reader.readSized("uses"))
         case 5: content = .consent(EvictionConsent(rawValue: number))
+        case 6: content = .scriptHeadroom(number)
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

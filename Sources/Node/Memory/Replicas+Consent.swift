@@ -27,7 +27,7 @@ extension Replicas {
         guard memory.node.hasPresentRules, now.boot >= memory.consentDue else { return }
         memory.consentDue = now.boot.advanced(milliseconds: consentMilliseconds)
         let consent = EvictionConsent(memory.rules)
-        for index in shards.indices where shards[index].machine.kind == .shard {
+        for index in shards.indices where shards[index].kind == .shard {
             for member in shards[index].raft.configuration.members
             where member.node != services.settings.nodeID {
                 send(
@@ -53,16 +53,16 @@ extension Replicas {
     mutating func isOutvoted(
         on database: DatabaseID, at position: Int, of index: ShardIndex, now: Instant
     ) -> Bool {
-        let machine = shards[index].machine
+        let local = shards[index].local
         guard memory.rules[database].policy != .none, shards[index].raft.leader != nil,
             memory.node.hasPresentRules,
             !hasConsent(for: database, of: index, now: now)
         else {
-            machine.memory.databases[valueAt: position].lacksConsentSince = nil
+            local.memory.databases[valueAt: position].lacksConsentSince = nil
             return false
         }
-        let since = machine.memory.databases[valueAt: position].lacksConsentSince ?? now
-        machine.memory.databases[valueAt: position].lacksConsentSince = since
+        let since = local.memory.databases[valueAt: position].lacksConsentSince ?? now
+        local.memory.databases[valueAt: position].lacksConsentSince = since
         guard now.milliseconds(since: since) > 4 * consentMilliseconds else { return false }
         if memory.outvoted == nil { memory.outvoted = (database, isLogged: false) }
         return true

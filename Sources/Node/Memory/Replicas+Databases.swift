@@ -8,30 +8,31 @@ import Commands
 extension Replicas {
     /// Brings ``ShardMemory/databases`` up to date.
     mutating func watchDatabases(of index: ShardIndex, isCatchingUp: Bool, now: Moment) {
-        let machine = shards[index].machine
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
         guard machine.heir == nil else { return }
         var (hasQuota, keyCount) = (false, 0)
         for database in DatabaseID.all {
             let (rule, count) = (memory.rules[database], machine.keyCount(of: database))
             let quota = machine.part(ofQuota: rule.quota, of: database)
             guard quota > 0 || rule.policy != .none && count > 0 else {
-                machine.memory.databases[database] = nil
+                local.memory.databases[database] = nil
                 continue
             }
-            if machine.memory.databases.index(of: database) == nil {
-                machine.memory.databases[database] = DatabaseMemory(
+            if local.memory.databases.index(of: database) == nil {
+                local.memory.databases[database] = DatabaseMemory(
                     quota: quota, at: shards[index].appliedIndex)
             }
-            let position = machine.memory.databases.position(of: database).index
+            let position = local.memory.databases.position(of: database).index
             watch(database, at: position, of: index, now: now.boot)
-            if isCatchingUp { machine.memory.databases[valueAt: position].shortage = 0 }
+            if isCatchingUp { local.memory.databases[valueAt: position].shortage = 0 }
             if quota > 0 { hasQuota = true }
             if rule.policy != .none { keyCount += count }
         }
-        machine.memory.pace.measure(
+        local.memory.pace.measure(
             requestCount: machine.readCount + machine.writeCount, keyCount: keyCount, now: now.boot)
-        if machine.memory.hasQuota != hasQuota {
-            machine.memory.hasQuota = hasQuota
+        if local.memory.hasQuota != hasQuota {
+            local.memory.hasQuota = hasQuota
             shards[index].viewTurn = 0
         }
     }
@@ -39,13 +40,14 @@ extension Replicas {
     private mutating func watch(
         _ database: DatabaseID, at position: Int, of index: ShardIndex, now: Instant
     ) {
-        let machine = shards[index].machine
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
         let mayEvict =
             machine.level >= ApplyLevel.eviction && !shards[index].isHalted
             && !isOutvoted(on: database, at: position, of: index, now: now)
         let policy = mayEvict ? memory.rules[database].policy : .none
         let halfLife =
-            isCache(database, of: index) ? machine.memory.pace.halfLife(of: policy) : .standard
+            isCache(database, of: index) ? local.memory.pace.halfLife(of: policy) : .standard
         var (used, evictable) = (0, (count: 0, byteCount: 0))
         machine.withKeyspace(of: database) { keyspace in
             keyspace.halfLife = halfLife
@@ -53,13 +55,13 @@ extension Replicas {
             evictable = (keyspace.evictableCount(by: policy), keyspace.evictableByteCount)
         }
         let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
-        machine.memory.databases[valueAt: position].age(
+        local.memory.databases[valueAt: position].age(
             written: written, used: used,
             of: evictable.byteCount / max(1, machine.keyCount(of: database)) * evictable.count,
             index: applied)
-        machine.memory.databases[valueAt: position].coming.forget(
+        local.memory.databases[valueAt: position].coming.forget(
             through: shards[index].resolvedOperation, last: shards[index].lastOperation)
-        machine.memory.databases[valueAt: position].count(
+        local.memory.databases[valueAt: position].count(
             used: used, evictable: evictable,
             by: policy, burst: memory.node.burst, now: now)
     }
@@ -82,7 +84,7 @@ extension Replicas {
         let rule = memory.rules[database]
         return rule.policy != .none
             && (rule.quota > 0 || memory.left < memory.limit / 2
-                || shards[index].machine.memory.hasEvicted)
+                || shards[index].local.memory.hasEvicted)
     }
 }
 
@@ -136,7 +138,8 @@ extension DatabaseMemory {
 extension StateMachine {
     /// This shard's part of a database's quota, and what is left of it without and with eviction; `nil` without a quota.
     func quota(of database: DatabaseID) -> (limit: Int, free: Int, obtainable: Int)? {
-        guard memory.hasQuota, let state = memory.databases[database], state.allowance.limit > 0
+        guard let memory = local?.memory, memory.hasQuota, let state = memory.databases[database],
+            state.allowance.limit > 0
         else { return nil }
         let free = state.allowance.limit - memoryByteCount(of: database)
         return (state.allowance.limit, max(0, free), max(0, free + state.evictableByteCount))

@@ -16,7 +16,7 @@ extension Replicas {
         proposeEvictions(now: now, using: &services)
         // What can't be done now is asked for again, if it is still needed.
         for index in shards.indices where !shards[index].isEvicting {
-            shards[index].machine.memory.asks.removeAll(keepingCapacity: true)
+            shards[index].local.memory.asks.removeAll(keepingCapacity: true)
         }
     }
 
@@ -49,8 +49,8 @@ extension Replicas {
     ) {
         var sources: [Source] = []
         var measureCount = 0
-        for index in shards.indices {
-            for (database, state) in shards[index].machine.memory.databases
+        for index in shards.indices where shards[index].loan == nil {
+            for (database, state) in shards[index].local.memory.databases
             where state.evictableByteCount > 0 {
                 // The others are measured by the next calls.
                 if state.spread.measuredAt == nil || measureCount < 4,
@@ -58,7 +58,7 @@ extension Replicas {
                 {
                     measureCount += 1
                 }
-                let spread = shards[index].machine.memory.databases[database]?.spread
+                let spread = shards[index].local.memory.databases[database]?.spread
                 sources.append(
                     Source(shard: index, database: database, points: spread?.points ?? []))
             }
@@ -67,7 +67,7 @@ extension Replicas {
         let others = memory.ofOtherLoops.values.filter { $0.evictable > 0 }.flatMap(\.spread)
         // The shards with the coldest keys may be unable to give them up.
         let isStuck = shards.indices.contains {
-            shards[$0].machine.memory.wanted.waitedMilliseconds(now: now.boot) > stuckMilliseconds
+            shards[$0].local.memory.wanted.waitedMilliseconds(now: now.boot) > stuckMilliseconds
         }
         let parts = Self.divide(
             memory.shortage, among: sources.map(\.points), beside: others, isByWorth: !isStuck,
@@ -75,7 +75,7 @@ extension Replicas {
         for (source, byteCount) in zip(sources, parts) where byteCount > 0 {
             let applied = shards[source.shard].appliedIndex
             if shards[source.shard].isLeader {
-                shards[source.shard].machine.memory.add(
+                shards[source.shard].local.memory.add(
                     ShardMemory.Ask(database: source.database, byteCount: byteCount, index: applied)
                 )
             } else if ofOtherNodes, services.settings.fault != .followerMemoryIgnored {
@@ -138,11 +138,12 @@ extension Replicas {
     @discardableResult
     private mutating func measure(_ database: DatabaseID, of index: ShardIndex, now: Moment) -> Bool
     {
-        let machine = shards[index].machine
-        guard let position = machine.memory.databases.index(of: database) else { return false }
-        let state = machine.memory.databases[valueAt: position]
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
+        guard let position = local.memory.databases.index(of: database) else { return false }
+        let state = local.memory.databases[valueAt: position]
         if let then = state.spread.measuredAt {
-            let halfLife = machine.memory.pace.halfLife(of: state.policy).milliseconds
+            let halfLife = local.memory.pace.halfLife(of: state.policy).milliseconds
             guard
                 now.boot.milliseconds(since: then) > min(halfLife / 4, 1000)
                     || state.spread.evictedCount > machine.keyCount(of: database) / 50
@@ -157,14 +158,15 @@ extension Replicas {
             let count = Double(keyspace.evictableCount(by: state.policy))
             samples = [KeyWorth(worth: .max, keyCount: count, byteCount: 64 * count)]
         }
-        machine.memory.databases[valueAt: position].spread = KeySpread(samples, now: now.boot)
+        local.memory.databases[valueAt: position].spread = KeySpread(samples, now: now.boot)
         return true
     }
 
     private func evictionView(
         of state: DatabaseMemory, in index: ShardIndex, now: Moment
     ) -> EvictionView {
-        let (machine, applied) = (shards[index].machine, shards[index].appliedIndex)
+        let local = shards[index].local
+        let applied = shards[index].appliedIndex
         let present = max(shards[index].appliedStamp, shards[index].stamp(now: now))
         // A version tells no more entries apart.
         let oldest = applied.rawValue - min(applied.rawValue, UInt64(UInt32.max / 2))
@@ -173,14 +175,14 @@ extension Replicas {
             unchangedSince: state.policy == .volatileTTL
                 ? applied.rawValue : max(oldest, min(state.youngSince, applied).rawValue),
             now: present, lastIndex: applied.rawValue + 1,
-            blindUntil: machine.memory.blindUntil)
+            blindUntil: local.memory.blindUntil)
     }
 
     // MARK: The leader
 
     private func mayEvict(in index: ShardIndex, now: Moment) -> Bool {
-        guard shards[index].isLeader else { return false }
-        let state = shards[index].machine.memory
+        guard shards[index].isLeader, shards[index].loan == nil else { return false }
+        let state = shards[index].local.memory
         return (!state.asks.isEmpty || state.databases.values.contains { $0.shortage > 0 })
             && shards[index].raft.hasCommittedOwnTerm && !shards[index].isEvicting
             && !shards[index].raft.lacksRoom(now: now) && !shards[index].raft.isTransferring
@@ -190,16 +192,17 @@ extension Replicas {
     private mutating func proposeEvictions(
         in index: ShardIndex, lookLimit: Int, now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[index].machine
-        defer { machine.memory.asks.removeAll(keepingCapacity: true) }
-        for (position, database) in machine.memory.databases.keys.enumerated() {
-            var state = machine.memory.databases[valueAt: position]
-            let byteCount = max(state.shortage, machine.memory.askedByteCount(of: database))
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
+        defer { local.memory.asks.removeAll(keepingCapacity: true) }
+        for (position, database) in local.memory.databases.keys.enumerated() {
+            var state = local.memory.databases[valueAt: position]
+            let byteCount = max(state.shortage, local.memory.askedByteCount(of: database))
             guard byteCount > 0, state.evictableByteCount > 0,
                 hasConsent(for: database, of: index, now: now.boot)
             else { continue }
             measure(database, of: index, now: now)
-            state = machine.memory.databases[valueAt: position]
+            state = local.memory.databases[valueAt: position]
             var view = evictionView(of: state, in: index, now: now)
             view.scope.includesProtectedKeys = services.settings.fault == .protectedKeyEvicted
             var prints: [KeyPrint] = []
@@ -212,7 +215,7 @@ extension Replicas {
                 state.note(
                     victims, in: keyspace, by: view, at: shards[index].appliedIndex, now: now.boot)
             }
-            machine.memory.databases[valueAt: position] = state
+            local.memory.databases[valueAt: position] = state
             guard !prints.isEmpty else { continue }
             let bytes = Eviction(prints, within: view.scope).encode()
             appendCommand(
@@ -233,7 +236,8 @@ extension Replicas {
         using services: inout LoopServices
     ) -> Bool {
         guard var eviction = try? Eviction(decoding: [UInt8](copying: bytes)) else { return false }
-        let (machine, database) = (shards[applying.shard].machine, applying.context.database)
+        let local = shards[applying.shard].local
+        let (machine, database) = (shards[applying.shard].ownedMachine, applying.context.database)
         let (chosenAt, fault) = (eviction.scope.unchangedSince, services.settings.fault)
         eviction.scope.includesProtectedKeys = fault == .protectedKeyEvicted
         if fault == .rewrittenKeyEvicted {
@@ -254,8 +258,8 @@ extension Replicas {
             }
         }
         services.executor.workInTurn += eviction.prints.count * workOfEviction + step.work
-        machine.memory.noteFreed(step.byteCount, of: database, at: applying.entry.index)
-        machine.memory.databases[database]?.noteEvicted(
+        local.memory.noteFreed(step.byteCount, of: database, at: applying.entry.index)
+        local.memory.databases[database]?.noteEvicted(
             keyCount: step.keyCount, byteCount: step.byteCount)
         memory.bursts.evictedByteCount += step.byteCount
         (memory.hasNews, memory.hasFreed) = (true, true)

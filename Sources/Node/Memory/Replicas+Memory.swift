@@ -23,12 +23,12 @@ extension Replicas {
         (memory.allowance, memory.rules) = (Allowance(limit: limit), rules)
         (memory.consentDue, memory.outvoted) = (.zero, nil)
         for index in shards.indices {
-            let machine = shards[index].machine
-            for database in machine.memory.databases.keys {
-                machine.withKeyspace(of: database) { $0.halfLife = .standard }
+            let local = shards[index].local
+            for database in local.memory.databases.keys {
+                shards[index].machine?.withKeyspace(of: database) { $0.halfLife = .standard }
             }
-            machine.memory.databases.removeAll()
-            machine.memory.hasQuota = false
+            local.memory.databases.removeAll()
+            local.memory.hasQuota = false
             shards[index].viewTurn = 0
         }
     }
@@ -39,7 +39,7 @@ extension Replicas {
         memory.own = LoopMemory(hasPresentRules: hasPresentRules, spread: memory.own.spread)
         memory.reservations = GrowthReservations()
         var coming = 0
-        for index in shards.indices where shards[index].machine.kind == .shard {
+        for index in shards.indices where shards[index].kind == .shard {
             coming += count(index, now: now)
         }
         services.executor.dataByteCount = memory.own.used
@@ -60,16 +60,16 @@ extension Replicas {
                 // Routing has to ask again.
                 shards[index].viewTurn = 0
             }
-            if shards[index].machine.memory.wanted.since != nil {
+            if shards[index].local.memory.wanted.since != nil {
                 countWanted(of: index, now: now, using: &services)
             }
-            if shards[index].machine.memory.doubted.since != nil {
+            if shards[index].local.memory.doubted.since != nil {
                 let left = view(of: index, now: now).presentMemoryLeft
-                shards[index].machine.memory.doubted.end(ifLeft: left, now: now.boot)
+                shards[index].local.memory.doubted.end(ifLeft: left, now: now.boot)
             }
         }
         let step = memory.limit > 0 ? memory.limit / 1024 : 1 << 20
-        if memory.limit > 0 || memory.rules.evicts,
+        if memory.limit > 0 || memory.rules.evicts || services.settings.processByteLimit != nil,
             memory.own.differs(from: memory.told, byMoreThan: step)
         {
             memory.told = memory.own
@@ -87,12 +87,13 @@ extension Replicas {
         let recovered = min(shards[index].recoveredIndex, shards[index].raft.lastIndex)
         return applied >= max(recovered, shards[index].raft.commitIndex) && applied > .zero
             && shards[index].appliedTerm == shards[index].raft.term
-            && epoch >= shards[index].machine.directory.epoch
+            && epoch >= shards[index].ownedMachine.directory.epoch
     }
 
     /// - Returns: How much of the shard's part is not applied yet.
     private mutating func count(_ index: ShardIndex, now: Moment) -> Int {
-        let machine = shards[index].machine
+        let local = shards[index].local
+        guard let machine = shards[index].machine else { return countLent(index) }
         let garbage = machine.garbageByteCount
         // On its way to become data.
         let coming =
@@ -100,11 +101,11 @@ extension Replicas {
             + machine.requestInParts.byteCount
         memory.own.used += machine.memoryByteCount + garbage + coming
         memory.own.garbage += garbage
-        if machine.memory.reservations.byteCount > 0 {
-            machine.memory.reservations.release(
+        if local.memory.reservations.byteCount > 0 {
+            local.memory.reservations.release(
                 through: shards[index].isLeader ? shards[index].resolvedOperation : .max,
                 last: shards[index].lastOperation)
-            memory.reservations.add(machine.memory.reservations.byteCount)
+            memory.reservations.add(local.memory.reservations.byteCount)
         }
         guard memory.rules.evicts || memory.rules.hasQuota, !shards[index].isRetired else {
             return coming
@@ -115,19 +116,32 @@ extension Replicas {
             || applied < shards[index].recoveredIndex
                 && now.boot.milliseconds(since: startedAt) < startMilliseconds
         // What the folder holds may be more than the limit.
-        if let before = machine.memory.startingByteCount, machine.memoryByteCount > before {
+        if let before = local.memory.startingByteCount, machine.memoryByteCount > before {
             memory.allowance = Allowance(limit: memory.limit)
         }
-        machine.memory.startingByteCount = isStarting ? machine.memoryByteCount : nil
+        local.memory.startingByteCount = isStarting ? machine.memoryByteCount : nil
         let age = shards[index].stamp(now: now) - shards[index].appliedStamp
-        let isBehind = machine.memory.isBehind(
+        let isBehind = local.memory.isBehind(
             applied: applied, ageMilliseconds: age, now: now.boot)
         if isStarting || isBehind { memory.own.isCatchingUp = true }
         watchDatabases(of: index, isCatchingUp: isStarting || isBehind, now: now)
-        for database in machine.memory.databases.values {
+        for database in local.memory.databases.values {
             memory.own.evictable += database.evictableByteCount
         }
         if memory.rules.evicts { memory.own.evictable += coming }
+        return coming
+    }
+
+    /// The same by the sizes at the hand-over to a worker.
+    private mutating func countLent(_ index: ShardIndex) -> Int {
+        let (state, coming) = (
+            shards[index].summary, shards[index].proposedByteCount + shards[index].openByteCount
+        )
+        memory.own.used += state.memoryByteCount + state.garbageByteCount + coming
+        memory.own.garbage += state.garbageByteCount
+        for database in shards[index].local.memory.databases.values {
+            memory.own.evictable += database.evictableByteCount
+        }
         return coming
     }
 
@@ -135,12 +149,12 @@ extension Replicas {
     private mutating func countWanted(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[index].machine
+        let local = shards[index].local
         let left = shards[index].isLeader ? view(of: index, now: now).memoryLeft : 0
-        if machine.memory.wanted.end(ifLeft: left, now: now.boot) {
+        if local.memory.wanted.end(ifLeft: left, now: now.boot) {
             tellFollowers(of: index, .want(0), over: .consensus, now: now, using: &services)
         }
-        let wanted = machine.memory.wanted.byteCount(now: now.boot)
+        let wanted = local.memory.wanted.byteCount(now: now.boot)
         memory.own.wanted = max(memory.own.wanted, wanted)
         memory.node.wanted = max(memory.node.wanted, wanted)
     }
@@ -164,48 +178,50 @@ extension Replicas {
     ) -> Room {
         // A node that has forwarded the write must get its answer before it gives up.
         let patience = services.settings.unknownMilliseconds * 4 / 5
-        let machine = shards[index].machine
-        guard machine.memory.hasQuota, let position = machine.memory.databases.index(of: database),
-            machine.memory.databases[valueAt: position].allowance.limit > 0
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
+        guard local.memory.hasQuota, let position = local.memory.databases.index(of: database),
+            local.memory.databases[valueAt: position].allowance.limit > 0
         else {
             return roomOnNodes(
                 for: byteCount, growth: growth, of: index, patience: patience, now: now)
         }
-        var room = machine.memory.databases[valueAt: position].room(
+        var room = local.memory.databases[valueAt: position].room(
             for: byteCount, used: machine.memoryByteCount(of: database), patience: patience,
             now: now.boot)
         if room == .there {
             room = roomOnNodes(
                 for: byteCount, growth: growth, of: index, patience: patience, now: now)
         }
-        if room == .there { machine.memory.databases[valueAt: position].coming.add(byteCount) }
+        if room == .there { local.memory.databases[valueAt: position].coming.add(byteCount) }
         return room
     }
 
     private func roomOnNodes(
         for byteCount: Int, growth: Int, of index: ShardIndex, patience: Int, now: Moment
     ) -> Room {
-        let (machine, left) = (shards[index].machine, shards[index].view.memoryLeft)
+        let local = shards[index].local
+        let (machine, left) = (shards[index].ownedMachine, shards[index].view.memoryLeft)
         if byteCount < left - memory.awaitedGrowth {
             let present = shards[index].view.presentMemoryLeft
             if byteCount < present - memory.awaitedGrowth { return .there }
-            if byteCount >= present { machine.memory.doubted.note(byteCount, now: now.boot) }
+            if byteCount >= present { local.memory.doubted.note(byteCount, now: now.boot) }
             // If followers still say that they have room, what has grown here is not theirs.
-            let waited = machine.memory.doubted.waitedMilliseconds(now: now.boot)
+            let waited = local.memory.doubted.waitedMilliseconds(now: now.boot)
             return waited > memory.riseMilliseconds ? .there : .coming
         }
         // The writes since the last count may have replaced as much as they have brought.
         if byteCount < left, growth == 0 || memory.rules.evicts { return .coming }
-        let obtainable = obtainableOnNodes(of: machine, now: now)
+        let obtainable = obtainableOnNodes(of: shards[index].local, now: now)
         let evicts = memory.rules.evicts && machine.level >= ApplyLevel.eviction
         guard evicts || memory.node.garbage > 0, byteCount < obtainable else { return .lacking }
-        machine.memory.wanted.note(byteCount, now: now.boot)
-        return machine.memory.wanted.waitedMilliseconds(now: now.boot) < patience
+        local.memory.wanted.note(byteCount, now: now.boot)
+        return local.memory.wanted.waitedMilliseconds(now: now.boot) < patience
             ? .coming : .lacking
     }
 
-    private func obtainableOnNodes(of machine: StateMachine, now: Moment) -> Int {
-        guard let told = machine.memory.obtainable,
+    private func obtainableOnNodes(of local: LocalShardState, now: Moment) -> Int {
+        guard let told = local.memory.obtainable,
             now.boot.milliseconds(since: told.at) < 4 * noticeMilliseconds
         else { return memory.obtainable }
         return min(memory.obtainable, told.byteCount)
@@ -246,13 +262,14 @@ extension Replicas {
         _ session: SessionIndex, in database: DatabaseID, of index: ShardIndex, now: Moment,
         using services: borrowing LoopServices
     ) -> Bool {
-        let machine = shards[index].machine
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
         var isFilled =
             memory.reservations.byteCount
             >= GrowthReservations.window(free: shards[index].view.memoryLeft, limit: memory.limit)
         if !isFilled, let quota = machine.quota(of: database) {
             isFilled =
-                machine.memory.reservations.byteCount
+                local.memory.reservations.byteCount
                 >= GrowthReservations.window(free: quota.free, limit: quota.limit)
         }
         guard isFilled else { return false }
@@ -267,11 +284,12 @@ extension Replicas {
         for estimate: GrowthEstimate, in database: DatabaseID, of index: ShardIndex, now: Moment,
         using services: inout LoopServices
     ) {
-        let machine = shards[index].machine
-        guard shards[index].view.memoryLeft < .max || machine.memory.hasQuota else { return }
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
+        guard shards[index].view.memoryLeft < .max || local.memory.hasQuota else { return }
         let pending = estimate.copyCount > 0 ? pendingByteCount(of: index) : 0
         memory.reservations.add(
-            machine.memory.reservations.reserve(for: estimate, pendingByteCount: pending))
+            local.memory.reservations.reserve(for: estimate, pendingByteCount: pending))
         // A budget never stops the write that exhausts it, so an entry with only one needs none.
         guard shards[index].open.hasEstimate else { return shards[index].open.hasEstimate = true }
         guard machine.level >= ApplyLevel.budgets, !shards[index].open.budgeted.contains(database)
@@ -281,7 +299,7 @@ extension Replicas {
         let policy = memory.rules[database].policy
         let isCache =
             policy.needsDeadline
-            ? machine.memory.databases[database]?.evictableByteCount ?? 0 > 0 : policy != .none
+            ? local.memory.databases[database]?.evictableByteCount ?? 0 > 0 : policy != .none
         guard !isCache else { return }
         let limit = machine.quota(of: database)?.limit ?? memory.limit
         let byteCount =
@@ -296,7 +314,7 @@ extension Replicas {
     /// The databases in which recurring stream entries must be postponed.
     mutating func fullDatabases(of index: ShardIndex, now: Moment) -> DatabaseMask {
         var full = DatabaseMask()
-        guard shards[index].machine.level >= ApplyLevel.budgets else { return full }
+        guard shards[index].level >= ApplyLevel.budgets else { return full }
         for database in DatabaseID.all where obtainable(for: database, of: index, now: now) <= 0 {
             full.insert(database)
         }
@@ -307,17 +325,17 @@ extension Replicas {
     private func pendingByteCount(of index: ShardIndex) -> Int {
         let applying = partlyApplied.first { $0.shard == index }?.batch?.byteCount ?? 0
         return applying + shards[index].proposedByteCount + shards[index].openByteCount
-            + shards[index].machine.requestInParts.byteCount
+            + shards[index].ownedMachine.requestInParts.byteCount
     }
 
     /// How much a database can grow on all replicas of the shard, counting what can be evicted or is about to be freed.
     private mutating func obtainable(for database: DatabaseID, of index: ShardIndex, now: Moment)
         -> Int
     {
-        let machine = shards[index].machine
+        let machine = shards[index].ownedMachine
         let left = min(view(of: index, now: now).memoryLeft, largestQuantity)
         let onNodes = min(
-            obtainableOnNodes(of: machine, now: now),
+            obtainableOnNodes(of: shards[index].local, now: now),
             memory.rules.evicts ? largestQuantity : left + memory.node.garbage)
         return min(onNodes, machine.quota(of: database)?.obtainable ?? .max)
     }

@@ -14,8 +14,8 @@ extension Replicas {
         guard now.boot.milliseconds(since: memory.noticedAt) >= noticeMilliseconds else { return }
         memory.noticedAt = now.boot
         let isScarce = memory.obtainable <= max(memory.node.wanted, memory.limit / 16)
-        for index in shards.indices where shards[index].machine.kind == .shard {
-            let wanted = shards[index].machine.memory.wanted.byteCount(now: now.boot)
+        for index in shards.indices where shards[index].kind == .shard {
+            let wanted = shards[index].local.memory.wanted.byteCount(now: now.boot)
             if !shards[index].isLeader {
                 if isScarce {
                     tellLeader(of: index, .obtainable(memory.obtainable), using: &services)
@@ -27,17 +27,37 @@ extension Replicas {
         }
     }
 
+    /// Works out what the replicas of each shard can give a script, and tells the others this node's part now and then.
+    mutating func shareScriptHeadroom(now: Moment, using services: inout LoopServices) {
+        guard
+            let own = scriptHeadroom.measure(
+                used: memory.node.used, dataLimit: memory.limit, services.settings, now: now.boot)
+        else { return }
+        services.executor.scriptTerms.memoryLimit = own
+        for index in shards.indices where shards[index].kind == .shard {
+            let others = shards[index].raft.configuration.members.map(\.node).filter {
+                $0 != services.settings.nodeID
+            }
+            shards[index].local.scriptMemoryLimit = scriptHeadroom.limit(beside: others)
+            for node in others
+            where shards[index].level >= ApplyLevel.longCommands && scriptHeadroom.isNoticeDue {
+                send(.scriptHeadroom(own), of: index, to: node, over: .consensus, using: &services)
+            }
+        }
+    }
+
     /// Tells followers which keys were read, so that the next leader evicts the right ones. A walk passes all keys twice in a half-life.
     mutating func sendUses(now: Moment, using services: inout LoopServices) {
         guard memory.rules.evicts else { return }
         for index in shards.indices {
-            let machine = shards[index].machine
-            let readCount = machine.readCount - machine.memory.pace.creditedReadCount
-            machine.memory.pace.creditedReadCount = machine.readCount
+            let local = shards[index].local
+            guard let machine = shards[index].machine else { continue }
+            let readCount = machine.readCount - local.memory.pace.creditedReadCount
+            local.memory.pace.creditedReadCount = machine.readCount
             guard readCount > 0, shards[index].isLeader,
                 shards[index].raft.configuration.members.count > 1
             else { continue }
-            let databases = machine.memory.databases.keys.filter { isCache($0, of: index) }
+            let databases = local.memory.databases.keys.filter { isCache($0, of: index) }
             let keyCount = databases.reduce(1) { $0 + machine.keyCount(of: $1) }
             for database in databases {
                 let share = Double(machine.keyCount(of: database)) / Double(keyCount)
@@ -52,11 +72,12 @@ extension Replicas {
         of database: DatabaseID, in index: ShardIndex, readCount: Double, now: Moment,
         using services: inout LoopServices
     ) {
-        let machine = shards[index].machine
-        guard var state = machine.memory.databases[database],
-            let turnaround = machine.memory.pace.turnaroundMilliseconds
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
+        guard var state = local.memory.databases[database],
+            let turnaround = local.memory.pace.turnaroundMilliseconds
         else { return }
-        defer { machine.memory.databases[database] = state }
+        defer { local.memory.databases[database] = state }
         state.usesCredit += 2 * readCount / Double(RequestPace.turnaroundCount(of: state.policy))
         let keyCount = min(Int(state.usesCredit), usesAtOnce.upperBound)
         guard keyCount >= min(usesAtOnce.lowerBound, machine.keyCount(of: database)) else { return }
@@ -101,7 +122,7 @@ extension Replicas {
         _ content: MemoryNotice.Content, of index: ShardIndex, to node: NodeID, over link: LinkKind,
         using services: inout LoopServices
     ) {
-        guard shards[index].machine.level >= ApplyLevel.eviction else { return }
+        guard shards[index].level >= ApplyLevel.eviction else { return }
         let body = MemoryNotice(content, of: shards[index].group).encode()
         services.outbox.send(PeerFrame(type: .memory, body: body), to: node, over: link)
     }
@@ -111,36 +132,38 @@ extension Replicas {
     mutating func receive(
         _ notice: MemoryNotice, from node: NodeID, now: Moment
     ) throws(DecodingFailure) {
-        guard let index = shardIndexes[notice.group], shards[index].machine.kind == .shard,
+        guard let index = shardIndexes[notice.group], shards[index].kind == .shard,
             shards[index].raft.configuration.members.contains(where: { $0.node == node })
         else { return }
-        let machine = shards[index].machine
+        let local = shards[index].local
         switch notice.content {
         case .ask(let database, let byteCount, let applied):
             // Before that, this replica may not have seen all evictions.
             guard shards[index].isLeader, applied >= shards[index].raft.readFloor else { return }
-            machine.memory.add(
+            local.memory.add(
                 ShardMemory.Ask(database: database, byteCount: byteCount, index: applied))
             memory.hasNews = true
         case .obtainable(let byteCount):
-            if let told = machine.memory.obtainable, told.byteCount < byteCount,
+            if let told = local.memory.obtainable, told.byteCount < byteCount,
                 now.boot.milliseconds(since: told.at) < 2 * noticeMilliseconds
             {
                 return
             }
-            machine.memory.obtainable = (byteCount, now.boot)
+            local.memory.obtainable = (byteCount, now.boot)
         case .want(let byteCount):
             guard !shards[index].isLeader else { return }
             guard byteCount == 0 else {
-                return machine.memory.wanted.note(byteCount, now: now.boot)
+                return local.memory.wanted.note(byteCount, now: now.boot)
             }
-            machine.memory.wanted = WantedRoom()
+            local.memory.wanted = WantedRoom()
         case .uses(let database, let turnaround, let endsRound, let records):
             guard !shards[index].isLeader else { return }
-            machine.memory.pace.adopt(turnaroundMilliseconds: turnaround)
-            try machine.readUses(records, of: database, now: shards[index].stamp(now: now))
-            if endsRound { machine.memory.toldRoundCount += 1 }
+            local.memory.pace.adopt(turnaroundMilliseconds: turnaround)
+            try shards[index].machine?.readUses(
+                records, of: database, now: shards[index].stamp(now: now))
+            if endsRound { local.memory.toldRoundCount += 1 }
         case .consent(let consent): memory.consents[node] = (consent, now.boot)
+        case .scriptHeadroom(let byteCount): scriptHeadroom.note(byteCount, of: node)
         }
     }
 }

@@ -97,6 +97,12 @@ struct Audience {
         (term, backlog) = (nil, nil)
     }
 
+    /// Ends all feeds, since they have missed something.
+    mutating func dropListeners() {
+        while !listeners.isEmpty { end(listeners.count - 1, before: nil) }
+        backlog = nil
+    }
+
     /// Gives signs of life while the replica leads, and forgets the loops that give none.
     mutating func tick(isLeader: Bool, now: Instant) {
         guard now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
@@ -306,7 +312,7 @@ struct Audience {
     }
 
     /// All keys of a database are gone.
-    private mutating func tellFlush(of database: DatabaseID) {
+    mutating func tellFlush(of database: DatabaseID) {
         for index in listeners.indices where listeners[index].wantsKeys {
             listeners[index].trackedKeys = NameTable()
             listeners[index].feed.add(.flushed, detail: database.rawValue)

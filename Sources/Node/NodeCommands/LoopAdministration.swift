@@ -54,4 +54,6 @@ struct LoopParameters: Equatable, Sendable {
     var tracksLatency = true
     var compactLimits = CompactLimits()
     var scriptWorkLimit = ScriptTerms.usualWorkLimit
+    /// `busy-reply-threshold`.
+    var busyMilliseconds = 5000
 }

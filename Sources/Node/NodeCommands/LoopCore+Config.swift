@@ -307,7 +307,8 @@ extension LoopCore {
             accessLogCount: min(number("acllog-max-len"), accessLogLimit),
             latencyMilliseconds: number("latency-monitor-threshold"),
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
-            compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")))
+            compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")),
+            busyMilliseconds: number("lua-time-limit"))
         replicas.adopt(administration.parameters.compactLimits)
         replicas.transfers.moveByteCount = number("cluster-move-rate")
         replicas.splitLimits = SplitLimits(

@@ -124,9 +124,10 @@ extension LoopCore {
     }
 
     private mutating func `continue`(_ part: UnfinishedPart, now: Moment) {
-        let waited = now.boot.milliseconds(since: part.since)
+        let waited = now.boot.milliseconds(since: max(part.since, replicas.lastLentAt))
         let isOverdue = waited >= services.settings.parkMilliseconds
         switch part.task {
+        case .query(let number, let query): answerPart(of: number, query, now: now)
         case .keyCount(let number):
             if let count = replicas.keyCount(since: part.since, now: now, using: &services) {
                 finish(gathers.finishPart(number, .count(count), using: &services))
@@ -494,8 +495,8 @@ extension LoopCore {
             Int(clamping: replicas.lastSeenIndex(of: shard).rawValue))
         services.connections.writer.integer(
             Int(max(replicas.shards[shard].appliedStamp, view.present)))
-        services.connections.writer.integer(replicas.shards[shard].machine.shownKeyCount)
-        let ranges = replicas.shards[shard].machine.slots.ranges.map(\.slots)
+        services.connections.writer.integer(replicas.shards[shard].ownedMachine.shownKeyCount)
+        let ranges = replicas.shards[shard].slots.ranges.map(\.slots)
         services.connections.writer.array(ranges.count * 2)
         for range in ranges {
             services.connections.writer.integer(Int(range.lowerBound))

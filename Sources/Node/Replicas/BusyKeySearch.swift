@@ -24,13 +24,13 @@ struct BusyKeySearch {
         var budget = Self.budget
         while shard < shards.count, budget > 0 {
             let index = ShardIndex(shard)
-            guard shards[index].isLeader, shards[index].machine.kind == .shard,
+            guard shards[index].isLeader, shards[index].kind == .shard,
                 let id = DatabaseID(rawValue: UInt8(database))
             else {
                 (shard, database, start) = (shard + 1, 0, 0)
                 continue
             }
-            let machine = shards[index].machine
+            guard let machine = shards[index].machine else { break }
             let end = machine.forEachListed(
                 in: id, from: start, budget: &budget, now: now.wallMilliseconds
             ) { key, known in add(key, known, in: id, waiters: machine.waiters) }

@@ -25,7 +25,7 @@ extension Replicas {
         _ byteCount: Int, to shard: ShardIndex, using services: borrowing LoopServices
     ) -> Bool {
         byteCount > 2 * services.settings.partByteCount
-            && shards[shard].machine.level >= ApplyLevel.parts
+            && shards[shard].level >= ApplyLevel.parts
     }
 
     /// Whether a request must wait until the shard's long request is in the log: it is long itself, or comes from the
@@ -122,7 +122,7 @@ extension Replicas {
     /// Has the replicas forget the parts of a request that was given up.
     mutating func dropUnusedParts(now: Moment, using services: inout LoopServices) {
         for shard in shards.indices
-        where !shards[shard].machine.requestInParts.isEmpty && shards[shard].isLeader {
+        where shards[shard].machine?.requestInParts.isEmpty == false && shards[shard].isLeader {
             guard shards[shard].longRequest == nil, !shards[shard].open.hasPart,
                 partCountUnderWay(of: shard) == 0, !isPartlyApplied(shard),
                 shards[shard].raft.hasCommittedOwnTerm, !shards[shard].raft.lacksRoom(now: now)

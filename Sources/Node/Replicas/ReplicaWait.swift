@@ -225,7 +225,7 @@ extension Replicas {
     private func followerCount(of wait: ReplicaWait) -> Int64 {
         var count = wait.wish.limit
         for shard in shards.indices
-        where shards[shard].isLeader && shards[shard].machine.kind == .shard {
+        where shards[shard].isLeader && shards[shard].kind == .shard {
             count = min(count, followerCount(of: shard, having: .zero))
         }
         for (shard, index) in wait.written {

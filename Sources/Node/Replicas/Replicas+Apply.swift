@@ -25,7 +25,7 @@ extension Replicas {
         let first = firstToApply < shards.endIndex ? firstToApply.rawValue : 0
         firstToApply = ShardIndex(0)
         guard waitingCount > 0 || hasRoundReads else {
-            hasApplyBacklog = unservedReads.contains { $0.pausedUntil == 0 }
+            hasApplyBacklog = hasReadsToServe
             return
         }
         for step in 0..<shards.count {
@@ -46,7 +46,7 @@ extension Replicas {
             waitingCount -= 1
         }
         applyBacklog(budget: budget, now: now, using: &services)
-        hasApplyBacklog = unservedReads.contains { $0.pausedUntil == 0 }
+        hasApplyBacklog = hasReadsToServe
         mayHaveToApply = false
         for index in shards.indices where !shards[index].isRetired {
             if shards[index].appliedIndex < shards[index].raft.commitIndex {
@@ -57,6 +57,12 @@ extension Replicas {
                 mayHaveToApply = true
                 serveConfirmedReads(of: index, now: now, using: &services)
             }
+        }
+    }
+
+    private var hasReadsToServe: Bool {
+        @inline(__always) get {
+            unservedReads.contains { $0.pausedUntil == 0 && shards[$0.shard].loan == nil }
         }
     }
 
@@ -101,7 +107,8 @@ extension Replicas {
     }
 
     private func mayApplyNext(of index: ShardIndex) -> Bool {
-        !shards[index].isRetired && shards[index].machine.isReady && !hasFailed
+        !shards[index].isRetired && shards[index].machine?.isReady == true && !hasFailed
+            && (!shards[index].isResting || isPartlyApplied(index))
             && shards[index].appliedIndex.next != shards[index].haltIndex
             && (shards[index].appliedIndex.next != shards[index].splitIndex || maySplit(index))
     }
@@ -120,7 +127,7 @@ extension Replicas {
                     "group \(shards[index].group) has committed entry \(next) and lost it")
             }
             if let unknown = Self.unknownPart(
-                of: entry, for: shards[index].machine, knowing: services.settings.applyLevel),
+                of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel),
                 services.settings.fault != .laterEntriesSkipped
             {
                 halt(index, before: entry, unknown, using: &services)
@@ -151,14 +158,15 @@ extension Replicas {
         case _
         where services.settings.fault == .laterEntriesSkipped
             && Self.unknownPart(
-                of: entry, for: shards[index].machine, knowing: services.settings.applyLevel) != nil:
+                of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel)
+                != nil:
             applying.number = applying.commandCount
         // The first entry of a term.
         case .noop:
             dropWaiters(of: index, now: now, using: &services)
             beginTerm(of: entry, on: index, now: now, using: &services)
-            shards[index].machine.requestInParts = RequestInParts()
-            shards[index].machine.memory.beginTerm(
+            shards[index].ownedMachine.requestInParts = RequestInParts()
+            shards[index].local.memory.beginTerm(
                 stamp: entry.stamp,
                 isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)
         case .configuration:
@@ -168,7 +176,7 @@ extension Replicas {
             }
             // The home core waits until a configuration is committed.
             shards[index].hasNews = true
-        case .command where shards[index].machine.kind == .directory:
+        case .command where shards[index].kind == .directory:
             applyToDirectory(entry, index)
         case .command where entry.index == shards[index].splitIndex:
             guard applySplit(entry, to: index, budget: budget, now: now, using: &services) else {
@@ -177,6 +185,11 @@ extension Replicas {
             }
         case .command:
             cost = runCommands(of: &applying, budget: budget, now: now, using: &services)
+            if applying.context.report.isSuspended {
+                partlyApplied.append(applying)
+                lend(index, now: now, using: &services)
+                return cost
+            }
             if let unknown = applying.unknown {
                 if var batch = applying.batch.take() {
                     batch.operations.removeFirst(applying.operation)
@@ -205,8 +218,8 @@ extension Replicas {
             }
             keepForReuse(&batch.operations)
         }
-        if entry.kind == .command, shards[index].machine.kind == .directory {
-            publishDirectory(shards[index].machine.directory, using: &services)
+        if entry.kind == .command, shards[index].kind == .directory {
+            publishDirectory(shards[index].ownedMachine.directory, using: &services)
             checkDirectoryState(of: index, at: entry.index, using: &services)
         }
         services.statistics.entriesApplied += 1
@@ -229,11 +242,16 @@ extension Replicas {
         // A read between two of its commands must not use an earlier time than they did.
         shards[index].appliedStamp = max(shards[index].appliedStamp, entry.stamp)
         // Looked up once: the shard would be copied otherwise.
-        let machine = shards[index].machine
+        let machine = shards[index].ownedMachine
         var applying = PartlyAppliedEntry(
             entry, of: index, kind: machine.kind, batch: consume batch)
         applying.context.fault = services.executor.fault
         applying.context.level = machine.raiseLevel(to: applying.context.level)
+        if applying.context.level >= ApplyLevel.longCommands {
+            applying.context.inlineWork = services.settings.inlineWork
+        } else {
+            applying.context.scriptTerms = ScriptTerms().supported(at: applying.context.level)
+        }
         return applying
     }
 }

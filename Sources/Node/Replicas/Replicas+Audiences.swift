@@ -12,36 +12,37 @@ extension Replicas {
     mutating func beginTerm(
         of entry: LogEntry, on shard: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
-        if let term = machine.audience.term, machine.recentChannels.hasSent {
+        let local = shards[shard].local
+        if let term = local.audience.term, local.recentChannels.hasSent {
             add(.announces(Announcement(lastOf: (shards[shard].group, term))))
         }
-        machine.audience.close(before: entry.term)
-        machine.recentChannels.beginTerm(stamp: entry.stamp, now: now.boot)
-        guard machine.kind == .shard, shards[shard].isLeader, shards[shard].raft.term == entry.term
+        local.audience.close(before: entry.term)
+        local.recentChannels.beginTerm(stamp: entry.stamp, now: now.boot)
+        guard shards[shard].kind == .shard, shards[shard].isLeader,
+            shards[shard].raft.term == entry.term
         else { return }
-        machine.audience.eventClasses = eventClasses
+        local.audience.eventClasses = eventClasses
         if hasSplit(shard, by: services.cluster),
-            let last = machine.slots.ranges.last?.last.rawValue,
-            last + 1 < SlotID.count, machine.audience.lastSplit?.slot != SlotID(last + 1)
+            let last = shards[shard].slots.ranges.last?.last.rawValue,
+            last + 1 < SlotID.count, local.audience.lastSplit?.slot != SlotID(last + 1)
         {
-            machine.audience.lastSplit = (SlotID(last + 1), .zero)
+            local.audience.lastSplit = (SlotID(last + 1), .zero)
         }
-        machine.audience.open(entry.term, fault: services.settings.fault, now: now.boot)
+        local.audience.open(entry.term, fault: services.settings.fault, now: now.boot)
     }
 
     mutating func adopt(_ classes: EventClasses) {
         eventClasses = classes
-        for shard in shards.indices { shards[shard].machine.audience.eventClasses = classes }
+        for shard in shards.indices { shards[shard].local.audience.eventClasses = classes }
     }
 
     mutating func tickAudiences(now: Moment, using services: inout LoopServices) {
         for shard in shards.indices {
-            let machine = shards[shard].machine
-            if machine.audience.term != nil {
-                machine.audience.tick(isLeader: shards[shard].isLeader, now: now.boot)
+            let local = shards[shard].local
+            if local.audience.term != nil {
+                local.audience.tick(isLeader: shards[shard].isLeader, now: now.boot)
             }
-            if !machine.recentChannels.isEmpty {
+            if !local.recentChannels.isEmpty {
                 doubtRecentChannels(of: shard, now: now, services)
             }
         }
@@ -49,12 +50,12 @@ extension Replicas {
 
     /// Whether loops listen to a shard that is led elsewhere now, and haven't been told its last term to the end.
     var hasAudienceOfPastTerm: Bool {
-        shards.indices.contains { !shards[$0].isLeader && shards[$0].machine.audience.isThere }
+        shards.indices.contains { !shards[$0].isLeader && shards[$0].local.audience.isThere }
     }
 
     /// What was sent to a node may be lost.
     mutating func forgetListeners(on node: NodeID) {
-        for shard in shards.indices { shards[shard].machine.audience.forget(node) }
+        for shard in shards.indices { shards[shard].local.audience.forget(node) }
     }
 
     // MARK: Feeds
@@ -64,13 +65,16 @@ extension Replicas {
     /// - Returns: `false` when the shard isn't here.
     mutating func receive(_ chunk: FeedChunk, from address: Audience.Address, now: Moment) -> Bool {
         guard let shard = shardIndexes[chunk.group] else { return false }
+        let local = shards[shard].local
         let (machine, stamp) = (shards[shard].machine, shards[shard].appliedStamp)
+        let hadShardedStreams = shards[shard].loan?.summary.hasShardedStreams ?? false
         hasAudience = true
-        machine.audience.receive(
+        local.audience.receive(
             chunk, from: address, isLeader: shards[shard].isLeader, now: now.boot
         ) { key in
             // The entries of a sharded stream are in other shards.
-            machine.keyspace.shardedStreamCount == 0
+            guard let machine else { return !hadShardedStreams }
+            return machine.keyspace.shardedStreamCount == 0
                 || machine.keyspace.locate(key, now: stamp).type != .sharding
         }
         return true
@@ -80,9 +84,9 @@ extension Replicas {
     mutating func takeNews() -> [(address: Audience.Address, chunk: FeedChunk)] {
         var news: [(address: Audience.Address, chunk: FeedChunk)] = []
         hasAudience = false
-        for shard in shards.indices where shards[shard].machine.audience.isThere {
+        for shard in shards.indices where shards[shard].local.audience.isThere {
             hasAudience = true
-            news += shards[shard].machine.audience.takeNews()
+            news += shards[shard].local.audience.takeNews()
         }
         return news
     }
@@ -95,19 +99,20 @@ extension Replicas {
         _ reply: consuming OpenReply, for ticket: ReplyTicket?, stamp: Int64, on shard: ShardIndex,
         using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
-        machine.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
+        let local = shards[shard].local
+        let machine = shards[shard].ownedMachine
+        local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
         guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
         var announcement = Announcement(messages: machine.loggedMessages, ticket: ticket)
         machine.loggedMessages = []
-        guard ticket != nil || machine.audience.term != nil else {
+        guard ticket != nil || local.audience.term != nil else {
             for message in announcement.messages {
-                machine.recentChannels.add(
+                local.recentChannels.add(
                     message, term: shards[shard].appliedTerm, stamp: stamp)
             }
             return services.endReply(reply)
         }
-        machine.recentChannels.hasSent = true
+        local.recentChannels.hasSent = true
         // What the client publishes next must come after these.
         announcement.reply = [UInt8](
             copying: services.connections.writer.buffer.span.extracting(
@@ -132,13 +137,13 @@ extension Replicas {
     private mutating func doubtRecentChannels(
         of shard: ShardIndex, now: Moment, _ services: borrowing LoopServices
     ) {
-        let machine = shards[shard].machine
-        guard shards[shard].isLeader, machine.audience.term == shards[shard].raft.term else {
-            return machine.recentChannels.sweep(
+        let local = shards[shard].local
+        guard shards[shard].isLeader, local.audience.term == shards[shard].raft.term else {
+            return local.recentChannels.sweep(
                 hasLeader: services.cluster.leaders[shards[shard].group]?.leader != nil,
                 now: now.boot)
         }
-        guard let (channels, terms) = machine.recentChannels.takeDoubtful(now: now.boot) else {
+        guard let (channels, terms) = local.recentChannels.takeDoubtful(now: now.boot) else {
             return
         }
         add(.announces(Announcement(doubted: channels)))

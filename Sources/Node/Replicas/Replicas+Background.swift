@@ -23,8 +23,8 @@ extension Replicas {
         canContinueSnapshot || shards.indices.contains { hasBackgroundWork(of: $0) }
     }
 
-    private func hasBackgroundWork(of index: ShardIndex) -> Bool {
-        let machine = shards[index].machine
+    func hasBackgroundWork(of index: ShardIndex) -> Bool {
+        guard let machine = shards[index].machine else { return false }
         return machine.isLoading || machine.hasGarbage || shards[index].check.digest != nil
     }
 
@@ -35,10 +35,10 @@ extension Replicas {
         if hasFailed { return }
         continueSnapshot(using: &services)
         continueStateCheck(using: &services)
-        if let index = shards.indices.first(where: { shards[$0].machine.hasGarbage }) {
-            shards[index].machine.freeSome(limit: freedAtOnceCount)
+        if let index = shards.indices.first(where: { shards[$0].machine?.hasGarbage == true }) {
+            shards[index].ownedMachine.freeSome(limit: freedAtOnceCount)
         }
-        if let index = shards.indices.first(where: { shards[$0].machine.isLoading }) {
+        if let index = shards.indices.first(where: { shards[$0].machine?.isLoading == true }) {
             load(index, using: &services)
         }
     }
@@ -46,9 +46,9 @@ extension Replicas {
     /// Loads the next part of the snapshot that the shard had when the node started.
     private mutating func load(_ index: ShardIndex, using services: inout LoopServices) {
         do throws(DecodingFailure) {
-            try shards[index].machine.load(byteCount: services.settings.snapshotChunkByteCount)
-            shards[index].machine.setSnapshotTime(shards[index].appliedStamp)
-            if shards[index].machine.isReady { indexSlots(by: services.cluster) }
+            try shards[index].ownedMachine.load(byteCount: services.settings.snapshotChunkByteCount)
+            shards[index].ownedMachine.setSnapshotTime(shards[index].appliedStamp)
+            if shards[index].isReady { indexSlots(by: services.cluster) }
         } catch {
             hasFailed = true
             services.outbox.add(

@@ -19,7 +19,7 @@ extension Replicas {
     ) -> Int {
         let payload = applying.entry.payload
         let bytes = payload.span
-        let machine = shards[applying.shard].machine
+        let machine = shards[applying.shard].ownedMachine
         let operations = applying.batch?.operations ?? []
         let reads = applying.batch?.readBytes ?? []
         let firstOffset = applying.offset
@@ -29,12 +29,12 @@ extension Replicas {
         services.executor.calls.pause()
         // The entry may have waited long for its commit: what a read tells of remaining time counts from now.
         let present = operations.isEmpty ? 0 : shards[applying.shard].stamp(now: now)
-        while !meter.isSpent {
+        while !meter.isSpent, !applying.context.report.isSuspended {
             let isFollowed =
                 applying.number &+ 1 < applying.commandCount
                 || applying.operation &+ 1 < operations.count
             if applying.operation < operations.count, !operations[applying.operation].isWrite {
-                runBound(
+                applying.context.report.isSuspended = runBound(
                     operations[applying.operation], reads, on: applying.shard,
                     context: applying.context, present: present,
                     isLast: applying.number == applying.commandCount, isFollowed: isFollowed,
@@ -131,6 +131,12 @@ extension Replicas {
             services.executor.write(
                 plain: body, handsOut: handsOut, request, on: machine, &applying.context,
                 into: &services.connections.writer)
+            if applying.context.report.isSuspended {
+                services.connections.cancelReply(reply)
+                let ticket = applying.takeOperation(of: operations.span)?.ticket
+                services.suspend(row, request.bytes, isRead: false, applying.context, for: ticket)
+                break
+            }
             services.replaceTooLongReplyOfWrite()
             if hasClients {
                 applying.operation &+= 1
@@ -155,7 +161,7 @@ extension Replicas {
         in applying: inout PartlyAppliedEntry, _ operations: Span<PendingOperation>,
         isFollowed: Bool, writeCount: inout Int, now: Moment, using services: inout LoopServices
     ) -> Bool {
-        let machine = shards[applying.shard].machine
+        let machine = shards[applying.shard].ownedMachine
         if kind != .request { machine.mayHaveGarbage = true }
         switch kind {
         case .expire:
@@ -228,7 +234,7 @@ extension Replicas {
         in applying: inout PartlyAppliedEntry, full: DatabaseMask, now: Moment,
         using services: inout LoopServices
     ) {
-        let step = shards[applying.shard].machine.expireStep(
+        let step = shards[applying.shard].ownedMachine.expireStep(
             now: applying.entry.stamp, index: applying.entry.index, limit: expiryStepCount,
             full: full)
         services.executor.workInTurn +=
@@ -264,6 +270,11 @@ extension Replicas {
             services.connections.cancelReply(reply)
             return false
         }
+        if context.report.isSuspended {
+            services.connections.cancelReply(reply)
+            services.suspend(row, request.bytes, isRead: false, context, for: operation?.ticket)
+            return true
+        }
         if context.report.wait != nil {
             services.connections.cancelReply(reply)
             beginWait(
@@ -277,16 +288,25 @@ extension Replicas {
                 hasFailed: services.connections.writer.errorCount != errorCount,
                 isFollowed: isFollowed)
         }
-        if machine.isHeard {
-            endHeardWrite(
-                reply, for: operation?.ticket, stamp: context.now, on: shard, using: &services)
-            serveWaiters(
-                after: request, row: row, in: location.database, on: shard, context: &context,
-                now: now, using: &services)
-        } else {
-            services.endReply(reply)
-        }
+        endWrite(
+            request, row: row, reply, for: operation?.ticket, in: location.database, on: shard,
+            machine, context: &context, now: now, using: &services)
         return true
+    }
+
+    /// Sends a write's reply, notifies listeners, and serves the clients that it unblocks.
+    @inline(__always)
+    mutating func endWrite(
+        _ request: borrowing Request, row: Int, _ reply: consuming OpenReply,
+        for ticket: ReplyTicket?, in database: DatabaseID, on shard: ShardIndex,
+        _ machine: StateMachine, context: inout ExecutionContext, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard machine.isHeard else { return services.endReply(reply) }
+        endHeardWrite(reply, for: ticket, stamp: context.now, on: shard, using: &services)
+        serveWaiters(
+            after: request, row: row, in: database, on: shard, context: &context, now: now,
+            using: &services)
     }
 
     /// Whether the shard still has a write's slot. If not, the write is answered so.
@@ -302,14 +322,14 @@ extension Replicas {
 
     /// A write has said that it must wait.
     @inline(never)
-    private mutating func beginWait(
+    mutating func beginWait(
         of request: borrowing Request, row: Int, at location: KeyLocation, on shard: ShardIndex,
         _ context: borrowing ExecutionContext, for ticket: ReplyTicket?, now: Moment,
         using services: inout LoopServices
     ) {
         guard let wait = context.report.wait else { return }
-        shards[shard].machine.forgetChanges(in: location.database)
-        shards[shard].machine.audience.tellChangedKeys(by: nil)
+        shards[shard].ownedMachine.forgetChanges(in: location.database)
+        shards[shard].local.audience.tellChangedKeys(by: nil)
         beginWait(
             wait, request, row: row, at: location, on: shard, isRead: false, for: ticket, now: now,
             using: &services)
@@ -321,7 +341,7 @@ extension Replicas {
         after request: borrowing Request, row: Int, in database: DatabaseID, on shard: ShardIndex,
         context: inout ExecutionContext, now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
+        let machine = shards[shard].ownedMachine
         guard machine.hasWaiters else { return }
         let changed = changedKeys(
             by: request, row: row, in: database, on: machine, using: &services)

@@ -81,7 +81,8 @@ extension Replicas {
         for index in shards.indices {
             while let oldest = shards[index].oldestProposed,
                 now.boot.milliseconds(since: oldest.proposedAt)
-                    >= services.settings.unknownMilliseconds
+                    >= services.settings.unknownMilliseconds,
+                !wasRecentlyLent(index, now: now, services)
             {
                 let batch = shards[index].popProposed()
                 giveUp(on: batch, of: index, using: &services)
@@ -120,7 +121,7 @@ extension Replicas {
     }
 
     private func hasGivenAway(_ slot: SlotID, _ index: ShardIndex) -> Bool {
-        let slots = shards[index].machine.slots
+        let slots = shards[index].slots
         return !slots.ranges.isEmpty && !slots.serves(slot)
     }
 

@@ -33,8 +33,7 @@ struct HalfRates: Sendable {
 extension Replicas {
     /// Called about ten times a second; `milliseconds` have passed since the last time.
     mutating func watchHalves(of index: ShardIndex, milliseconds: Int) {
-        guard let middle = middle(of: index) else { return }
-        let machine = shards[index].machine
+        guard let middle = middle(of: index), let machine = shards[index].machine else { return }
         // Commands on all shards ask for the last slot.
         let slot = machine.lastSlot == machine.slots.ranges.last?.last ? nil : machine.lastSlot
         shards[index].halfRates.look(
@@ -44,12 +43,13 @@ extension Replicas {
 
     /// What the leader tells the directory's; `nil` where no split is wanted.
     func halves(of index: ShardIndex, byteCount: Int) -> ShardHalves? {
-        guard shards[index].isLeader, !isSplitting(index), let middle = middle(of: index)
+        guard shards[index].isLeader, !isSplitting(index), let middle = middle(of: index),
+            let machine = shards[index].machine
         else { return nil }
         var generator = SeededGenerator(seed: turn)
         let areLarge =
             byteCount > splitLimits.byteCount
-            && shards[index].machine.lesserByteCount(ofSplitAt: middle, from: &generator)
+            && machine.lesserByteCount(ofSplitAt: middle, from: &generator)
                 > splitLimits.byteCount / leastPart
         let areBusy =
             shards[index].halfRates.lesser > splitLimits.requestRate / leastPart
@@ -58,7 +58,7 @@ extension Replicas {
     }
 
     private func middle(of index: ShardIndex) -> SlotID? {
-        shards[index].machine.slots.ranges.last.flatMap { ShardSplit.middle(of: $0.slots) }
+        shards[index].slots.ranges.last.flatMap { ShardSplit.middle(of: $0.slots) }
     }
 }
 

@@ -8,7 +8,7 @@ extension Replicas {
     /// Ends all waits of earlier terms: the first entry of a term is applied. None of them was served.
     mutating func dropWaiters(of shard: ShardIndex, now: Moment, using services: inout LoopServices)
     {
-        let machine = shards[shard].machine
+        let machine = shards[shard].ownedMachine
         guard machine.hasWaiters, services.settings.fault != .waitersOutliveTerm else { return }
         for number in machine.waiters.numbers {
             drop(
@@ -21,10 +21,11 @@ extension Replicas {
     mutating func dropWaitersOfChild(
         of shard: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
+        let local = shards[shard].local
+        let machine = shards[shard].ownedMachine
         for isRead in [false, true] {
-            for number in isRead ? machine.waitingReads.numbers : machine.waiters.numbers {
-                let waiter = isRead ? machine.waitingReads[number] : machine.waiters[number]
+            for number in isRead ? local.waitingReads.numbers : machine.waiters.numbers {
+                let waiter = isRead ? local.waitingReads[number] : machine.waiters[number]
                 guard let slot = waiter?.slot, !machine.slots.serves(slot) else { continue }
                 drop(
                     WaitingPlace(shard: shard, number: number, isRead: isRead), now: now,
@@ -43,10 +44,12 @@ extension Replicas {
             else { return nil }
             return (slot, ReplyTicket(decoding: client))
         }
-        let machine = shards[place.shard].machine
+        let local = shards[place.shard].local
+
         guard
             let (slot, ticket) = place.isRead
-                ? take(from: &machine.waitingReads) : take(from: &machine.waiters)
+                ? take(from: &local.waitingReads)
+                : take(from: &shards[place.shard].ownedMachine.waiters)
         else { return }
         noteEnd(of: place, for: ticket, using: &services)
         failRequest(ticket, slot: slot, of: place.shard, now: now, using: &services)
@@ -66,7 +69,7 @@ extension Replicas {
     ///   - shard: The shard, which this node leads.
     /// - Returns: What has become of it.
     func fate(ofWait number: UInt64, on shard: ShardIndex) -> FormerWait {
-        let machine = shards[shard].machine
+        let machine = shards[shard].ownedMachine
         if machine.waiters.wasDropped(number) { return .dropped }
         let isUpToDate = shards[shard].view.readableUntil > .zero
         return isUpToDate && !machine.waiters.has(number) ? .mayBeServed : .notKnownYet
@@ -75,20 +78,21 @@ extension Replicas {
     /// Ends the waits of reads on a shard that isn't led here any more.
     mutating func dropWaitingReads(now: Moment, using services: inout LoopServices) {
         for shard in shards.indices
-        where shards[shard].machine.hasWaiters && !shards[shard].isLeader {
-            let machine = shards[shard].machine
-            for number in machine.waitingReads.numbers {
+        where !shards[shard].local.waitingReads.isEmpty && !shards[shard].isLeader {
+            let local = shards[shard].local
+            for number in local.waitingReads.numbers {
                 drop(
                     WaitingPlace(shard: shard, number: number, isRead: true), now: now,
                     using: &services)
             }
-            machine.waitingReads.removeAll()
+            local.waitingReads.removeAll()
         }
     }
 
     /// The shard's state is replaced or dropped: whether requests that waited were served can't be learnt here.
-    mutating func forgetWaiters(of shard: ShardIndex, using services: inout LoopServices) {
-        let machine = shards[shard].machine
+    mutating func forgetWaiters(
+        of shard: ShardIndex, in machine: StateMachine, using services: inout LoopServices
+    ) {
         guard machine.hasWaiters else { return }
         for number in machine.waiters.numbers {
             guard

@@ -76,10 +76,10 @@ extension Replicas {
     /// Takes the next step for keys of requests that came one by one.
     mutating func prefetchAwaitedKeys() {
         if let key = awaitedBucket, let shard = readyShard(of: key.location.slot) {
-            shards[shard].machine.prefetchEntry(of: key)
+            shards[shard].ownedMachine.prefetchEntry(of: key)
         }
         if let key = awaitedTable, let shard = readyShard(of: key.location.slot) {
-            shards[shard].machine.prefetchBucket(of: key)
+            shards[shard].ownedMachine.prefetchBucket(of: key)
         }
         awaitedBucket = awaitedTable
         awaitedTable = nil
@@ -174,7 +174,9 @@ extension Replicas {
 
     @inline(__always)
     private func readyShard(of slot: SlotID) -> ShardIndex? {
-        guard let shard = shard(of: slot), shards[shard].machine.isReady else { return nil }
+        guard let shard = shard(of: slot), shards[shard].machine?.isReady == true else {
+            return nil
+        }
         return shard
     }
 }

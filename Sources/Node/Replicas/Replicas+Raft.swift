@@ -108,6 +108,7 @@ extension Replicas {
 
     private mutating func add(_ shard: consuming Shard, now: Moment) {
         shardIndexes[shard.group] = shards.endIndex
+        shard.local.attach(shard.ownedMachine)
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
     }
@@ -162,12 +163,12 @@ extension Replicas {
     /// - Returns: `false` when this loop doesn't host the directory.
     func publishRecoveredDirectory(using services: inout LoopServices) -> Bool {
         guard let index = shardIndexes[.directory] else { return false }
-        publishDirectory(shards[index].machine.directory, using: &services)
+        publishDirectory(shards[index].ownedMachine.directory, using: &services)
         return true
     }
 
     mutating func applyToDirectory(_ entry: LogEntry, _ index: ShardIndex) {
-        _ = shards[index].machine.directory.apply(entry.payload.array)
+        _ = shards[index].ownedMachine.directory.apply(entry.payload.array)
     }
 
     /// Hosts the replicas that the directory wants here.
@@ -194,7 +195,7 @@ extension Replicas {
             }
         }
         for index in shards.indices
-        where !shards[index].machine.isReady && !shards[index].isRetired && !awaitsParent(index) {
+        where !shards[index].isReady && !shards[index].isRetired && !awaitsParent(index) {
             makeReady(index, state, fault: services.settings.fault)
         }
         indexSlots(by: services.cluster)
@@ -220,8 +221,8 @@ extension Replicas {
     /// Takes over the parameters for new hashes.
     mutating func adopt(_ limits: CompactLimits) {
         compactLimits = limits
-        for shard in shards.indices where shards[shard].machine.compactLimits != limits {
-            shards[shard].machine.compactLimits = limits
+        for shard in shards.indices where shards[shard].machine?.compactLimits != limits {
+            shards[shard].machine?.compactLimits = limits
         }
     }
 
@@ -238,8 +239,8 @@ extension Replicas {
                     first: SlotID($0.lowerBound), last: SlotID($0.upperBound),
                     epoch: record.createdEpoch)
             })
-        shards[index].machine.compactLimits = compactLimits
-        shards[index].machine.makeReady(hashSecret: state.hashSecret, slots: slots)
+        shards[index].ownedMachine.compactLimits = compactLimits
+        shards[index].ownedMachine.makeReady(hashSecret: state.hashSecret, slots: slots)
     }
 
     // MARK: Requests of the home core
@@ -326,11 +327,11 @@ extension Replicas {
     mutating func proposeExpiry(now: Moment, using services: inout LoopServices) {
         guard now.boot.milliseconds(since: lastExpiryAt) >= 100 else { return }
         lastExpiryAt = now.boot
-        for index in shards.indices where shards[index].isLeader && shards[index].machine.isReady {
-            guard shards[index].machine.kind == .shard, !shards[index].raft.lacksRoom(now: now),
+        for index in shards.indices where shards[index].isLeader && shards[index].isReady {
+            guard shards[index].kind == .shard, !shards[index].raft.lacksRoom(now: now),
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].isExpiring,
                 !shards[index].isHalted, !shards[index].holdsWrites,
-                let deadline = shards[index].machine.earliestDeadlineBound,
+                let deadline = shards[index].machine?.earliestDeadlineBound,
                 deadline <= shards[index].stamp(now: now)
             else { continue }
             let full = fullDatabases(of: index, now: now).encode()
@@ -344,8 +345,8 @@ extension Replicas {
     mutating func raiseLevels(now: Moment, using services: inout LoopServices) {
         let level = min(services.cluster.directory.level, services.settings.applyLevel)
         for index in shards.indices
-        where shards[index].machine.level < level && shards[index].isLeader {
-            guard shards[index].machine.kind == .shard, shards[index].machine.isReady,
+        where shards[index].level < level && shards[index].isLeader {
+            guard shards[index].kind == .shard, shards[index].isReady,
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
                 !shards[index].isHalted, !shards[index].isExpiring
             else { continue }

@@ -51,7 +51,8 @@ extension Replicas {
             request.bytes, at: location, on: shard, for: requester, now: now, using: &services)
     }
 
-    /// Keeps a read that has met a deadline until an entry has decided about that.
+    /// Keeps a read that has met a deadline until an entry has decided about that. A long read takes this way too: a worker thread
+    /// gets the state only at a position in the log.
     @inline(never)
     private mutating func readAfterEntry(
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
@@ -98,7 +99,7 @@ extension Replicas {
 
     /// Serves a read from applied state.
     ///
-    /// - Returns: `nil` when the read met a deadline later than the last applied stamp: nothing is
+    /// - Returns: `nil` when the read met a deadline later than the last applied stamp, or is long: nothing is
     ///   written then, and the read must follow an entry.
     @inline(__always)
     private mutating func serve(
@@ -108,6 +109,7 @@ extension Replicas {
         var context = services.executor.readContext(
             at: location, index: shards[shard].appliedIndex,
             appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+        if shards[shard].view.lacksRoom { context.inlineWork = inlineWorkWithoutLog }
         let reply = services.connections.beginReply(to: requester)
         if answer(
             request, row, on: shard, &context, reply, for: requester.session, using: &services)
@@ -174,7 +176,10 @@ extension Replicas {
         context.mayWait = true
         let errorCount = services.connections.writer.errorCount
         shards[shard].withMachine { services.read(row, request, on: $0, &context, for: session) }
-        guard context.report.wait == nil, isBound || !context.report.sawUncertainDeadline else {
+        guard context.report.wait == nil, !context.report.isSuspended,
+            isBound || !context.report.sawUncertainDeadline
+        else {
+            if !isBound { services.executor.dropContinuation() }
             services.connections.cancelReply(reply)
             return false
         }
@@ -196,7 +201,7 @@ extension Replicas {
         _ context: inout ExecutionContext, for ticket: ReplyTicket, isBound: Bool = false,
         isFollowed: Bool = false, now: Moment, using services: inout LoopServices
     ) -> Bool {
-        guard shards[shard].machine.slots.serves(location.slot) else {
+        guard shards[shard].slots.serves(location.slot) else {
             // One that waits is sent elsewhere at the end of the split.
             guard context.waiter == nil else { return false }
             if isBound {
@@ -216,7 +221,9 @@ extension Replicas {
             Request(bytes: bytes, frame: frame), row, on: shard, &context, reply,
             for: services.connections.session(ticket.session), isBound: isBound,
             isFollowed: isFollowed, using: &services)
-        if let wait = context.report.wait, context.waiter == nil {
+        if isBound, context.report.isSuspended {
+            services.suspend(row, bytes, isRead: true, context, for: ticket)
+        } else if let wait = context.report.wait, context.waiter == nil {
             beginWait(
                 wait, Request(bytes: bytes, frame: frame), row: row, at: location, on: shard,
                 isRead: true, for: ticket, now: now, using: &services)
@@ -225,17 +232,20 @@ extension Replicas {
     }
 
     /// Runs a read that is bound to a position in the log, and answers it; its request is in `bytes`.
+    ///
+    /// - Returns: Whether it is suspended.
     mutating func runBound(
         _ read: PendingOperation, _ bytes: [UInt8], on shard: ShardIndex,
         context: ExecutionContext, present: Int64, isLast: Bool, isFollowed: Bool, now: Moment,
         using services: inout LoopServices
-    ) {
+    ) -> Bool {
         var context = context
         services.executor.prepare(&context, forReadAt: read.location, isLast: isLast)
         context.present = max(context.now, present)
         _ = answer(
             kept: bytes.span.extracting(read.read), at: read.location, on: shard, &context,
             for: read.ticket, isBound: true, isFollowed: isFollowed, now: now, using: &services)
+        return context.report.isSuspended
     }
 
     // MARK: Wait for a round
@@ -252,7 +262,7 @@ extension Replicas {
     mutating func serveConfirmedReads(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        guard !shards[index].roundReads.isEmpty, shards[index].machine.isReady,
+        guard !shards[index].roundReads.isEmpty, shards[index].machine?.isReady == true,
             shards[index].appliedIndex >= shards[index].raft.readFloor
         else { return }
         var reads: [RoundRead] = []
@@ -280,6 +290,7 @@ extension Replicas {
         var context = services.executor.readContext(
             at: read.location, index: shards[index].appliedIndex,
             appliedStamp: shards[index].appliedStamp, present: shards[index].stamp(now: now))
+        if view(of: index, now: now).lacksRoom { context.inlineWork = inlineWorkWithoutLog }
         services.executor.calls.pause()
         let isAnswered = answer(
             kept: read.request.span, at: read.location, on: index, &context, for: read.ticket,
@@ -312,3 +323,6 @@ extension Replicas {
         }
     }
 }
+
+/// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
+private var inlineWorkWithoutLog: Int { 1 << 30 }

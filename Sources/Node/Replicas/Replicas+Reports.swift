@@ -56,13 +56,14 @@ extension Replicas {
     }
 
     private func status(of index: ShardIndex, now: Moment) -> GroupStatus {
+        let state = shards[index].summary
         var status = GroupStatus(
             group: shards[index].group, replica: shards[index].replica,
             term: shards[index].raft.term,
             leader: shards[index].raft.leader, isLeader: shards[index].isLeader,
             commitIndex: shards[index].raft.commitIndex, appliedIndex: shards[index].appliedIndex,
-            lastIndex: shards[index].raft.lastIndex, keyCount: shards[index].machine.keyCount,
-            level: shards[index].machine.applyLevel,
+            lastIndex: shards[index].raft.lastIndex, keyCount: state.keyCount,
+            level: state.level,
             configuration: shards[index].raft.configuration,
             isSettled: !shards[index].raft.isChangingConfiguration,
             hindrance: shards[index].raft.hindrance,
@@ -73,11 +74,11 @@ extension Replicas {
                         lastHeardMilliseconds: now.boot.milliseconds(since: $0.lastHeard),
                         hindrance: $0.hindrance)
                 } : [])
-        let machine = shards[index].machine
-        status.byteCount = machine.memoryByteCount
+        status.byteCount = state.memoryByteCount
         status.halves = halves(of: index, byteCount: status.byteCount)
         status.lastTerm = shards[index].raft.lastTerm
-        status.requestCount = machine.readCount &+ machine.writeCount
+        status.requestCount = state.requestCount
+        status.isBusy = shards[index].loan != nil
         status.copiedPercent = copiedPercent(of: status)
         return status
     }
@@ -97,29 +98,30 @@ extension Replicas {
     /// Adds what `INFO` and the metrics tell of the replicas and their disk.
     func add(to report: inout LoopReport) {
         for shard in shards.indices where !shards[shard].isRetired {
+            let state = shards[shard].summary
             report.hostedGroupCount += 1
-            report.keyspaceByteCount += shards[shard].machine.keyspaceByteCount
-            report.memoryByteCount += shards[shard].machine.memoryByteCount
-            let scripts = shards[shard].machine.scripts
-            report.replicaKeyCount += shards[shard].machine.keyCount
+            report.keyspaceByteCount += state.keyspaceByteCount
+            report.memoryByteCount += state.memoryByteCount
+            let scripts = state.scripts
+            report.replicaKeyCount += state.keyCount
             report.scriptByteCount += scripts.byteCount
             report.entryByteCount += shards[shard].heldByteCount
             report.noteScripts(
                 scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
-            if !shards[shard].machine.isReady { report.isLoading = true }
+            if !shards[shard].isReady { report.isLoading = true }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
             report.queues.proposalByteCount +=
                 shards[shard].proposedByteCount + shards[shard].openByteCount
-            if shards[shard].isLeader { addLed(shard, to: &report) }
+            if shards[shard].isLeader { addLed(shard, state, to: &report) }
         }
         for shard in shards.indices {
-            for database in DatabaseID.all where shards[shard].machine.kind == .shard {
-                report.databaseByteCounts[Int(database.rawValue)] += shards[shard].machine
-                    .memoryByteCount(of: database)
+            let state = shards[shard].summary
+            for (database, byteCount) in state.databaseByteCounts.enumerated() {
+                report.databaseByteCounts[database] += byteCount
             }
-            report.garbageCount += shards[shard].machine.garbageCount
-            report.garbageByteCount += shards[shard].machine.garbageByteCount
-            report.memoryByteCount += shards[shard].machine.garbageByteCount
+            report.garbageCount += state.garbageCount
+            report.garbageByteCount += state.garbageByteCount
+            report.memoryByteCount += state.garbageByteCount
         }
         report.memoryLimit = memory.limit
         report.obtainableByteCount = min(memory.obtainable, memory.limit)
@@ -134,9 +136,8 @@ extension Replicas {
         report.outgoingSnapshotCount = transfers.outgoing.count
     }
 
-    private func addLed(_ shard: ShardIndex, to report: inout LoopReport) {
-        let machine = shards[shard].machine
-        report.changeCount += machine.changeCount
+    private func addLed(_ shard: ShardIndex, _ state: StateSummary, to report: inout LoopReport) {
+        report.changeCount += state.changeCount - shards[shard].local.savedChangeCount
         let last = shards[shard].raft.lastIndex
         for follower in shards[shard].raft.progress {
             report.lags.append(
@@ -144,11 +145,11 @@ extension Replicas {
                     shard: shards[shard].group, node: follower.member.node,
                     entryCount: UInt64(max(0, last - follower.match))))
         }
-        guard machine.kind == .shard else { return }
+        guard shards[shard].kind == .shard else { return }
         report.ledGroupCount += 1
-        report.sharded.add(DatabaseCounts(machine.keyspace))
-        for (number, database) in machine.numberedDatabases.enumerated() {
-            report.numberedDatabases[number].add(DatabaseCounts(database.keyspace))
+        report.sharded.add(state.sharded)
+        for (number, counts) in state.numberedDatabases.enumerated() {
+            report.numberedDatabases[number].add(counts)
         }
     }
 }

@@ -20,7 +20,7 @@ extension Replicas {
     mutating func servesAnyKey(_ shard: ShardIndex, now: Moment) -> Bool {
         if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
         return shards[shard].view.isLeader && !shards[shard].view.isHalted
-            && shards[shard].machine.keyspace.shardedStreamCount == 0
+            && shards[shard].machine?.keyspace.shardedStreamCount == 0
     }
 
     @inline(never)
@@ -28,7 +28,8 @@ extension Replicas {
         let standing = shards[shard].raft.standing(now: now)
         let isSplitting = self.isSplitting(shard)
         let isReadable =
-            shards[shard].machine.isReady && shards[shard].appliedIndex >= standing.readFloor
+            shards[shard].machine?.isReady == true
+            && shards[shard].appliedIndex >= standing.readFloor
             && !isSplitting
         let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
         let left = min(own, told - memory.rise)
@@ -36,10 +37,10 @@ extension Replicas {
             isLeader: standing.isLeader, term: standing.term,
             isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
             lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
-            certainRoom: shards[shard].machine.memory.hasQuota ? 0 : left,
+            certainRoom: shards[shard].local.memory.hasQuota ? 0 : left,
             hasLongRequest: shards[shard].longRequest != nil,
             holdsWrites: shards[shard].holdsWrites,
-            level: shards[shard].machine.level,
+            level: shards[shard].level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
         shards[shard].viewTurn = turn
     }
@@ -50,7 +51,7 @@ extension Replicas {
         using services: borrowing LoopServices
     ) -> (keyIndex: Int, sharding: StreamSharding)? {
         services.executor.shardedStream(
-            in: request, row: row, of: shards[shard].machine, in: location.database,
+            in: request, row: row, of: shards[shard].ownedMachine, in: location.database,
             now: shards[shard].appliedStamp)
     }
 
@@ -120,7 +121,7 @@ extension Replicas {
         }
         let group = shards[shard].group
         let view = shards[shard].view
-        if view.isPaused { return nil }
+        if view.isPaused || shards[shard].loan != nil { return nil }
         if shards[shard].holdsWrites { return .wait(.backlog(group)) }
         // The cluster has the level already, and the shard is about to get it.
         if view.level < ApplyLevel.newest, view.level < services.executor.level(of: row, request) {
@@ -141,7 +142,7 @@ extension Replicas {
             return .wait(.backlog(group))
         }
         let estimate = services.executor.estimateGrowth(
-            row, request, on: shards[shard].machine, at: location,
+            row, request, on: shards[shard].ownedMachine, at: location,
             appliedStamp: shards[shard].appliedStamp, present: view.present)
         let growth = estimate.byteCount
         guard
@@ -238,10 +239,13 @@ extension Replicas {
     mutating func appendScriptTerms(
         isMemoryFull: Bool, to shard: ShardIndex, using services: inout LoopServices
     ) {
-        let terms = ScriptTerms(
-            workLimit: services.executor.scriptWorkLimit, isMemoryFull: isMemoryFull)
-        guard terms != shards[shard].open.scriptTerms,
-            shards[shard].machine.level >= ApplyLevel.scripts
+        let level = shards[shard].level
+        var terms = services.executor.scriptTerms
+        terms.isMemoryFull = isMemoryFull
+        terms.memoryLimit = shards[shard].local.scriptMemoryLimit
+        terms = terms.supported(at: level)
+        guard terms != shards[shard].open.scriptTerms ?? ScriptTerms().supported(at: level),
+            level >= ApplyLevel.scripts
         else { return }
         let bytes = terms.bytes
         appendCommand(bytes.span, at: .none, kind: .scriptTerms, to: shard, using: &services)
@@ -264,7 +268,7 @@ extension Replicas {
     @inline(never)
     mutating func beginPayload(of shard: ShardIndex, using services: inout LoopServices) {
         EntryPayload.begin(
-            in: &shards[shard].payload, level: shards[shard].machine.level,
+            in: &shards[shard].payload, level: shards[shard].level,
             seed: services.generator.next())
     }
 
@@ -306,7 +310,8 @@ extension Replicas {
         context.touchesKeys = services.touchesKeys(requester.session)
         let reply = services.connections.beginReply(to: requester)
         let isFinal = services.executor.dryRun(
-            row, request, on: shards[shard].machine, &context, into: &services.connections.writer)
+            row, request, on: shards[shard].ownedMachine, &context,
+            into: &services.connections.writer)
         if isFinal { services.endReply(reply) } else { services.connections.cancelReply(reply) }
         return isFinal
     }
@@ -326,7 +331,7 @@ extension Replicas {
     ) -> Int {
         var count = 0
         for shard in shards.indices
-        where shards[shard].isLeader && shards[shard].machine.kind == .shard {
+        where shards[shard].isLeader && shards[shard].kind == .shard {
             count += 1
             if shards[shard].isHalted {
                 let error = haltError(of: shard, using: services)

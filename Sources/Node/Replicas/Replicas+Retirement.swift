@@ -51,6 +51,7 @@ extension Replicas {
     ) {
         let group = shards[index].group
         endTransfers(of: group, index, using: &services)
+        abandonLoan(of: index, using: &services)
         dropPartlyApplied(of: index, using: &services)
         unsettled.removeAll { $0.shard == index }
         shards[index].hasRecordsToFlush = false
@@ -69,9 +70,9 @@ extension Replicas {
         shards[index].differsAfter = nil
         shards[index].splitIndex = .zero
         loseChildren(of: index, now: now, using: &services)
-        forgetWaiters(of: index, using: &services)
-        shards[index].machine.audience.close(before: nil)
-        shards[index].machine.retire()
+        forgetWaiters(of: index, in: shards[index].ownedMachine, using: &services)
+        shards[index].local.audience.close(before: nil)
+        shards[index].ownedMachine.retire()
         shardIndexes[group] = nil
         indexSlots(by: services.cluster)
         leadershipChanged(of: index, term: .zero, leader: nil, now: now, using: &services)

@@ -43,7 +43,8 @@ extension Replicas {
 
     /// Clients wait from the proposal on: so nothing must be in the way of the entry.
     private func mayPropose(_ split: ShardSplit, to index: ShardIndex, now: Moment) -> Bool {
-        let (raft, machine) = (shards[index].raft, shards[index].machine)
+        guard let machine = shards[index].machine else { return false }
+        let raft = shards[index].raft
         return raft.hasCommittedOwnTerm && shards[index].appliedIndex >= raft.readFloor
             && machine.level >= ApplyLevel.splits && machine.slots.serves(split.firstSlot)
             && shards[index].splitIndex == .zero && shards[index].longRequest == nil
@@ -60,7 +61,7 @@ extension Replicas {
         let voters = shards[index].raft.configuration.voters.map(\.node)
         split.replicas.removeAll { !voters.contains($0.node) }
         _ = shards[index].raft.propose(
-            EntryPayload.of(split, level: shards[index].machine.level), now: now, into: &raftEffects
+            EntryPayload.of(split, level: shards[index].level), now: now, into: &raftEffects
         )
         handleRaftEffects(of: index, now: now, using: &services)
     }
@@ -76,7 +77,7 @@ extension Replicas {
 
     /// Looks for ``Shard/splitIndex`` behind an entry.
     mutating func findSplit(after last: LogIndex, of index: ShardIndex) {
-        guard shards[index].machine.kind == .shard else { return }
+        guard shards[index].kind == .shard else { return }
         (shards[index].splitIndex, shards[index].viewTurn) = (.zero, 0)
         var next = last.next
         while let entry = shards[index].entry(at: next) {
@@ -90,7 +91,7 @@ extension Replicas {
     /// Whether the entry can be applied now: no walk has the keys in hand, and the state isn't about to be replaced.
     @inline(never)
     func maySplit(_ index: ShardIndex) -> Bool {
-        !shards[index].machine.isSnapshotUnderWay
+        !shards[index].ownedMachine.isSnapshotUnderWay
             && !transfers.incoming.contains { $0.group == shards[index].group && $0.isWhole }
     }
 
@@ -105,7 +106,8 @@ extension Replicas {
         guard let split = EntryPayload.split(by: entry) else {
             preconditionFailure("entry \(entry.index) of group \(shards[index].group) is no split")
         }
-        let machine = shards[index].machine
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
         // Two leaders may have proposed it.
         if machine.slots.serves(split.firstSlot) {
             machine.beginSplit(
@@ -118,7 +120,7 @@ extension Replicas {
             if services.settings.fault != .waitersStayWithParent {
                 dropWaitersOfChild(of: index, now: now, using: &services)
             }
-            machine.audience.tellSplit(at: split.firstSlot, in: entry.term)
+            local.audience.tellSplit(at: split.firstSlot, in: entry.term)
             bringForth(split, of: index, at: entry, now: now, using: &services)
             machine.dropHeir()
             shards[index].halfRates = HalfRates()
@@ -159,7 +161,7 @@ extension Replicas {
             let stamp = shards[parent].isLeader ? shards[parent].stamp(now: now) : nil
             shards[child].raft.beginLife(leadersStamp: stamp, now: now)
         }
-        shards[parent].machine.endSplit(into: shards[child].machine)
+        shards[parent].ownedMachine.endSplit(into: shards[child].ownedMachine)
 
         (shards[child].parent, shards[child].slotsSince) = (parent, entry.index)
         (shards[child].mustRenewSnapshot, shards[child].viewTurn) = (true, 0)
@@ -169,7 +171,7 @@ extension Replicas {
 
     /// Whether the replica has other slots than a founded shard began with.
     func hasSplit(_ index: ShardIndex, by cluster: borrowing ClusterView) -> Bool {
-        shards[index].machine.slots.ranges.map(\.slots)
+        shards[index].slots.ranges.map(\.slots)
             != cluster.directory.foundingSlots(of: shards[index].group)
     }
 
@@ -177,7 +179,7 @@ extension Replicas {
 
     /// Whether the node has started again, and the replica's parent has yet to come to the entry.
     func awaitsParent(_ index: ShardIndex) -> Bool {
-        shards[index].parent != nil && !shards[index].machine.isReady
+        shards[index].parent != nil && !shards[index].isReady
     }
 
     /// Whether the replica's log and snapshot must stay as they are: a child could not be made again without them.
@@ -234,8 +236,8 @@ extension Replicas {
         shardIndexes[child] == nil
             && shardIndexes.contains { group, index in
                 guard group.family == child.family else { return false }
-                let machine = shards[index].machine
-                return !machine.isReady || machine.slots.serves(firstSlot) || machine.heir != nil
+                return !shards[index].isReady || shards[index].slots.serves(firstSlot)
+                    || shards[index].machine?.heir != nil
             }
     }
 }

@@ -25,9 +25,8 @@ extension Replicas {
     ) -> Bool {
         guard shards[index].isLeader,
             now.boot.milliseconds(since: shards[index].stateCheckAt)
-                >= services.settings.stateCheckMilliseconds
+                >= services.settings.stateCheckMilliseconds, let machine = shards[index].machine
         else { return false }
-        let machine = shards[index].machine
         return machine.kind == .shard && machine.isReady && !machine.isSnapshotUnderWay
             && shards[index].raft.hasCommittedOwnTerm && !shards[index].raft.lacksRoom(now: now)
             && !shards[index].isHalted && !shards[index].raft.isTransferring
@@ -41,12 +40,12 @@ extension Replicas {
     mutating func beginStateCheck(of index: ShardIndex, at entryIndex: LogIndex, now: Moment) {
         shards[index].stateCheckAt = now.boot
         guard entryIndex > shards[index].recoveredIndex,
-            !shards[index].machine.isSnapshotUnderWay
+            !shards[index].ownedMachine.isSnapshotUnderWay
         else { return }
         shards[index].check.begin(at: entryIndex, shards[index].appliedConfiguration)
         shards[index].check.digest = StateDigest(
-            seed: shards[index].machine.stateHashBesideKeys)
-        shards[index].machine.beginWalk()
+            seed: shards[index].ownedMachine.stateHashBesideKeys)
+        shards[index].ownedMachine.beginWalk()
     }
 
     /// Hashes the directory's state at once, since it is small. Each of its entries asks for a comparison.
@@ -55,20 +54,26 @@ extension Replicas {
     ) {
         guard entryIndex > shards[index].recoveredIndex else { return }
         shards[index].check.begin(at: entryIndex, shards[index].appliedConfiguration)
-        finishStateCheck(of: index, shards[index].machine.directory.stateHash(), using: &services)
+        finishStateCheck(
+            of: index, shards[index].ownedMachine.directory.stateHash(), using: &services)
     }
 
     /// Hashes some more.
     mutating func continueStateCheck(using services: inout LoopServices) {
-        guard let index = shards.indices.first(where: { shards[$0].check.digest != nil }),
+        guard
+            let index = shards.indices.first(where: {
+                shards[$0].check.digest != nil && shards[$0].loan == nil
+            }),
             var digest = shards[index].check.digest
         else { return }
         shards[index].check.digest = nil
-        let machine = shards[index].machine
+        let machine = shards[index].ownedMachine
         let isComplete = machine.continueSnapshot(
             byteBudget: services.settings.snapshotSliceByteCount)
         do throws(DecodingFailure) {
-            for block in machine.takeSnapshotBlocks() { try digest.take(block) }
+            for block in machine.takeSnapshotBlocks() where !machine.hasWalkOverflowed {
+                try digest.take(block)
+            }
         } catch {
             preconditionFailure("a walk wrote what can't be read: \(error)")
         }
@@ -76,6 +81,7 @@ extension Replicas {
             shards[index].check.digest = digest
             return
         }
+        if machine.hasWalkOverflowed { return }
         finishStateCheck(of: index, digest.value, using: &services)
         actOnVerdict(index, using: &services)
     }

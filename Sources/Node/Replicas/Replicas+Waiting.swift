@@ -32,14 +32,15 @@ extension Replicas {
         at location: KeyLocation, on shard: ShardIndex, isRead: Bool, for ticket: ReplyTicket?,
         now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
+        let local = shards[shard].local
+        let machine = shards[shard].ownedMachine
         let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
         let waiter = WaiterQueue.Waiter(
             database: location.database, slot: location.slot, line: wait.line,
             request: wait.request ?? [UInt8](copying: request.bytes))
         let number =
             isRead
-            ? machine.waitingReads.add(waiter, keys: keys) : machine.waiters.add(waiter, keys: keys)
+            ? local.waitingReads.add(waiter, keys: keys) : machine.waiters.add(waiter, keys: keys)
         let place = WaitingPlace(shard: shard, number: number, isRead: isRead)
         guard let ticket, let session = services.connections.session(ticket.session) else {
             // The client has left, or was answered `-UNCERTAIN`. Waits of earlier terms end with this term's first entry.
@@ -48,7 +49,7 @@ extension Replicas {
         }
         let client = ticket.encoded
         if isRead {
-            machine.waitingReads.setClient(client.span, of: number)
+            local.waitingReads.setClient(client.span, of: number)
         } else {
             machine.waiters.setClient(client.span, of: number)
         }
@@ -100,7 +101,8 @@ extension Replicas {
             return serveWaiters(
                 of: database, on: shard, context: &context, now: now, using: &services)
         }
-        let machine = shards[shard].machine
+        let local = shards[shard].local
+        let machine = shards[shard].ownedMachine
         var changed = keys
         var position = 0
         var servedCount = 0
@@ -127,7 +129,7 @@ extension Replicas {
             position += 1
         }
         for key in changed.hashes {
-            for line in machine.waitingReads.lines(waitingFor: key) {
+            for line in local.waitingReads.lines(waitingFor: key) {
                 serve(
                     WaitingReads(shard: shard, line: line), context: context, now: now,
                     using: &services)
@@ -167,17 +169,18 @@ extension Replicas {
             // There is one more to take: the next one in the line needn't wait for the end of the pause.
             reads = unservedReads.remove(at: index)
         }
-        let machine = shards[reads.shard].machine
+        let local = shards[reads.shard].local
+
         reads.pausedUntil = 0
         for _ in 0..<servedInTurn {
-            guard let number = machine.waitingReads.next(in: reads.line, after: reads.last) else {
+            guard let number = local.waitingReads.next(in: reads.line, after: reads.last) else {
                 guard reads.hasChanged else { return }
                 // Not from the first one at once: those behind it must have had their turn.
                 reads = WaitingReads(shard: reads.shard, line: reads.line)
                 break
             }
-            let isPaced = machine.waitingReads[number]?.line != 0
-            if isPaced, isLeft(number, of: machine, services) {
+            let isPaced = local.waitingReads[number]?.line != 0
+            if isPaced, isLeft(number, of: local, services) {
                 reads.last = number
                 continue
             }
@@ -185,7 +188,7 @@ extension Replicas {
             if services.settings.fault == .oneWaitingReadServed { return }
             reads.last = number
             guard isPaced else { continue }
-            if !machine.waitingReads.has(number) {
+            if !local.waitingReads.has(number) {
                 reads.pausedUntil = context.present + wakingPause
                 break
             }
@@ -197,9 +200,9 @@ extension Replicas {
 
     /// Whether nobody waits any more for the reply to a read.
     private func isLeft(
-        _ number: UInt64, of machine: StateMachine, _ services: borrowing LoopServices
+        _ number: UInt64, of local: LocalShardState, _ services: borrowing LoopServices
     ) -> Bool {
-        guard let client = machine.waitingReads.client(of: number) else { return true }
+        guard let client = local.waitingReads.client(of: number) else { return true }
         return services.connections.session(ReplyTicket(decoding: client).session) == nil
     }
 
@@ -210,7 +213,7 @@ extension Replicas {
         swap(&taken, &unservedReads)
         for reads in taken {
             let present = shards[reads.shard].stamp(now: now)
-            guard reads.pausedUntil <= present else {
+            guard reads.pausedUntil <= present, shards[reads.shard].loan == nil else {
                 unservedReads.append(reads)
                 continue
             }
@@ -226,15 +229,16 @@ extension Replicas {
         of database: DatabaseID, on shard: ShardIndex, context: inout ExecutionContext, now: Moment,
         using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
+        let local = shards[shard].local
+        let machine = shards[shard].ownedMachine
         for number in machine.waiters.numbers where machine.waiters[number]?.database == database {
             let served = retry(
                 number, on: shard, mayWait: true, context: &context, now: now, using: &services)
             guard let served, machine.level >= ApplyLevel.collections else { continue }
             serveWaiters(for: served, on: shard, context: &context, now: now, using: &services)
         }
-        for number in machine.waitingReads.numbers
-        where machine.waitingReads[number]?.database == database {
+        for number in local.waitingReads.numbers
+        where local.waitingReads[number]?.database == database {
             retryRead(number, on: shard, context: context, now: now, using: &services)
         }
     }
@@ -246,11 +250,15 @@ extension Replicas {
         _ number: UInt64, on shard: ShardIndex, mayWait: Bool, for key: UInt64? = nil,
         context: inout ExecutionContext, now: Moment, using services: inout LoopServices
     ) -> ChangedKeys? {
-        let machine = shards[shard].machine
+        let local = shards[shard].local
+        let machine = shards[shard].ownedMachine
         guard let waiter = machine.waiters[number] else { return ChangedKeys() }
         let ticket = machine.waiters.client(of: number).map(ReplyTicket.init(decoding:))
         context.begin(
             in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
+        // It is a part of the write that serves it.
+        let inlineWork = exchange(&context.inlineWork, with: .max)
+        defer { context.inlineWork = inlineWork }
         context.mayWait = mayWait
         context.waiter = number
         context.shard.servedKey = key
@@ -270,7 +278,7 @@ extension Replicas {
             services.connections.writer.error(unreadableRequestText)
         }
         services.executor.workInTurn += context.report.work
-        if machine.audience.wantsKeys { machine.audience.tellChangedKeys(by: nil) }
+        if local.audience.wantsKeys { local.audience.tellChangedKeys(by: nil) }
         guard context.report.wait == nil else {
             machine.forgetChanges(in: waiter.database)
             services.connections.cancelReply(reply)
@@ -300,14 +308,15 @@ extension Replicas {
         _ number: UInt64, on shard: ShardIndex, context: ExecutionContext, now: Moment,
         using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
-        guard let waiter = machine.waitingReads[number],
-            let ticket = machine.waitingReads.client(of: number).map(ReplyTicket.init(decoding:))
+        let local = shards[shard].local
+        guard let waiter = local.waitingReads[number],
+            let ticket = local.waitingReads.client(of: number).map(ReplyTicket.init(decoding:))
         else { return }
         let location = KeyLocation(slot: waiter.slot, database: waiter.database)
         var context = context
         services.executor.prepare(&context, forReadAt: location, isLast: false)
         context.waiter = number
+        context.inlineWork = .max
         _ = answer(
             kept: waiter.request.span, at: location, on: shard, &context, for: ticket,
             isBound: true, now: now, using: &services)
@@ -319,9 +328,9 @@ extension Replicas {
     mutating func endWaitOfRead(
         _ number: UInt64, on shard: ShardIndex, using services: inout LoopServices
     ) {
-        let machine = shards[shard].machine
-        let ticket = machine.waitingReads.client(of: number).map(ReplyTicket.init(decoding:))
-        machine.waitingReads.remove(number)
+        let local = shards[shard].local
+        let ticket = local.waitingReads.client(of: number).map(ReplyTicket.init(decoding:))
+        local.waitingReads.remove(number)
         noteEnd(
             of: WaitingPlace(shard: shard, number: number, isRead: true), for: ticket,
             using: &services)
@@ -344,10 +353,12 @@ extension Replicas {
         swap(&deadlines, &waitDeadlines)
     }
 
+    /// While the state is lent, a write counts as waiting: to log the end of a wait that is over is harmless.
     private func isWaiting(_ place: WaitingPlace) -> Bool {
-        let machine = shards[place.shard].machine
+        let local = shards[place.shard].local
         return place.isRead
-            ? machine.waitingReads.has(place.number) : machine.waiters.has(place.number)
+            ? local.waitingReads.has(place.number)
+            : shards[place.shard].machine?.waiters.has(place.number) ?? true
     }
 
     /// Ends a wait before the request is served. One that takes something from others ends by an entry, since it
@@ -364,7 +375,8 @@ extension Replicas {
         // If another replica leads, its first entry has ended the wait, or will.
         guard shards[shard].isLeader else { return }
         if services.settings.fault == .waitEndsUnlogged {
-            return shards[shard].machine.waiters.remove(place.number)
+            shards[shard].machine?.waiters.remove(place.number)
+            return
         }
         var bytes: [UInt8] = [ending.rawValue]
         bytes.append(littleEndian: place.number)
@@ -374,10 +386,10 @@ extension Replicas {
     private mutating func endRead(
         _ place: WaitingPlace, _ ending: WaitEnding, now: Moment, using services: inout LoopServices
     ) {
-        let machine = shards[place.shard].machine
-        let waiter = machine.waitingReads[place.number]
-        let client = machine.waitingReads.client(of: place.number)
-        machine.waitingReads.remove(place.number)
+        let local = shards[place.shard].local
+        let waiter = local.waitingReads[place.number]
+        let client = local.waitingReads.client(of: place.number)
+        local.waitingReads.remove(place.number)
         answerUnblocked(client, waiter, place, ending, using: &services)
         guard ending == .timeOut, let waiter, let ticket = client.map(ReplyTicket.init(decoding:))
         else { return }
@@ -426,7 +438,7 @@ extension Replicas {
                 for: ChangedKeys([number]), on: shard, context: &context, now: now, using: &services
             )
         }
-        let machine = shards[shard].machine
+        let machine = shards[shard].ownedMachine
         var keys = keysHeldUp(by: number, on: machine, using: &services)
         if ending == .timeOut {
             let served = retry(
@@ -500,11 +512,12 @@ extension Replicas {
         while let deadline = waitDeadlines.takeDue(now: now.boot) {
             let place = deadline.place
             guard isWaiting(place) else { continue }
-            if deadline.isLate {
+            if !deadline.isLate {
+                endWait(at: place, .timeOut, now: now, using: &services)
+            } else if !wasRecentlyLent(place.shard, now: now, services) {
                 giveUpWait(at: place, using: &services)
                 continue
             }
-            endWait(at: place, .timeOut, now: now, using: &services)
             if !place.isRead {
                 waitDeadlines.add(
                     WaitDeadlines.Deadline(
@@ -517,7 +530,7 @@ extension Replicas {
 
     /// Answers a client whose wait should have ended and did not: this replica hears nothing of what is committed.
     private mutating func giveUpWait(at place: WaitingPlace, using services: inout LoopServices) {
-        let machine = shards[place.shard].machine
+        let machine = shards[place.shard].ownedMachine
         guard let ticket = machine.waiters.client(of: place.number).map(ReplyTicket.init(decoding:))
         else { return }
         machine.waiters.forgetClient(of: place.number)

@@ -56,6 +56,9 @@ struct Replicas: ~Copyable {
     var backlog = BacklogQueue()
     /// Entries that are applied only in part yet; one for each shard at most.
     var partlyApplied: [PartlyAppliedEntry] = []
+    /// How many requests have gone to worker threads, and when one last had a shard's state.
+    var loanCount: UInt64 = 0
+    var lastLentAt = Instant.zero
     /// Entries applied since ``takeApplied()``; only while the settings ask for it.
     private var applied: [AppliedEntry] = []
     /// Empty arrays, whose memory is used for the operations of the next batches.
@@ -74,6 +77,7 @@ struct Replicas: ~Copyable {
     var diskRequestsBegan = Deque<Instant>()
     var diskWatch: DiskWatch
     var memory = MemoryWatch()
+    var scriptHeadroom = ScriptHeadroom()
     var unsettled = Deque<UnsettledPersistence>()
     var isStopping = false
     /// Whether the journal's last record, that of a clean stop, is written or being written.
@@ -156,6 +160,7 @@ struct Replicas: ~Copyable {
         trimCache(using: &services)
         makeRoom(now: now, using: &services)
         sendUses(now: now, using: &services)
+        shareScriptHeadroom(now: now, using: &services)
         continueTransfers(now: now, using: &services)
         continueMoves(now: now, using: &services)
         continueSplits(now: now, using: &services)
@@ -300,7 +305,7 @@ struct Replicas: ~Copyable {
         shardOfSlot = Array(repeating: -1, count: SlotID.count)
         for range in cluster.directory.slotTable.ranges {
             guard let index = shardIndexes[range.shard] else { continue }
-            let (isReady, served) = (shards[index].machine.isReady, shards[index].machine.slots)
+            let (isReady, served) = (shards[index].isReady, shards[index].slots)
             for slot in range.slots where !isReady || served.serves(SlotID(slot)) {
                 shardOfSlot[Int(slot)] = Int16(index.rawValue)
             }

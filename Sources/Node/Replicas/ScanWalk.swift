@@ -111,7 +111,7 @@ extension Replicas {
                 let start =
                     slots.contains(cursor.slot) ? cursor : ScanCursor(slot: slots.lowerBound)
                 if case .randomKey(var generator, let total) = walk.purpose {
-                    let drawn = shards[shard].machine.keyspace.randomKey(
+                    let drawn = shards[shard].ownedMachine.keyspace.randomKey(
                         in: slots, now: shards[shard].appliedStamp, from: &generator)
                     // Each key of all that were seen has the same chance to be the one that is kept.
                     let sum = total + drawn.count
@@ -125,7 +125,7 @@ extension Replicas {
                 }
                 let allowed = services.settings.turnWorkByteCount - services.workInTurn
                 walk.budget.work = allowed
-                let next = shards[shard].machine.keyspace.scan(
+                let next = shards[shard].ownedMachine.keyspace.scan(
                     from: start, in: slots, budget: &walk.budget, filter: walk.filter,
                     now: shards[shard].appliedStamp, into: &walk.keys)
                 services.executor.workInTurn += allowed - walk.budget.work
@@ -160,6 +160,7 @@ extension Replicas {
         _ shard: ShardIndex, since arrival: Instant, now: Moment, using services: inout LoopServices
     ) -> Bool {
         if arrival < view(of: shard, now: now).readableUntil { return true }
+        if shards[shard].loan != nil { return false }
         _ = shards[shard].raft.requestRead(now: now, into: &raftEffects)
         handleRaftEffects(of: shard, now: now, using: &services)
         return false
@@ -174,7 +175,7 @@ extension Replicas {
         var count = 0
         for shard in shards.indices where shards[shard].isOfShard {
             switch readability(of: shard, since: arrival, now: now, using: &services) {
-            case .now: count += shards[shard].machine.keyspace.shownKeyCount
+            case .now: count += shards[shard].ownedMachine.keyspace.shownKeyCount
             case .later: return nil
             case .elsewhere: break
             }
@@ -183,14 +184,14 @@ extension Replicas {
     }
 
     func keyCount(in slot: SlotID) -> Int {
-        shard(of: slot).map { shards[$0].machine.keyspace.keyCount(in: slot) } ?? 0
+        shard(of: slot).map { shards[$0].ownedMachine.keyspace.keyCount(in: slot) } ?? 0
     }
 
     func keys(in slot: SlotID, count: Int) -> [[UInt8]] {
         guard let shard = shard(of: slot) else { return [] }
         var rest = ScanBudget(keyCount: count)
         var keys: [[UInt8]] = []
-        _ = shards[shard].machine.keyspace.scan(
+        _ = shards[shard].ownedMachine.keyspace.scan(
             from: ScanCursor(slot: slot), in: slot...slot, budget: &rest, filter: ScanFilter(),
             now: .min, into: &keys)
         return Array(keys.prefix(count))

@@ -47,8 +47,8 @@ struct Batch: Sendable {
     /// Whether the growth of one of the writes is only estimated, and which databases have an ``EntryBudget``.
     var hasEstimate = false
     var budgeted = DatabaseMask()
-    /// What a script goes by that is added now.
-    var scriptTerms = ScriptTerms()
+    /// What a script goes by that is added now; `nil` for the defaults of the level.
+    var scriptTerms: ScriptTerms?
 
     var isEmpty: Bool { commandCount == 0 && operations.isEmpty }
 
@@ -145,7 +145,12 @@ struct Shard: ~Copyable {
     var raft: RaftGroup
     /// Whether the replica must not be used any more; it keeps its index, since others refer to it.
     var isRetired = false
-    let machine: StateMachine
+    /// `nil` while a worker thread has it; there is a ``loan`` then.
+    private(set) var machine: StateMachine?
+    private(set) var loan: Loan?
+    let local = LocalShardState()
+    /// See ``LoanPacing``.
+    var isResting = false
     var appliedIndex: LogIndex
     var appliedTerm: Term
     /// The stamp of the last applied entry: what expiry is decided by.
@@ -233,7 +238,7 @@ struct Shard: ~Copyable {
 
     /// Whether it is the replica of a shard that exists. One of a child may be hosted while that is only planned.
     var isOfShard: Bool {
-        machine.kind == .shard && !isRetired && !(group.isChild && raft.term == .zero)
+        kind == .shard && !isRetired && !(group.isChild && raft.term == .zero)
     }
 
     /// Whether an entry that removes expired keys is on its way.
@@ -252,10 +257,50 @@ struct Shard: ~Copyable {
 
     func stamp(now: Moment) -> Int64 { raft.stamp(now: now) }
 
-    /// Lends ``machine`` without counting the reference: a shard is never removed, and keeps it.
+    var kind: StateMachine.Kind { group == .directory ? .directory : .shard }
+    // No command changes these.
+    var isReady: Bool { machine?.isReady ?? true }
+    var level: UInt16 { machine?.level ?? summary.level }
+    var slots: ServedSlots { machine?.slots ?? summary.slots }
+
+    /// The sizes of the state; while it is lent, as they were at the hand-over.
+    var summary: StateSummary { loan?.summary ?? StateSummary(of: ownedMachine) }
+
+    /// ``machine``, for code that applies an entry or serves an admitted request: neither happens while it is lent.
+    var ownedMachine: StateMachine {
+        @inline(__always) get {
+            guard let machine else { preconditionFailure("a lent state is used") }
+            return machine
+        }
+    }
+
+    /// ``ownedMachine`` without counting the reference: it isn't lent during `body`.
     @inline(__always)
     func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
-        unsafe Unmanaged.passUnretained(machine)._withUnsafeGuaranteedRef(body)
+        unsafe Unmanaged.passUnretained(ownedMachine)._withUnsafeGuaranteedRef(body)
+    }
+
+    /// Gives up the state for a worker thread.
+    mutating func lend(_ loan: Loan) -> StateMachine {
+        defer { (machine, self.loan, viewTurn) = (nil, loan, 0) }
+        local.detach()
+        return ownedMachine
+    }
+
+    /// Ends the loan: with the state that comes back, or with an empty one if that isn't awaited.
+    mutating func endLoan(with machine: StateMachine) {
+        for reader in loan?.abandonedReaders ?? [] { reader.abandon(to: machine) }
+        (self.machine, loan, viewTurn) = (machine, nil, 0)
+        local.attach(machine)
+    }
+
+    /// Has a partly received snapshot freed, in slices.
+    func abandon(_ reader: SnapshotFileReader) {
+        if let machine {
+            reader.abandon(to: machine)
+        } else {
+            loan?.abandonedReaders.append(reader)
+        }
     }
 
     /// The oldest batch whose fate is open.

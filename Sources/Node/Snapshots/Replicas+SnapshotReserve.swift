@@ -36,9 +36,8 @@ extension Replicas {
         for index in shards.indices where !shards[index].isRetired {
             let stored = shards[index].storedSnapshot?.byteCount ?? 0
             largest = max(largest, stored)
-            let machine = shards[index].machine
-            guard machine.isReady else { continue }
-            growth += max(0, machine.keyspaceByteCount + framingByteCount - stored)
+            guard shards[index].isReady else { continue }
+            growth += max(0, shards[index].summary.keyspaceByteCount + framingByteCount - stored)
         }
         return largest + growth
     }

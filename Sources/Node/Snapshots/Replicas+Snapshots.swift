@@ -73,7 +73,8 @@ extension Replicas {
             let limit = max(
                 services.settings.limits.snapshotLogByteCount,
                 2 * (shards[index].storedSnapshot?.byteCount ?? 0))
-            let byteCount = journal.logByteCount(of: group)
+            let byteCount =
+                journal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
             guard isWanted || pinning.contains(group) || byteCount > limit, maySnapshot(index),
                 !isNeededByChild(index, using: services)
             else { continue }
@@ -86,7 +87,7 @@ extension Replicas {
     private func maySnapshot(_ index: ShardIndex) -> Bool {
         let (group, applied) = (shards[index].group, shards[index].appliedIndex)
         // A file that is on its way to be removed must be gone before another one gets its name.
-        return shards[index].snapshotState == .none && shards[index].machine.isReady
+        return shards[index].snapshotState == .none && shards[index].isReady
             && shards[index].check.digest == nil && !isPartlyApplied(index)
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
             && !transfers.incoming.contains { $0.group == group }
@@ -105,9 +106,9 @@ extension Replicas {
         request(.begin(group, metadata.index), .begin(group, metadata.index), using: &services)
         shards[index].snapshotState = .beingWritten
         taking = SnapshotTaking(group: group, metadata: metadata)
-        let level = shards[index].machine.applyLevel
+        let level = shards[index].ownedMachine.applyLevel
         let fault = services.settings.fault
-        let first = shards[index].machine.beginSnapshot(
+        let first = shards[index].ownedMachine.beginSnapshot(
             missesChangedKeys: fault == .snapshotMissesChangedKey,
             missesParts: fault == .snapshotMissesParts)
         guard var bytes = taking?.writer.header(index: metadata.index, level: level) else { return }
@@ -120,6 +121,7 @@ extension Replicas {
     /// Whether ``continueSnapshot(using:)`` has something to do.
     var canContinueSnapshot: Bool {
         guard let taking else { return false }
+        if let index = shardIndexes[taking.group], shards[index].loan != nil { return false }
         return !taking.isWritten && !isStopping
             && (taking.pendingBlockCount < pendingBlockLimit || taking.isRefused)
     }
@@ -129,9 +131,10 @@ extension Replicas {
         guard canContinueSnapshot, let group = taking?.group, let index = shardIndexes[group],
             let snapshotIndex = taking?.metadata.index
         else { return }
-        let machine = shards[index].machine
+        let machine = shards[index].ownedMachine
         let isComplete = machine.continueSnapshot(
             byteBudget: services.settings.snapshotSliceByteCount)
+        if machine.hasWalkOverflowed { hurrySnapshot(using: &services) }
         let output = machine.snapshotOutputByteCount
         guard isComplete || output >= services.settings.snapshotChunkByteCount else { return }
         var bytes: [UInt8] = []
@@ -172,7 +175,7 @@ extension Replicas {
         request(.discard(group, taking.metadata.index), .none, using: &services)
     }
 
-    /// Gives up the snapshot that is being taken, since a split waits for the end of its walk: that goes faster without the disk.
+    /// Gives up the snapshot that is being taken. Its walk must still end, which goes faster without the disk.
     mutating func hurrySnapshot(using services: inout LoopServices) {
         guard let taking, !taking.isWritten, !taking.isRefused else { return }
         self.taking?.isRefused = true
@@ -222,8 +225,7 @@ extension Replicas {
         forgetReserveSize()
         diskWatch.isSnapshotRefused = false
         services.statistics.snapshotsTaken += 1
-        shards[index].machine.changeCount -= shards[index].machine.changeCountAtSnapshot
-        shards[index].machine.changeCountAtSnapshot = 0
+        shards[index].local.savedChangeCount = shards[index].local.changeCountAtSnapshot
         shards[index].snapshotState = .recorded
         journal.append(.snapshot(group, done.metadata))
         store(
@@ -310,3 +312,6 @@ extension Replicas {
 private let snapshotRetryMilliseconds = 1000
 /// Blocks of a snapshot that may be on their way to the disk at a time.
 private let pendingBlockLimit = 8
+
+/// So much ``CommandReport/work`` takes about as long to replay as one byte of a log.
+private let workOfLogByte = 16

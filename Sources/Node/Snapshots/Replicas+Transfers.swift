@@ -14,7 +14,7 @@ extension Replicas {
         of index: ShardIndex, to member: Member, now: Moment, using services: inout LoopServices
     ) {
         let group = shards[index].group
-        guard shards[index].machine.isReady, shards[index].appliedIndex > .zero,
+        guard shards[index].isReady, shards[index].appliedIndex > .zero,
             isCurrent(member, of: group, using: &services)
         else { return }
         if let position = transfers.outgoing.firstIndex(where: {
@@ -244,10 +244,10 @@ extension Replicas {
         from node: NodeID, now: Moment, using services: inout LoopServices
     ) {
         guard let shard = shardIndexes[group], snapshot.byteCount >= 0 else { return }
-        let machine = shards[shard].machine
+        let kind = shards[shard].kind
         // A shard's state can't be read before the cluster's hash secret is known; the snapshot will be sent
         // again.
-        guard machine.kind == .directory || services.cluster.directory.isFormed else { return }
+        guard kind == .directory || services.cluster.directory.isFormed else { return }
         guard snapshot.metadata.index > shards[shard].raft.commitIndex else {
             // The leader has missed that the snapshot arrived, or is not needed: it gets another
             // acknowledgement.
@@ -272,9 +272,9 @@ extension Replicas {
                 SnapshotTransfers.Incoming(
                     group: group, snapshot: snapshot,
                     reader: SnapshotFileReader(
-                        kind: machine.kind, index: snapshot.metadata.index,
+                        kind: kind, index: snapshot.metadata.index,
                         hashSecret: services.cluster.directory.hashSecret,
-                        compactLimits: machine.compactLimits),
+                        compactLimits: compactLimits),
                     node: node, lastProgress: now.boot))
         }
         guard let position = transfers.incomingIndex(of: snapshot, group) else {
@@ -339,7 +339,7 @@ extension Replicas {
         journal.abandonSnapshot(incoming.group, index)
         request(.discard(incoming.group, index), .none, using: &services)
         if let shard = shardIndexes[incoming.group] {
-            incoming.reader.abandon(to: shards[shard].machine)
+            shards[shard].abandon(incoming.reader)
         }
     }
 
@@ -371,7 +371,8 @@ extension Replicas {
             let index = shardIndexes[group],
             let received = transfers.removeIncoming(of: group)
         else { return }
-        let machine = shards[index].machine
+        let local = shards[index].local
+
         let metadata = received.snapshot.metadata
         acknowledge(
             group, snapshotIndex, through: received.snapshot.byteCount, to: received.node,
@@ -382,14 +383,16 @@ extension Replicas {
             // The state doesn't need it any more. But its index is committed here: so it is recorded,
             // replaces an older snapshot, and is removed with the next one.
             journal.append(.snapshot(group, metadata))
-            return received.reader.abandon(to: machine)
+            return shards[index].abandon(received.reader)
         }
         services.statistics.snapshotsInstalled += 1
         abandonSnapshot(of: index, using: &services)
         abandonStateCheck(of: index)
+        abandonLoan(of: index, using: &services)
+        let machine = shards[index].ownedMachine
         dropPartlyApplied(of: index, using: &services)
-        forgetWaiters(of: index, using: &services)
-        machine.audience.close(before: nil)
+        forgetWaiters(of: index, in: machine, using: &services)
+        local.audience.close(before: nil)
         machine.install(received.reader)
         machine.setSnapshotTime(metadata.stamp)
         shards[index].noteApplied(through: metadata)

@@ -71,6 +71,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
     case hungNodeServed = "hung-node-served"
+    case resumedScriptRepeatsCall = "resumed-script-repeats-call"
+    case abortedScriptKeepsWrites = "aborted-script-keeps-writes"
+    case workerWakesNobody = "worker-wakes-nobody"
     case leaseIgnoresPromises = "lease-ignores-promises"
 
     /// The first of the seeds whose clients can show it.
@@ -91,7 +94,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         ]
         let ofDrills: [Self] = [
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
-            .leaseKeptAfterTransfer,
+            .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
         ]
         if ofDrills.contains(self) { return SimulationPlan.firstDrillSeed }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
@@ -179,6 +182,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
         case .unappliedWaiterServed: "the same, if it disconnects before its request is applied"
         case .hungNodeServed: "the blocked clients of a node that hangs take elements"
+        case .resumedScriptRepeatsCall:
+            "a worker thread repeats the last command of a suspended script"
+        case .abortedScriptKeepsWrites: "a script that meets a limit keeps its writes"
+        case .workerWakesNobody: "a write that a worker thread finishes serves no blocked client"
         case .leaseIgnoresPromises: "a leader's lease follows its own election timeout"
         }
     }
@@ -261,6 +268,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .closedWaiterServed: .node(.closedWaiterServed)
         case .unappliedWaiterServed: .node(.unappliedWaiterServed)
         case .hungNodeServed: .node(.hungNodeServed)
+        case .resumedScriptRepeatsCall: .node(.resumedScriptRepeatsCall)
+        case .abortedScriptKeepsWrites: .node(.abortedScriptKeepsWrites)
+        case .workerWakesNobody: .node(.workerWakesNobody)
         case .leaseIgnoresPromises: .raft(.leaseIgnoresPromises)
         }
     }

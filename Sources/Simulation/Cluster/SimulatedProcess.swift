@@ -27,6 +27,7 @@ final class LoopHost {
     /// By the index of their ids.
     var connections: [ServerConnection?] = []
     var isTurnOpen = false
+    lazy var runner = JobRunner(settings: core.settings)
     /// What the checkers have seen of each group.
     var judged: [GroupProgress?] = []
     /// Empty, with room for a turn's effects.

@@ -119,6 +119,7 @@ extension World {
         settings.limits.entryCacheByteCount = plan.cacheByteCount
         settings.limits.memoryByteCount = plan.memory?.limitByteCounts[node] ?? 0
         settings.partByteCount = plan.partByteCount
+        if let work = workers.drawInlineWork() { settings.inlineWork = work }
         settings.applyBatchCommandCount = plan.applyBatchCommandCount
         settings.limits.snapshotLogByteCount = plan.snapshotLogByteCount
         settings.snapshotChunkByteCount = plan.snapshotChunkByteCount

@@ -154,6 +154,8 @@ final class World {
             seed: random.next())
     }
 
+    lazy var workers = VirtualWorkers(seed: plan.seed)
+
     var now: UInt64 { queue.now }
 
     func moment(_ node: Int) -> Moment { nodes[node].clock.moment(at: now) }
@@ -219,6 +221,9 @@ final class World {
         case .endTurn(let life, let loop): endTurn(life, loop)
         case .post(let life, let message, let sender, let receiver):
             deliver(message, life, from: sender, to: receiver)
+        case .jobDone(let life, let loop, let job):
+            process(life)?.loops[loop].runner.run(job)
+            withLoop(life, loop) { core, moment in core.jobFinished(job, now: moment) }
         case .diskDone(let life, let disk): finishDisk(life, disk)
         case .stream(.arrival(let id, let end)): arrive(id, end)
         case .stream(.close(let id, let end)): closeArrives(id, end)
@@ -246,7 +251,7 @@ final class World {
         case .tick(let life, _), .homeTick(let life), .linkIsFree(let life, _, _),
             .endTurn(let life, _),
             .post(let life, _, _, _), .diskDone(let life, _), .dial(let life, _),
-            .writable(let life, _, _):
+            .jobDone(let life, _, _), .writable(let life, _, _):
             life.node
         case .stream(.arrival(let id, let end)), .stream(.close(let id, let end)):
             streams.host(id, end).flatMap { $0 < nodes.count ? $0 : nil }
@@ -346,7 +351,10 @@ final class World {
         case .pauseClient(let id): setPaused(true, life, loop, id)
         case .resumeClient(let id): setPaused(false, life, loop, id)
         case .frame(let node, let frame, let kind): send(frame, to: node, kind, life, loop)
-        case .releaseFreeMemory, .changeTLS: break
+        case .releaseFreeMemory, .changeTLS, .interrupt: break
+        case .work(let job):
+            let time = workers.drawDuration(isCalm: now >= settledAt || family != nil)
+            schedule(.jobDone(life, loop: loop, job), after: time)
         case .tellWhenSent(let node):
             schedule(.linkIsFree(life, loop: loop, to: node), after: .microseconds(50))
         case .disk(let request): submit(DiskOperation(request), life, disk: loop)

@@ -10,6 +10,8 @@ enum WorldEvent: Sendable {
     indirect case post(NodeLife, CoreMessage, from: CoreID, to: CoreID)
     case diskDone(NodeLife, disk: Int)
     case stream(StreamEvent)
+    /// A worker thread is done; the job is run at this moment.
+    case jobDone(NodeLife, loop: Int, WorkerJob)
     /// A node's link to another one has sent all that it had.
     case linkIsFree(NodeLife, loop: Int, to: NodeID)
     case datagram(from: Int, to: Int, [UInt8])

@@ -8,6 +8,7 @@ import Topology
 /// The linearizability checker can't judge these: it must allow a request without a reply to take effect at any later time.
 struct Drills {
     private static let roundCount = 40
+    private static let scriptRoundCount = 4
     /// Longer than a cancellation takes to reach the leader from another node or loop.
     private static let cancellationWindow: UInt64 = .milliseconds(150)
 
@@ -43,6 +44,13 @@ struct Drills {
             case 1, 2: deposeLeader()
             default: disconnectWorkers()
             }
+            for client in DrillClients.numbers { disconnect(client) }
+        }
+        world.changeScriptWorkLimit()
+        sleep(.seconds(1))
+        for round in 0..<Self.scriptRoundCount where world.isFaultless {
+            key = "script\(round)"
+            runScripts(isSlow: round == 0)
             for client in DrillClients.numbers { disconnect(client) }
         }
     }
@@ -111,6 +119,35 @@ struct Drills {
             world.violate("node \(old + 1) has read a value of \(key) after it was overwritten")
         }
         sleep(.seconds(2))
+    }
+
+    /// A script that meets its limit leaves nothing, however long it takes. One that ends serves the blocked clients.
+    private func runScripts(isSlow: Bool) {
+        connect(producer, to: world.random.below(world.nodes.count))
+        let workers = startWorkers(of: Self.queues[0], on: world.random.below(world.nodes.count))
+        sleep(.milliseconds(300))
+        // Tabs keep a script one word.
+        func script(pushing count: Int) -> String {
+            "EVAL for\ti=1,\(count)\tdo\tredis.call('RPUSH',KEYS[1],i)end 1 Q"
+        }
+        if isSlow {
+            world.workers.fixedDuration = .milliseconds(world.plan.unknownMilliseconds + 500)
+        }
+        send(script(pushing: 1_000_000_000), by: producer)
+        let aborted = reply(to: producer)
+        world.workers.fixedDuration = nil
+        guard case .error(let text)? = aborted, text.hasPrefix("ERR the script was ended") else {
+            return world.violate(
+                "an endless script in \(key) was answered \(String(describing: aborted))")
+        }
+        guard insist("LLEN Q") == .integer(0) else {
+            return world.violate("an aborted script has left jobs in \(key)")
+        }
+        insist(script(pushing: 20))
+        for worker in workers { _ = reply(to: worker) }
+        if insist("LLEN Q") != .integer(Int64(20 - workers.count)) {
+            world.violate("a script has not added exactly 20 jobs to \(key)")
+        }
     }
 
     // MARK: Steps

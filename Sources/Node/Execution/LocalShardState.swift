@@ -1,0 +1,53 @@
+import Commands
+import Keyspace
+import Primitives
+
+/// What only this replica knows of a shard. It stays with the event loop while a worker thread has the ``StateMachine``.
+final class LocalShardState {
+    /// What the listeners need to learn of a write.
+    struct Interest: Equatable {
+        var hasWaitingReads = false
+        var wantsKeys = false
+        var wantsEvents = false
+        var eventClasses = EventClasses()
+    }
+
+    /// Blocked reads, on the leader.
+    var waitingReads = WaiterQueue() { didSet { updateInterest() } }
+    /// The loops that get messages and changes from this replica.
+    var audience = Audience() { didSet { updateInterest() } }
+    var recentChannels = RecentChannels()
+    var memory = ShardMemory()
+    var pacing = LoanPacing()
+    /// What all replicas can give a script (``ScriptHeadroom``).
+    var scriptMemoryLimit = 0
+    /// ``StateMachine/changeCount`` at the start of the latest snapshot, and of the latest complete one.
+    var changeCountAtSnapshot = 0
+    var savedChangeCount = 0
+    /// The ``CommandReport/work`` of workers since the latest snapshot began, which a restart would repeat.
+    var replayWork = 0
+
+    private var interest = Interest()
+    private unowned var machine: StateMachine?
+
+    /// Connects the two, on the loop's thread.
+    func attach(_ machine: StateMachine) {
+        (self.machine, machine.local, machine.interest) = (machine, self, interest)
+    }
+
+    /// Afterwards neither can reach the other.
+    func detach() {
+        machine?.local = nil
+        machine = nil
+    }
+
+    private func updateInterest() {
+        let present = Interest(
+            hasWaitingReads: !waitingReads.isEmpty, wantsKeys: audience.wantsKeys,
+            wantsEvents: audience.wantsEvents,
+            eventClasses: audience.eventClasses)
+        guard present != interest else { return }
+        interest = present
+        machine?.interest = present
+    }
+}

@@ -1,0 +1,111 @@
+"""Scripts that run for seconds, on three nodes through a follower: elections, failover, backups, splits and hard limits."""
+import json
+import pathlib
+import re
+import resource
+import subprocess
+
+import harness
+import pytest
+
+# Writes before and after ARGV[1] empty iterations.
+SPIN = "redis.call('INCR', KEYS[1]) for i = 1, ARGV[1] do end return redis.call('INCR', KEYS[1])"
+ITERATIONS = 300_000_000
+ONE_SHARD = ("cluster.shards=1", "cluster.balance=false")
+
+
+def connect(nodes, number):
+    return harness.RawClient("127.0.0.1", nodes.nodes[number - 1]["plain_port"], 300)
+
+
+def shards(nodes, number=1):
+    return json.loads(harness.admin(nodes.nodes[number - 1], "/topology")[1])["shards"]
+
+
+def leader_and_follower(nodes):
+    nodes.wait_ready()
+    leader = harness.wait_until(lambda: [n for n in (1, 2, 3) if nodes.slots_led_by(n)], 20, "a leader")[0]
+    return leader, leader % 3 + 1
+
+
+def start_script(client, observer, key):
+    client.send("EVAL", SPIN, 1, key, ITERATIONS)
+    harness.wait_until(lambda: observer.run("SCRIPT", "KILL").startswith(b"-UNKILLABLE"), 30, "the script runs")
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3, (*harness.CALM, *ONE_SHARD)) as made:
+        yield made
+
+
+def test_clients_get_busy_until_the_script_is_killed(nodes):
+    _, follower = leader_and_follower(nodes)
+    with connect(nodes, follower) as client, connect(nodes, follower) as other:
+        term = shards(nodes)[0]["term"]
+        # Longer than the election timeout.
+        assert other.run("CONFIG", "SET", "busy-reply-threshold", 4500, "script-work-limit", 4_000_000_000) == b"+OK\r\n"
+        client.send("EVAL_RO", "while true do end", 0)
+        harness.wait_until(lambda: other.run("GET", "k").startswith(b"-BUSY "), 30, "the shard is busy")
+        assert other.run("SET", "k", 1).startswith(b"-BUSY ")
+        assert other.run("SCRIPT", "KILL") == b"+OK\r\n"
+        assert client.reply().startswith(b"-ERR Script killed by user")
+        assert other.run("GET", "k") == b"$-1\r\n"
+        assert other.run("CONFIG", "SET", "busy-reply-threshold", 0) == b"+OK\r\n"
+        assert shards(nodes)[0]["term"] == term
+
+
+def test_script_is_applied_once_when_its_leader_is_killed(nodes):
+    leader, follower = leader_and_follower(nodes)
+    with connect(nodes, follower) as client, connect(nodes, follower) as other:
+        start_script(client, other, "killed")
+        nodes.kill(leader)
+        harness.wait_until(lambda: other.run("GET", "killed").startswith(b"$"), 120, "the shard answers")
+        assert other.run("GET", "killed") == b"$1\r\n2\r\n"
+    nodes.restart(leader)
+
+
+def test_backup_and_split_that_meet_a_script_have_all_of_it():
+    settings = (*harness.CALM, *ONE_SHARD, "plain.database0=sharded")
+    with harness.cluster(3, settings) as nodes, harness.folder() as folder:
+        _, follower = leader_and_follower(nodes)
+        with connect(nodes, follower) as client, connect(nodes, follower) as other:
+            assert client.run("MSET", *[word for n in range(300) for word in (n, "x" * 30_000)]) == b"+OK\r\n"
+            start_script(client, other, "n")
+            assert other.run("CONFIG", "SET", "cluster-split-size", "6mb") == b"+OK\r\n"
+            subprocess.run([harness.MARTLET, "backup", "--connect", "%s:%d" % nodes.addresses()[0], "--out", folder / "b"], check=True)
+            assert client.reply() == b":2\r\n"
+            harness.wait_until(lambda: len(shards(nodes)) == 2, 90, "the shard splits")
+            assert (client.run("GET", "n"), client.run("DBSIZE")) == (b"$1\r\n2\r\n", b":301\r\n")
+            assert client.run("FLUSHALL") == b"+OK\r\n"
+            subprocess.run([harness.MARTLET, "restore", folder / "b", "--connect", "%s:%d" % nodes.addresses()[0]], check=True)
+            assert (client.run("GET", "n"), client.run("DBSIZE")) == (b"$1\r\n2\r\n", b":301\r\n")
+
+
+@pytest.fixture(scope="module")
+def unequal():
+    """One follower counts on 1 GiB of memory: half of its address space."""
+    with harness.cluster(3, (*harness.CALM, *ONE_SHARD, "node.loops=1")) as made:
+        _, follower = leader_and_follower(made)
+        made.kill(follower)
+        subprocess.run([harness.MARTLET, "local", "restart", str(follower), "--dir", made.path], check=True,
+                       preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_AS, (2 << 30, 2 << 30)))
+        made.local("status")
+        with connect(made, follower) as client:
+            probe = ("EVAL", "return #string.rep('x', 2e9)", 0)
+            harness.wait_until(lambda: re.search(rb"at most [1-4]\d\d MiB", client.run(*probe)), 30, "the leader knows the small node")
+            yield made, client
+
+
+@pytest.mark.parametrize("step", [
+    "t[i] = text .. i", "redis.call('SET', i, text)", "redis.call('RPUSH', 'list', text)",
+    "redis.pcall('SETRANGE', i, 1e8, 'x')", "redis.call('PUBLISH', 'c', text)"])
+def test_script_at_the_memory_limit_changes_nothing_and_kills_no_replica(unequal, step):
+    nodes, client = unequal
+    assert client.run("SET", "kept", 1) == b"+OK\r\n"
+    reply = client.run("EVAL", f"redis.call('DEL', 'kept') local t, text = {{}}, string.rep('x', 3e4) for i = 1, 1e9 do {step} end", 0)
+    assert b"memory limit" in reply and reply.endswith(b"Nothing was written\r\n")
+    assert client.run("KEYS", "*") == b"*1\r\n$4\r\nkept\r\n"
+    for node in nodes.nodes:
+        status = pathlib.Path(f"/proc/{node['pid']}/status").read_text()
+        assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) < 1 << 20
