@@ -92,8 +92,8 @@ extension CommandExecutor {
                 swap(&earlier, &keyspace.changes)
             }
         }
-        do throws(CommandError) {
-            defer {
+        do {
+defer {
                 if !context.report.isSuspended {
                     tell(misses, to: listener, of: machine, in: database)
                 }

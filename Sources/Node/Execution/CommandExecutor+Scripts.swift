@@ -64,7 +64,7 @@ extension CommandExecutor {
             resume(&script)
         } else if script.canRollBack {
             // Only the replica with the client runs a script that can't write, so that it may be killed there.
-            guard script.mayWrite || script.counts else { return }
+            guard script.mayWrite || script.counts else { return context.seed = script.seed }
             context.scriptMemoryLeft = context.scriptTerms.memoryLimit
         }
         let limit = Int(context.scriptTerms.workLimit)
@@ -140,6 +140,8 @@ extension CommandExecutor {
         _ context: inout ExecutionContext
     ) {
         context.scriptMemoryLeft = .max
+// Blocked clients draw from it, whichever of the calls were executed here.
+if script.canRollBack { context.seed = script.seed }
         if isAborted, fault != .abortedScriptKeepsWrites {
             machine.rollBack(script, in: context.database)
         } else if script.checkpoint != nil {

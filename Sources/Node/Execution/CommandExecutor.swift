@@ -255,8 +255,9 @@ struct CommandExecutor: ~Copyable {
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         var isFinal: Bool
         do throws(CommandError) {
-            try context.willWork(request.count &* workOfWord)
-            isFinal = try machine.dryRun(body, request, &context, &reply)
+            // A repeated `ONCE` must be recognized here, also while memory is full.
+if !table.isTransaction(row) { try context.willWork(request.count &* workOfWord) }
+isFinal = try machine.dryRun(body, request, &context, &reply)
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
             isFinal = !context.report.isSuspended

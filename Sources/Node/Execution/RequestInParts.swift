@@ -80,10 +80,10 @@ extension StateMachine {
     }
 
     /// Has `body` run the request that has come in parts, on a database that uses the memory for it.
-    func runRequestInParts(on database: DatabaseID, _ body: (Span<UInt8>) -> Void) {
+    func runRequestInParts(on database: DatabaseID, _ body: ([UInt8]) -> Void) {
         let whole = requestInParts.takeWhole()
         exchangeSpare(with: database)
-        body(whole.span)
+        body(whole)
         exchangeSpare(with: database)
         spare = SpareBlock()
     }

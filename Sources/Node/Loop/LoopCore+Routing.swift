@@ -319,9 +319,8 @@ extension LoopCore {
         for requester: Requester, now: Moment
     ) -> Disposition {
         // For reads too: a request must fit into a frame, wherever its leader is or will be.
-        guard request.bytes.count <= services.settings.limits.writeByteCount else {
-            return services.refuse(
-                requester, .writeTooLarge(services.settings.limits.writeByteCount))
+        if let error = services.sizeError(request.bytes.count, row: row) {
+return services.refuse(requester, error)
         }
         guard let group = services.cluster.directory.shard(of: location.slot) else {
             return waitForLeader(.directory, for: requester, now: now)

@@ -34,9 +34,9 @@ extension LoopCore {
         let byteCount =
             services.connections[index].transaction.byteCount + request.bytes.count
             + wordByteCount
-        guard byteCount <= services.settings.limits.writeByteCount else {
-            return services.refuse(
-                requester, .writeTooLarge(services.settings.limits.writeByteCount))
+        if byteCount > services.settings.limits.writeByteCount,
+let error = services.sizeError(request.bytes.count, row: row) ?? services.sizeError(byteCount, row: services.executor.table.firstTransactionRow) {
+return services.refuse(requester, error)
         }
         if case .session(let command) = kind {
             if let error = refusal(toQueue: command, request, row: row, index) {
@@ -256,12 +256,15 @@ extension LoopCore {
         else { preconditionFailure("a transaction that was made can't be read") }
         let found = services.executor.table.row(
             of: services.connections[index].transaction.requestName)
-        let disposition = send(
+        // Whoever keeps a long one shares its bytes.
+if made.count > services.settings.partByteCount { services.longInput = made }
+let disposition = send(
             Request(bytes: made.span, frame: frame), found,
             isWrite: services.connections[index].transaction.isWrite, at: location,
             for: requester, now: now)
-        services.connections[index].transaction.putBack(made)
-        scriptCache.note(disposition, of: index)
+if made.count > services.settings.partByteCount { services.longInput = [] }
+services.connections[index].transaction.putBack(made)
+scriptCache.note(disposition, of: index)
         switch disposition {
         case .wait: return disposition
         case .refused: break

@@ -215,7 +215,9 @@ extension Replicas {
             } else if kind == .joined {
                 machine.runRequestInParts(on: location.database) { whole in
                     services.executor.workInTurn += whole.count
-                    run(whole)
+                    services.longInput = whole
+run(whole.span)
+services.longInput = []
                 }
             } else {
                 run(bytes)

@@ -115,9 +115,8 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
-        guard request.bytes.count <= services.settings.limits.writeByteCount else {
-            return services.refuse(
-                requester, .writeTooLarge(services.settings.limits.writeByteCount))
+        if let error = services.sizeError(request.bytes.count, row: row) {
+return services.refuse(requester, error)
         }
         let group = shards[shard].group
         let view = shards[shard].view
