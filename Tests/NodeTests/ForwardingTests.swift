@@ -40,7 +40,7 @@ import Testing
             of: ChannelKey(connection: services.connections.id(of: client), group: group), to: &body
         )
         _ = try forwarding.receiveReplies(
-            PeerFrame(type: .forwarded, body: body), now: ComponentRig.now,
+            PeerFrame(type: .forwarded, body: body), from: leader, now: ComponentRig.now,
             using: &services)
         let isHeldBack = services.connections[client].hasRefusedRequests
         #expect(isHeldBack)
@@ -68,7 +68,7 @@ import Testing
                 of: ChannelKey(connection: services.connections.id(of: client), group: group),
                 to: &body)
             _ = try forwarding.receiveReplies(
-                PeerFrame(type: .forwarded, body: body), now: now, using: &services)
+                PeerFrame(type: .forwarded, body: body), from: leader, now: now, using: &services)
             #expect(forwarding.takeResending().count == 1)
             let later = ComponentRig.later(second * 1000 + 950)
             let again = forwarding.requestsToResend(of: client, 0, now: later, using: &services)
@@ -123,7 +123,7 @@ import Testing
                 ForwardNumber(attempt: 0, number: UInt32(number)), key, to: &body)
             let now = ComponentRig.later(number * 1000)
             _ = try forwarding.receiveReplies(
-                PeerFrame(type: .forwarded, body: body), now: now, using: &services)
+                PeerFrame(type: .forwarded, body: body), from: leader, now: now, using: &services)
             forwarding.failOverdue(now: now, using: &services)
         }
         let output = services.takeOutput(of: client)

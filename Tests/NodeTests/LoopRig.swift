@@ -194,7 +194,7 @@ final class LoopRig {
     var partByteCount: Int {
         cores.reduce(0) { sum, core in
             core.core.replicas.shards.indices.reduce(sum) {
-                $0 + core.core.replicas.shards[$1].machine.requestInParts.byteCount
+                $0 + core.core.replicas.shards[$1].ownedMachine.requestInParts.byteCount
             }
         }
     }

@@ -93,7 +93,7 @@ extension CommandExecutor {
             }
         }
         do {
-defer {
+            defer {
                 if !context.report.isSuspended {
                     tell(misses, to: listener, of: machine, in: database)
                 }

@@ -140,8 +140,8 @@ extension CommandExecutor {
         _ context: inout ExecutionContext
     ) {
         context.scriptMemoryLeft = .max
-// Blocked clients draw from it, whichever of the calls were executed here.
-if script.canRollBack { context.seed = script.seed }
+        // Blocked clients draw from it, whichever of the calls were executed here.
+        if script.canRollBack { context.seed = script.seed }
         if isAborted, fault != .abortedScriptKeepsWrites {
             machine.rollBack(script, in: context.database)
         } else if script.checkpoint != nil {

@@ -256,8 +256,8 @@ struct CommandExecutor: ~Copyable {
         var isFinal: Bool
         do throws(CommandError) {
             // A repeated `ONCE` must be recognized here, also while memory is full.
-if !table.isTransaction(row) { try context.willWork(request.count &* workOfWord) }
-isFinal = try machine.dryRun(body, request, &context, &reply)
+            if !table.isTransaction(row) { try context.willWork(request.count &* workOfWord) }
+            isFinal = try machine.dryRun(body, request, &context, &reply)
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
             isFinal = !context.report.isSuspended

@@ -320,7 +320,7 @@ extension LoopCore {
     ) -> Disposition {
         // For reads too: a request must fit into a frame, wherever its leader is or will be.
         if let error = services.sizeError(request.bytes.count, row: row) {
-return services.refuse(requester, error)
+            return services.refuse(requester, error)
         }
         guard let group = services.cluster.directory.shard(of: location.slot) else {
             return waitForLeader(.directory, for: requester, now: now)

@@ -39,22 +39,26 @@ struct LoopServices: ~Copyable {
     }
 
     /// The largest transaction. Libraries send bulk inserts as one, so it may be larger than a command where memory allows that,
-/// unless an operator has lowered `limits.max-write-size`.
-var transactionByteLimit: Int {
-let limit = settings.limits.writeByteCount
-guard limit >= NodeLimits().writeByteCount, cluster.directory.level >= ApplyLevel.longCommands else { return limit }
-return max(limit, min(4 * limit, executor.scriptTerms.memoryLimit / 2))
-}
+    /// unless an operator has lowered `limits.max-write-size`.
+    var transactionByteLimit: Int {
+        let limit = settings.limits.writeByteCount
+        guard limit >= NodeLimits().writeByteCount,
+            cluster.directory.level >= ApplyLevel.longCommands
+        else { return limit }
+        return max(limit, min(4 * limit, executor.scriptTerms.memoryLimit / 2))
+    }
 
-/// Why a request of so many bytes is refused, if it is; `row` is its command's.
-@inline(__always)
-func sizeError(_ byteCount: Int, row: Int) -> CommandError? {
-guard byteCount > settings.limits.writeByteCount else { return nil }
-let limit = executor.table.isTransaction(row) ? transactionByteLimit : settings.limits.writeByteCount
-return byteCount > limit ? .writeTooLarge(limit) : nil
-}
+    /// Why a request of so many bytes is refused, if it is; `row` is its command's.
+    @inline(__always)
+    func sizeError(_ byteCount: Int, row: Int) -> CommandError? {
+        guard byteCount > settings.limits.writeByteCount else { return nil }
+        let limit =
+            executor.table.isTransaction(row)
+            ? transactionByteLimit : settings.limits.writeByteCount
+        return byteCount > limit ? .writeTooLarge(limit) : nil
+    }
 
-// MARK: Hot path
+    // MARK: Hot path
 
     /// What ``workInTurn`` was at the end of the last turn.
     private(set) var workOfLastTurn = 0
@@ -150,7 +154,9 @@ return byteCount > limit ? .writeTooLarge(limit) : nil
         for ticket: ReplyTicket?
     ) {
         suspended = SuspendedRequest(
-            row: row, bytes: longInput.span.isIdentical(to: bytes) ? longInput : [UInt8](copying: bytes), isRead: isRead, ticket: ticket,
+            row: row,
+            bytes: longInput.span.isIdentical(to: bytes) ? longInput : [UInt8](copying: bytes),
+            isRead: isRead, ticket: ticket,
             version: connections.writer.version,
             isDiscarding: connections.writer.isDiscarding, present: executor.present,
             dataByteCount: executor.dataByteCount,

@@ -398,7 +398,8 @@ extension LoopCore {
         case .replies:
             services.connections[index].waitNumber != nil
                 || services.connections[index].waitsToBeServed
-        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .output, .pendingReplies,
+        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .output,
+            .pendingReplies,
             .turn,
             nil:
             false

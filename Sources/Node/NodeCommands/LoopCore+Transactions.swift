@@ -35,8 +35,10 @@ extension LoopCore {
             services.connections[index].transaction.byteCount + request.bytes.count
             + wordByteCount
         if byteCount > services.settings.limits.writeByteCount,
-let error = services.sizeError(request.bytes.count, row: row) ?? services.sizeError(byteCount, row: services.executor.table.firstTransactionRow) {
-return services.refuse(requester, error)
+            let error = services.sizeError(request.bytes.count, row: row)
+                ?? services.sizeError(byteCount, row: services.executor.table.firstTransactionRow)
+        {
+            return services.refuse(requester, error)
         }
         if case .session(let command) = kind {
             if let error = refusal(toQueue: command, request, row: row, index) {
@@ -257,14 +259,14 @@ return services.refuse(requester, error)
         let found = services.executor.table.row(
             of: services.connections[index].transaction.requestName)
         // Whoever keeps a long one shares its bytes.
-if made.count > services.settings.partByteCount { services.longInput = made }
-let disposition = send(
+        if made.count > services.settings.partByteCount { services.longInput = made }
+        let disposition = send(
             Request(bytes: made.span, frame: frame), found,
             isWrite: services.connections[index].transaction.isWrite, at: location,
             for: requester, now: now)
-if made.count > services.settings.partByteCount { services.longInput = [] }
-services.connections[index].transaction.putBack(made)
-scriptCache.note(disposition, of: index)
+        if made.count > services.settings.partByteCount { services.longInput = [] }
+        services.connections[index].transaction.putBack(made)
+        scriptCache.note(disposition, of: index)
         switch disposition {
         case .wait: return disposition
         case .refused: break

@@ -216,8 +216,8 @@ extension Replicas {
                 machine.runRequestInParts(on: location.database) { whole in
                     services.executor.workInTurn += whole.count
                     services.longInput = whole
-run(whole.span)
-services.longInput = []
+                    run(whole.span)
+                    services.longInput = []
                 }
             } else {
                 run(bytes)

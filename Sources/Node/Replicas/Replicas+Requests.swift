@@ -116,7 +116,7 @@ extension Replicas {
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
         if let error = services.sizeError(request.bytes.count, row: row) {
-return services.refuse(requester, error)
+            return services.refuse(requester, error)
         }
         let group = shards[shard].group
         let view = shards[shard].view

@@ -89,7 +89,8 @@ extension Replicas {
         // A file that is on its way to be removed must be gone before another one gets its name.
         return shards[index].snapshotState == .none && shards[index].isReady
             && shards[index].check.digest == nil && !isPartlyApplied(index)
-&& shards[index].ownedMachine.requestInParts.byteCount <= SnapshotFile.maxBlockByteCount / 4
+            && shards[index].ownedMachine.requestInParts.byteCount <= SnapshotFile.maxBlockByteCount
+                / 4
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
             && !transfers.incoming.contains { $0.group == group }
             && !isBeingRemoved(group, applied)
