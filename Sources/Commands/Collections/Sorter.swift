@@ -123,6 +123,10 @@ struct Sorter {
         throws(CommandError)
     {
         expandedByteCount += byteCount
+        guard expandedByteCount <= context.scriptMemoryLeft else {
+            context.scriptMemoryLeft = -1
+            throw .outOfMemory
+        }
         guard expandedByteCount <= context.expansionByteLimit || context.hasElementLimits else {
             throw .expandsTooMuch("the patterns of SORT", byteLimit: context.expansionByteLimit)
         }

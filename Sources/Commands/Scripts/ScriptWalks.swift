@@ -42,6 +42,8 @@ package enum ScriptWalks {
     ) throws(CommandError) {
         let limit = Int(context.scriptTerms.workLimit) / unitsEach
         guard count <= limit else {
+            // That aborts the script, whereas the error alone would keep its writes.
+            if !context.hasElementLimits { context.report.add(commonWork: endingWork(context)) }
             throw CommandError(
                 "ERR in a script the command passes all \(count) elements at once, and "
                     + "script-work-limit is enough for \(limit): send it outside the script.")

@@ -172,6 +172,7 @@ extension LoopServices {
         let (replyStart, workBefore) = (connections.writer.buffer.count, executor.workInTurn)
         if executor.continuation.transaction == nil {
             connections.writer.array(queued.count)
+            context.madeBeforeTransaction = context.madeByteCount
         } else {
             resume(&progress)
         }
@@ -213,6 +214,7 @@ extension LoopServices {
             connections.writer.endElements(of: start)
             progress.position &+= 1
         }
+        context.madeBeforeTransaction = nil
         (context.report.hits, context.report.misses, context.report.work) = (
             progress.hits, progress.misses, progress.work
         )
