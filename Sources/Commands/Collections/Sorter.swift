@@ -38,7 +38,7 @@ struct Sorter {
         outputs = options.outputs
         let total = elements.count
         let window = options.window(among: total)
-        try willExpand(by: window.count * outputs.count * Self.valueOverheadByteCount, context)
+        try willExpand(by: window.count * outputs.count * Self.valueOverheadByteCount, &context)
         try context.willPass(
             (options.sorts ? total : 0) + window.count * outputs.count,
             of: context.hasElementLimits ? .sortedSet : .set)
@@ -70,7 +70,7 @@ struct Sorter {
                             of: pattern, for: item.element, request, keyspace, &context)?.count ?? 0
                 }
                 byteCount += length
-                try willExpand(by: length, context)
+                try willExpand(by: length, &context)
             }
         }
     }
@@ -119,7 +119,7 @@ struct Sorter {
     }
 
     /// Patterns can repeat one value any number of times.
-    private mutating func willExpand(by byteCount: Int, _ context: borrowing ExecutionContext)
+    private mutating func willExpand(by byteCount: Int, _ context: inout ExecutionContext)
         throws(CommandError)
     {
         expandedByteCount += byteCount
@@ -209,7 +209,7 @@ struct Sorter {
             of: options.weight, for: item.element, request, keyspace, &context)
         {
             guard options.isByBytes else { return item.rank = try Self.number(value) }
-            try willExpand(by: value.count, context)
+            try willExpand(by: value.count, &context)
             range = copy(value)
         }
         let weight = bytes.span.extracting(range ?? 0..<0)

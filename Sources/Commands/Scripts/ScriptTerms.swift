@@ -13,6 +13,7 @@ package struct ScriptTerms: Equatable, Sendable {
     /// In units: each is an instruction of Lua's machine, or takes as long.
     package var workLimit: UInt32
     private var memoryMebibytes = UInt16(leastMemoryLimit >> 20)
+    package var isMemoryFull: Bool
 
     /// The bytes that a script may take on each replica: its Lua values, what it stores, and its undo log. Whole MiB.
     package var memoryLimit: Int {
