@@ -6,6 +6,7 @@ turn of the loop. The forwarded SET has two nodes: its client uses the plain lis
 counted, and the other leads the key. Each shard is on one node only, so that the first does nothing but forward.
 """
 import contextlib
+import hashlib
 import os
 import pathlib
 import re
@@ -27,6 +28,7 @@ INSTRUCTIONS = {
     "HSET": 3690,
     "XADD": 6770,
     "MULTI": 4810,
+    "EVALSHA": 18340,
     "forwarded SET": 5035,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
@@ -47,6 +49,7 @@ SLOWNESS = 1000
 SHOWN = 25
 
 VALUE = "v" * 16
+SCRIPT = "if tonumber(redis.call('GET', KEYS[1]) or 0) < 1e9 then return redis.call('INCRBY', KEYS[1], ARGV[1]) end"
 # Of a client, in seconds.
 TIMEOUT = 60
 
@@ -67,6 +70,7 @@ PIPELINES: dict[str, Callable[[list[str]], list[list[str]]]] = {
     "XADD": lambda keys: [["XADD", f"{key}:stream", "*", "field", VALUE] for key in keys],
     "MULTI": lambda keys: [words for one, other in zip(keys[:4], keys[4:8], strict=True)
                            for words in (["MULTI"], ["SET", one, VALUE], ["SET", other, VALUE], ["EXEC"])],
+    "EVALSHA": lambda keys: [["EVALSHA", hashlib.sha1(SCRIPT.encode()).hexdigest(), "1", f"{key}:script", "1"] for key in keys],
 }
 
 
@@ -238,6 +242,8 @@ def main() -> None:
                           for name, base in zip(("counted", "other"), bases, strict=True))
         for each in (counted, other):
             wait_until(each.serves, 60, "both nodes serve")
+        with RawClient("127.0.0.1", counted.plain_port, TIMEOUT) as client:
+            assert client.run("SCRIPT", "LOAD", SCRIPT).startswith(b"$40")
         with clock.slowed():
             counted.control("--instr=on")
             suite.check_all(counted)

@@ -136,7 +136,8 @@ struct Drills {
         send(script(pushing: 1_000_000_000), by: producer)
         let aborted = reply(to: producer)
         world.workers.fixedDuration = nil
-        guard case .error(let text)? = aborted, text.hasPrefix("ERR the script was ended") else {
+        guard case .error(let text)? = aborted, text.starts(with: "ERR the script was ended".utf8)
+        else {
             return world.violate(
                 "an endless script in \(key) was answered \(String(describing: aborted))")
         }
