@@ -97,7 +97,7 @@ enum FrameFuzz {
                 ForwardFrame.append(
                     request: body.span.extracting(range), at: target, version: version, of: key,
                     place, occasion, touchesKeys: touchesKeys, to: &bytes)
-            case .closed, .reply, .keepalive: return
+            case .closed, .reply, .keepalive, .busy: return
             case .wishes(let place), .news(let place):
                 // Nobody reads the connection that such an item names.
                 ForwardFrame.append(.news, place.chunk(in: body), to: &bytes)
