@@ -33,6 +33,7 @@ enum StreamCommands {
     /// Adds the entry of a request.
     ///
     /// - Returns: Its ID, or that of the one that the same producer has added before.
+    @inline(never)
     private static func add(
         _ request: borrowing Request, _ options: borrowing StreamAddOptions,
         to stream: inout Stream, _ context: inout ExecutionContext

@@ -66,7 +66,7 @@ def test_script_is_applied_once_when_its_leader_is_killed(nodes):
 
 
 def test_backup_and_split_that_meet_a_script_have_all_of_it():
-    settings = (*harness.CALM, *ONE_SHARD, "plain.database0=sharded")
+    settings = (*harness.CALM, "cluster.shards=1", "plain.database0=sharded")
     with harness.cluster(3, settings) as nodes, harness.folder() as folder:
         _, follower = leader_and_follower(nodes)
         with connect(nodes, follower) as client, connect(nodes, follower) as other:

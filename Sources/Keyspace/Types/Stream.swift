@@ -106,9 +106,9 @@ package struct Stream: ~Copyable {
         _ id: StreamID, _ fields: consuming StreamFields, for group: Span<UInt8> = Span()
     ) {
         precondition(id > lastID, "an entry \(id) after \(lastID)")
-        let payload = names.payload(of: fields, for: group)
-        if let undo { undo.value.willAppendEntry(byteCount: payload.count, at: count) }
-        entries.set(BlockTreeKey(id), to: payload.span)
+        // A variable for the payload would be allocated on the heap.
+        Self.append(
+            names.payload(of: fields, for: group).span, as: id, to: &entries, recordingIn: undo)
         lastID = id
         countAdded()
         removeTooMany()
@@ -116,6 +116,15 @@ package struct Stream: ~Copyable {
 
     /// `XSETID` may have set the highest number that clients can be told.
     private mutating func countAdded() { if addedCount < Int64.max { addedCount += 1 } }
+
+    @inline(__always)
+    private static func append(
+        _ payload: Span<UInt8>, as id: StreamID, to entries: inout BlockTree,
+        recordingIn undo: UndoRecorder?
+    ) {
+        if let undo { undo.value.willAppendEntry(byteCount: payload.count, at: entries.count) }
+        entries.set(BlockTreeKey(id), to: payload)
+    }
 
     /// Removes an entry, but nothing that consumers have of it; returns whether there was one.
     /// Raises ``greatestDeletedID``.

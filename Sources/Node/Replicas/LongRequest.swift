@@ -21,6 +21,7 @@ struct LongRequest: Sendable {
 
 extension Replicas {
     /// Whether a request of so many bytes reaches the log in parts: each replica must be able to put them together.
+    @inline(__always)
     func isSentInParts(
         _ byteCount: Int, to shard: ShardIndex, using services: borrowing LoopServices
     ) -> Bool {

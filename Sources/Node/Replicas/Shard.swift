@@ -260,7 +260,7 @@ struct Shard: ~Copyable {
     var kind: StateMachine.Kind { group == .directory ? .directory : .shard }
     // No command changes these.
     var isReady: Bool { machine?.isReady ?? true }
-    var level: UInt16 { machine?.level ?? summary.level }
+    var level: UInt16 { @inline(__always) get { machine?.level ?? loan?.summary.level ?? 0 } }
     var slots: ServedSlots { machine?.slots ?? summary.slots }
 
     /// The sizes of the state; while it is lent, as they were at the hand-over.

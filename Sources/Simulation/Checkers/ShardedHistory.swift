@@ -98,7 +98,7 @@ struct ShardedHistory {
                 $0.operation == .sharded(.queue(.set(hasRate: false)))
                     && $0.returned < entry.invoked
                     && !isDeleted(
-                        between: ($0.returned, $0.returned), and: (entry.invoked, entry.returned))
+                        between: ($0.invoked, $0.returned), and: (entry.invoked, entry.returned))
             }
             if reply.isError(""), hasStream || !reply.isError("NOGROUP") {
                 return "a command failed: \(entry)"

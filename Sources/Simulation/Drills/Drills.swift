@@ -135,7 +135,8 @@ struct Drills {
         }
         send(script(pushing: 1_000_000_000), by: producer)
         let aborted = reply(to: producer)
-        world.workers.fixedDuration = nil
+        // A follower may have begun later, and may become the leader.
+        if let duration = world.workers.fixedDuration.take() { sleep(duration) }
         guard case .error(let text)? = aborted, text.starts(with: "ERR the script was ended".utf8)
         else {
             return world.violate(
