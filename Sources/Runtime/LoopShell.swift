@@ -438,6 +438,8 @@ final class LoopShell {
         guard let disconnectingSince, !hasDisconnected else { return }
         let waited = now.boot.milliseconds(since: disconnectingSince)
         var isDone = !core.owesMessages || waited >= Self.messageMilliseconds
+        // Clients of other nodes may wait for the reply to a long command.
+        if !tasks.isEmpty, waited < Self.answerMilliseconds { isDone = false }
         for case let client? in clients {
             if client.finishedAt == nil,
                 core.owesNothing(client.id) && !client.connection.isFlushing

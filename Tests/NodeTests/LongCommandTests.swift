@@ -197,6 +197,22 @@ import Topology
         expectEqualStates(rig)
     }
 
+    @Test("thousands of messages of a script arrive in order, before its reply") func manyMessages()
+        throws
+    {
+        let rig = try rig()
+        let subscriber = rig.connect(2, .plain)
+        _ = rig.run([["SUBSCRIBE", "c"]], on: subscriber)
+        rig.advance(milliseconds: 200)
+        _ = rig.take(subscriber)
+        #expect(
+            ask(rig, "EVAL", "for i = 1, 9500 do redis.call('PUBLISH', 'c', i) end return 1", "0")
+                == ":1\r\n")
+        let isWhole =
+            rig.take(subscriber) == (1...9500).map { resp(["message", "c", "\($0)"]) }.joined()
+        #expect(isWhole)
+    }
+
     @Test("a script whose leader dies is applied once") func failover() throws {
         let rig = try rig(inlineWork: [20_000, 20_000, 20_000])
         rig.holdsJobs = true

@@ -17,14 +17,14 @@ import Topology
     /// Of `return 1`.
     private static let one = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
-    private func rig(_ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }) throws
+    private func rig(
+        level: UInt16 = ApplyLevel.newest,
+        _ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }
+    ) throws
         -> ClusterRig
     {
         let rig = try ClusterRig(adjust: adjust)
-        rig.link()
-        rig.propose(
-            .setLevels(
-                (0..<3).map { NodeLevel(node: ClusterRig.nodeID($0), level: ApplyLevel.scripts) }))
+        rig.link(applyLevel: level)
         rig.advance(milliseconds: 300)
         return rig
     }
@@ -48,9 +48,11 @@ import Topology
         rig.propose(.setParameters(change))
     }
 
-    @Test("all replicas end a script where the leader's limit says, and keep what it has written")
+    @Test(
+        "below level 11 all replicas end a script where the leader's limit says, and keep what it has written"
+    )
     func limit() throws {
-        let rig = try rig()
+        let rig = try rig(level: ApplyLevel.longCommands - 1)
         // Node 2 runs it before it hears of the limit.
         rig.delivers = { _, to, message in to != 2 || message.group != .directory }
         set("script-work-limit", to: "20000", on: rig)
@@ -130,6 +132,7 @@ import Topology
         ])
     func slowCommands(call: String) throws {
         let rig = try rig()
+        set("script-work-limit", to: "4000000", on: rig)
         let fill = """
             local long = string.rep('a', 100000)
             redis.call('SADD', 'set', long) redis.call('HSET', 'hash', long, 1) redis.call('SET', long, 1)
@@ -159,7 +162,9 @@ import Topology
     }
 
     @Test("MEMORY USAGE is refused below level 11") func memoryUsage() throws {
-        let reply = ask(try rig(), "EVAL", "return redis.call('MEMORY', 'USAGE', 'a')", "0")
+        let reply = ask(
+            try rig(level: ApplyLevel.longCommands - 1), "EVAL",
+            "return redis.call('MEMORY', 'USAGE', 'a')", "0")
         #expect(reply.contains("not allowed from script"))
     }
 

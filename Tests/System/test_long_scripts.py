@@ -106,6 +106,34 @@ def test_script_at_the_memory_limit_changes_nothing_and_kills_no_replica(unequal
     reply = client.run("EVAL", f"redis.call('DEL', 'kept') local t, text = {{}}, string.rep('x', 3e4) for i = 1, 1e9 do {step} end", 0)
     assert b"memory limit" in reply and reply.endswith(b"Nothing was written\r\n")
     assert client.run("KEYS", "*") == b"*1\r\n$4\r\nkept\r\n"
+    check_peak_memory(nodes)
+
+
+def test_scripts_of_one_transaction_share_the_memory_limit(unequal):
+    nodes, client = unequal
+    client.run("MULTI")
+    for key in range(8):
+        client.run("EVAL", "redis.call('SETRANGE', KEYS[1], 2e8, 'x')", 1, key)
+    stored = 8 - client.run("EXEC").count(b"Nothing was written")
+    assert 0 < stored < 8 and client.run("DEL", *range(8)) == b":%d\r\n" % stored
+    check_peak_memory(nodes)
+
+
+def check_peak_memory(nodes):
     for node in nodes.nodes:
         status = pathlib.Path(f"/proc/{node['pid']}/status").read_text()
         assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) < 1 << 20
+
+
+def test_aborted_script_evicts_no_keys_of_other_shards():
+    with harness.cluster(1, harness.CALM) as nodes:
+        nodes.wait_ready()
+        with connect(nodes, 1) as client, connect(nodes, 1) as other:
+            assert client.run("CONFIG", "SET", "maxmemory", "20mb", "maxmemory-policy", "allkeys-lru",
+                              "script-work-limit", 100_000_000) == b"+OK\r\n"
+            other.run("SELECT", 7)
+            assert other.run("MSET", *[word for n in range(100) for word in (n, "x" * 50_000)]) == b"+OK\r\n"
+            reply = client.run("EVAL", "local s = string.rep('x', 1e5) for i = 1, 500 do redis.call('SET', i, s) end while true do end", 0)
+            assert b"script-work-limit" in reply and other.run("DBSIZE") == b":100\r\n"
+        log = nodes.path / "node-1" / "node.log"
+        harness.wait_until(lambda: "was aborted by script-work-limit" in log.read_text(), 10, "the abort is logged")

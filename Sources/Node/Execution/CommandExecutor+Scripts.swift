@@ -65,7 +65,12 @@ extension CommandExecutor {
         } else if script.canRollBack {
             // Only the replica with the client runs a script that can't write, so that it may be killed there.
             guard script.mayWrite || script.counts else { return context.seed = script.seed }
-            context.scriptMemoryLeft = context.scriptTerms.memoryLimit
+            // The limit was chosen before the entry's earlier writes, which may take half as much again.
+            let (limit, grown) = (
+                context.scriptTerms.memoryLimit, script.mayWrite ? context.grownByteCount : 0
+            )
+            context.scriptMemoryLeft = max(
+                smallScriptByteCount, min(limit, limit &+ limit / 2 &- grown))
         }
         let limit = Int(context.scriptTerms.workLimit)
         var job = LuaEngine.Job(
@@ -103,6 +108,9 @@ extension CommandExecutor {
         (context.report.hits, context.report.misses) = (script.hits, script.misses)
         context.report.work = min(work, limit) * ScriptTerms.workOfUnit
         context.report.commonWork = context.report.work
+        if ending != .answered, script.counts, script.canRollBack {
+            noteAbort(of: call, ending, in: context.database)
+        }
         switch ending {
         case .answered, .suspended: break
         case .interrupted: throw CommandError("ERR Script killed by user with SCRIPT KILL...")
@@ -110,7 +118,8 @@ extension CommandExecutor {
         case .outOfMemory:
             throw ended(
                 script.canRollBack
-                    ? "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, going by the free memory of the shard's nodes"
+                    ? "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, by maxmemory and the nodes' free memory, and "
+                        + "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
                     : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
     }
@@ -182,6 +191,18 @@ extension CommandExecutor {
         var work = 0
         let denial = rights.denial(of: Request(bytes: bytes, frame: frame), row: row, work: &work)
         return (denial == nil, work / ScriptTerms.workOfUnit)
+    }
+
+    @inline(never)
+    private mutating func noteAbort(
+        of call: ScriptCall, _ ending: LuaEngine.Ending, in database: DatabaseID
+    ) {
+        let cause =
+            ending == .outOfWork
+            ? "script-work-limit" : ending == .outOfMemory ? "its memory limit" : "SCRIPT KILL"
+        let name = String(decoding: call.source.id.digits, as: UTF8.self)
+        abortWarning =
+            "script \(name) in \(database.prose) was aborted by \(cause), and changed nothing"
     }
 
     private func ended(_ cause: String, _ script: ScriptRun) -> CommandError {
@@ -304,6 +325,13 @@ extension CommandExecutor {
     ) throws(CommandError) {
         switch table.rows[row].kind(onOneShard: true) {
         case .write:
+            // The loop counts what is stored before a hand-over as data, and would evict other keys for it.
+            if script.hasWritten {
+                let grown = context.grownByteCount &- script.before.made &- script.before.stored
+                if grown > inlineGrowthByteCount, context.inlineWork < .max {
+                    try context.willWork(.max)
+                }
+            }
             if script.canRollBack, script.checkpoint == nil {
                 machine.beginUndo(for: &script, in: context.database)
             }
@@ -369,6 +397,9 @@ private let (workOfCall, workOfArgument) = (30, 10)
 /// In bytes: about what a stored argument and a published message take beside their own.
 private var memoryOfArgument: Int { 24 }
 private var memoryOfMessage: Int { 512 }
+/// What a script may store whatever its entry has stored before.
+private var smallScriptByteCount: Int { 64 << 10 }
+private var inlineGrowthByteCount: Int { 1 << 20 }
 private let keptRightsLimit = 1024
 
 extension CommandError {

@@ -42,6 +42,8 @@ struct CommandExecutor: ~Copyable {
     private let inlineWork: Int
     /// Written by a request that is suspended; on a worker, taken by the request that continues.
     var continuation = Continuation()
+    /// For the log. Scripts are aborted only on workers.
+    var abortWarning: String?
 
     init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
@@ -395,6 +397,7 @@ struct CommandExecutor: ~Copyable {
 
     /// What a worker's executor has recorded for `INFO`, `ACL LOG` and the log.
     struct Records {
+        let abortWarning: String?
         fileprivate let calls: CommandCalls
         fileprivate let accessLog: AccessLog
         fileprivate let denialCounts: [Int]
@@ -406,7 +409,8 @@ struct CommandExecutor: ~Copyable {
         defer { calls.reset() }
         let zeros = denialCounts.map { _ in 0 }
         return Records(
-            calls: calls, accessLog: exchange(&accessLog, with: AccessLog()),
+            abortWarning: abortWarning.take(), calls: calls,
+            accessLog: exchange(&accessLog, with: AccessLog()),
             denialCounts: exchange(&denialCounts, with: zeros),
             messages: exchange(&lua.messages, with: []))
     }

@@ -19,6 +19,7 @@ final class LocalShardState {
     var recentChannels = RecentChannels()
     var memory = ShardMemory()
     var pacing = LoanPacing()
+    var nextAbortWarningAt = Instant.zero
     /// What all replicas can give a script (``ScriptHeadroom``).
     var scriptMemoryLimit = 0
     /// ``StateMachine/changeCount`` at the start of the latest snapshot, and of the latest complete one.

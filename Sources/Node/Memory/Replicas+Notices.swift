@@ -34,11 +34,14 @@ extension Replicas {
                 used: memory.node.used, dataLimit: memory.limit, services.settings, now: now.boot)
         else { return }
         services.executor.scriptTerms.memoryLimit = own
+        // What running scripts store isn't counted before they end.
+        let runningCount = shards.indices.count { shards[$0].loan?.kind == .loggedScript }
         for index in shards.indices where shards[index].kind == .shard {
             let others = shards[index].raft.configuration.members.map(\.node).filter {
                 $0 != services.settings.nodeID
             }
-            shards[index].local.scriptMemoryLimit = scriptHeadroom.limit(beside: others)
+            shards[index].local.scriptMemoryLimit =
+                scriptHeadroom.limit(beside: others) >> runningCount
             for node in others
             where shards[index].level >= ApplyLevel.longCommands && scriptHeadroom.isNoticeDue {
                 send(.scriptHeadroom(own), of: index, to: node, over: .consensus, using: &services)

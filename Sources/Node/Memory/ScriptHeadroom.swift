@@ -42,6 +42,9 @@ struct ScriptHeadroom {
         return own
     }
 
+    /// Makes a measurement due.
+    mutating func invalidate() { measuredAt = nil }
+
     mutating func note(_ byteCount: Int, of node: NodeID) { others[node] = byteCount }
 
     /// The least of this node and those. One that has never reported, as it is down, is assumed to be like this one.

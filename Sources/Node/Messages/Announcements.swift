@@ -10,6 +10,8 @@ struct Announcement: Sendable {
     /// `nil` when nobody waits for it.
     var ticket: ReplyTicket?
     var reply: [UInt8] = []
+    /// The shard of the request that waits.
+    var group: GroupID?
     /// Instead of all that: this term of a shard is over, and its next leader is to learn once its messages are sent.
     var lastOf: (group: GroupID, term: Term)?
 }
@@ -32,7 +34,9 @@ struct Announcements {
         var requests = Deque<Request>()
     }
 
-    private var unsent: [Announcement] = []
+    private var unsent = Deque<Announcement>()
+    /// How many messages of the first one are sent, if it takes several turns.
+    private var sentCount = 0
     private var waiting = SortedMap<
         UInt64, (announcement: Announcement, openCount: Int, since: Instant)
     >()
@@ -47,6 +51,9 @@ struct Announcements {
     var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty || !endedTerms.isEmpty }
 
     var isIdle: Bool { !hasUnsent && lines.values.allSatisfy { $0.requests.isEmpty } }
+
+    /// The shards whose replies wait behind an announcement that takes several turns.
+    var delayedGroups: [GroupID] { sentCount > 0 ? unsent.compactMap(\.group) : [] }
 
     mutating func add(_ announcement: Announcement) { unsent.append(announcement) }
 
@@ -77,26 +84,44 @@ struct Announcements {
             }
             doubts = NameTable()
         }
-        for var announcement in unsent {
+        while let announcement = unsent.first {
             if let (group, term) = announcement.lastOf {
                 endedTerms.append((group, term, lastNumber))
+                unsent.removeFirst()
                 continue
             }
-            lastNumber += 1
-            for message in announcement.messages {
-                add(
-                    message.kind, message.channel, [lastNumber],
-                    MessageCommands.request(
-                        publishing: message.text, to: message.channel, message.kind))
-            }
-            for (kind, channel) in announcement.doubted {
-                add(kind, channel, [lastNumber], MessageCommands.request(doubting: channel, kind))
-            }
             let count = announcement.messages.count + announcement.doubted.count
-            (announcement.messages, announcement.doubted) = ([], [])
-            waiting[lastNumber] = (announcement, count, now.boot)
+            if count > sliceCount {
+                let openCount = lines.values.reduce(requests.count) { $0 + $1.requests.count }
+                guard !services.isTurnSpent, openCount < openSliceCount * sliceCount else { break }
+                services.executor.workInTurn += services.settings.turnWorkByteCount / 2
+            }
+            if sentCount == 0 {
+                lastNumber += 1
+                waiting[lastNumber] = (
+                    Announcement(ticket: announcement.ticket, reply: announcement.reply), count,
+                    now.boot
+                )
+            }
+            for index in sentCount..<min(count, sentCount + sliceCount) {
+                if index < announcement.messages.count {
+                    let message = announcement.messages[index]
+                    add(
+                        message.kind, message.channel, [lastNumber],
+                        MessageCommands.request(
+                            publishing: message.text, to: message.channel, message.kind))
+                } else {
+                    let (kind, channel) = announcement.doubted[index - announcement.messages.count]
+                    add(
+                        kind, channel, [lastNumber],
+                        MessageCommands.request(doubting: channel, kind))
+                }
+            }
+            sentCount += sliceCount
+            guard sentCount >= count else { continue }
+            sentCount = 0
+            unsent.removeFirst()
         }
-        unsent = []
         while let ended = endedTerms.first, ended.number < waiting.keys.first ?? .max {
             endedTerms.removeFirst()
             guard let slots = services.cluster.directory.slots(of: ended.group).first else {
@@ -174,3 +199,5 @@ struct Announcements {
 
 /// How long a doubt waits after the last ones: a home that refuses at once is not asked without end.
 private let doubtPauseMilliseconds = 50
+/// A script's messages are sent in slices of this size, so many of which may be unconfirmed.
+private let (sliceCount, openSliceCount) = (1000, 8)

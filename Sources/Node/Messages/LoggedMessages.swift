@@ -22,6 +22,8 @@ struct RecentChannels {
 
     /// By ``TopicKind``, term and channel.
     private var uses = NameTable<Use>()
+    /// The channels of requests with so many messages that indexing them would stall the event loop.
+    private var unindexed: [(channels: [(kind: TopicKind, channel: [UInt8])], use: Use)] = []
     /// When the term that is being applied began, by the shard's clock and by this node's.
     private var term = (stamp: Int64(0), appliedAt: Instant.zero)
     /// Whether this replica has had to send messages in that term.
@@ -31,7 +33,23 @@ struct RecentChannels {
     private var sweptAt = Instant.zero
     private var sweptCount = 0
 
-    var isEmpty: Bool { uses.isEmpty }
+    var isEmpty: Bool { uses.isEmpty && unindexed.isEmpty }
+
+    mutating func add(_ messages: [LoggedMessage], term: Term, stamp: Int64) {
+        guard messages.count > indexedCount else {
+            for message in messages { add(message, term: term, stamp: stamp) }
+            return
+        }
+        var channels: [(kind: TopicKind, channel: [UInt8])] = []
+        for message in messages
+        where message.kind != channels.last?.kind || message.channel != channels.last?.channel {
+            channels.append((message.kind, message.channel))
+        }
+        let termStamp = self.term.stamp
+        unindexed.removeAll { stamp - max($0.use.stamp, termStamp) > Int64(keptMilliseconds) }
+        unindexed.append(
+            (channels, Use(term: term, stamp: stamp, ledMilliseconds: ledMilliseconds)))
+    }
 
     mutating func add(_ message: LoggedMessage, term: Term, stamp: Int64) {
         var name = [message.kind.rawValue]
@@ -51,7 +69,10 @@ struct RecentChannels {
     }
 
     /// All messages of a term are sent.
-    mutating func forget(_ term: Term) { uses.removeAll { $0.value.term == term } }
+    mutating func forget(_ term: Term) {
+        uses.removeAll { $0.value.term == term }
+        unindexed.removeAll { $0.use.term == term }
+    }
 
     /// Hands out the channels whose messages may be lost, and their terms, once the leader before has had time to say that none is. Called
     /// while this replica leads.
@@ -61,15 +82,19 @@ struct RecentChannels {
         guard !isEmpty, now.milliseconds(since: term.appliedAt) >= awaitedMilliseconds else {
             return nil
         }
-        defer { uses = NameTable() }
+        defer { (uses, unindexed) = (NameTable(), []) }
         var terms: [Term] = []
         for item in uses.items where !terms.contains(item.value.term) {
             terms.append(item.value.term)
         }
-        return (
-            uses.items.map { (TopicKind(rawValue: $0.name[0]) ?? .channel, Array($0.name[9...])) },
-            terms
-        )
+        var channels = uses.items.map {
+            (kind: TopicKind(rawValue: $0.name[0]) ?? .channel, channel: Array($0.name[9...]))
+        }
+        for (more, use) in unindexed {
+            channels += more
+            if !terms.contains(use.term) { terms.append(use.term) }
+        }
+        return (channels, terms)
     }
 
     /// Forgets what leaders have had time for. Called often while this replica follows and has channels.
@@ -82,10 +107,12 @@ struct RecentChannels {
         ledMilliseconds += sweepMilliseconds
         let oldest = ledMilliseconds - keptMilliseconds
         uses.removeAll { $0.value.ledMilliseconds < oldest }
+        unindexed.removeAll { $0.use.ledMilliseconds < oldest }
         sweptCount = uses.count
     }
 }
 
+private let indexedCount = 1000
 private let sweepMilliseconds = 500
 /// Longer than a sender waits for a channel's home.
 private let keptMilliseconds = 7000

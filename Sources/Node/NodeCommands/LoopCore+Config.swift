@@ -203,6 +203,7 @@ extension LoopCore {
                 }
             }
             try checkEviction(parameter, value)
+            try checkWorkLimit(parameter, value)
             if parameter.effect == .settled {
                 guard value == present else {
                     throw failure(
@@ -216,6 +217,16 @@ extension LoopCore {
             }
         }
         return values.map { ParameterValue($0.0, $0.1) }
+    }
+
+    /// Refuses a work limit with which an older leader would block its event loop for seconds.
+    private func checkWorkLimit(_ parameter: Parameter, _ value: String) throws(CommandError) {
+        guard parameter.name == "script-work-limit", let limit = UInt32(value),
+            services.cluster.directory.isFormed,
+            ScriptTerms(workLimit: limit).supported(at: services.cluster.directory.level).workLimit
+                != limit
+        else { return }
+        throw failure(parameter.name, levelText(ApplyLevel.longCommands, for: "so high a limit"))
     }
 
     /// Refuses rules for eviction that this cluster can't follow.

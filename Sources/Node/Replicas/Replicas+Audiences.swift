@@ -106,13 +106,12 @@ extension Replicas {
         var announcement = Announcement(messages: machine.loggedMessages, ticket: ticket)
         machine.loggedMessages = []
         guard ticket != nil || local.audience.term != nil else {
-            for message in announcement.messages {
-                local.recentChannels.add(
-                    message, term: shards[shard].appliedTerm, stamp: stamp)
-            }
+            local.recentChannels.add(
+                announcement.messages, term: shards[shard].appliedTerm, stamp: stamp)
             return services.endReply(reply)
         }
         local.recentChannels.hasSent = true
+        announcement.group = shards[shard].group
         // What the client publishes next must come after these.
         announcement.reply = [UInt8](
             copying: services.connections.writer.buffer.span.extracting(

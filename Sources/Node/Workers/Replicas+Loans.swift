@@ -20,6 +20,7 @@ extension Replicas {
             group: shards[index].group, replica: shards[index].replica,
             index: shards[index].appliedIndex.next)
         let machine = shards[index].lend(loan)
+        scriptHeadroom.invalidate()
         services.outbox.add(
             .work(WorkerJob(number: loanCount, shard: index, entry: entry, request, on: machine)))
     }
@@ -33,10 +34,15 @@ extension Replicas {
         guard shards[index].loan?.number == job.number,
             let position = partlyApplied.firstIndex(where: { $0.shard == index })
         else { return discard(machine, of: job, using: &services) }
+        let growth = machine.memoryByteCount - shards[index].summary.memoryByteCount
         shards[index].endLoan(with: machine)
         shards[index].isResting = local.pacing.noteReturn(now: now.boot)
         (mayHaveToApply, lastLentAt, machine.compactLimits) = (true, now.boot, compactLimits)
         services.executor.add(outcome.records)
+        if let warning = outcome.records.abortWarning, now.boot >= local.nextAbortWarningAt {
+            local.nextAbortWarningAt = now.boot.advanced(milliseconds: 1000)
+            services.outbox.log(.warning, warning)
+        }
 
         var context = job.request.context
         machine.heldNotifications.release(
@@ -52,6 +58,10 @@ extension Replicas {
         }
         partlyApplied[position].context.report.isSuspended = false
         serveConfirmedReads(of: index, now: now, using: &services)
+        // The writes that have waited must not be admitted by the former counts.
+        if growth > 1 << 20 { watchMemory(now: now, using: &services) }
+        scriptHeadroom.invalidate()
+        shareScriptHeadroom(now: now, using: &services)
     }
 
     private mutating func conclude(
