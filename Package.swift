@@ -150,7 +150,7 @@ let package = Package(
             name: "martlet",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Node", "Consensus",
-                "Topology", "Simulation", "Client", "Bench", "Backup", "CVersion",
+                "Topology", "Simulation", "Client", "Bench", "Backup", "Commands", "CVersion",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],

@@ -7,14 +7,15 @@ extension NodeSettings {
     ///   - path: The file to read, if there is one.
     ///   - environment: The process's variables; those of ``Setting/variable`` count.
     ///   - flags: `--KEY VALUE` or `--KEY=VALUE` for any ``Setting``.
+    ///   - runtimeParameters: Names that `CONFIG SET` accepts; the error for such a key says so.
     ///   - files: How the file, and those that secrets name, are read.
     /// - Returns: Settings that a node can start with.
     /// - Throws: ``SettingsError`` with everything that is wrong.
     package static func load(
         file path: String?, environment: [(key: String, value: String)] = [], flags: [String] = [],
-        files: SettingsFiles = .system
+        runtimeParameters: [String] = [], files: SettingsFiles = .system
     ) throws(SettingsError) -> NodeSettings {
-        var loader = SettingsLoader(files: files)
+        var loader = SettingsLoader(files: files, runtimeParameters: runtimeParameters)
         if let path {
             try loader.readFile(path)
         }
@@ -30,12 +31,14 @@ extension NodeSettings {
 /// Collects settings from their sources, and all that is wrong with them.
 private struct SettingsLoader {
     let files: SettingsFiles
+    let runtimeParameters: [String]
     var settings = NodeSettings()
     var problems: [SettingProblem] = []
     private var origins = SortedMap<String, SettingOrigin>()
 
-    init(files: SettingsFiles) {
+    init(files: SettingsFiles, runtimeParameters: [String]) {
         self.files = files
+        self.runtimeParameters = runtimeParameters
     }
 
     func origin(of key: String) -> SettingOrigin { origins[key] ?? .standard }
@@ -67,7 +70,7 @@ private struct SettingsLoader {
                 problems.append(
                     SettingProblem(
                         location: name, found: "an unknown variable",
-                        expected: "a setting of docs/reference/configuration.md",
+                        expected: expectation(forUnknown: key),
                         nearest: secret(meantByFileKey: key).map { "\($0.variable)=file:PATH" }
                             ?? nearest.map(Setting.variable(ofKey:))))
             }
@@ -143,6 +146,17 @@ private struct SettingsLoader {
         }
     }
 
+    private func expectation(forUnknown key: String) -> String {
+        // Compared as variable names, which ignore case and the kind of separator.
+        let variable = Setting.variable(ofKey: key)
+        let parameter = runtimeParameters.first { name in
+            variable == Setting.variable(ofKey: name)
+                || variable == Setting.variable(ofKey: "limits.\(name)")
+        }
+        guard let parameter else { return "a setting of docs/reference/configuration.md" }
+        return "a node setting (\(parameter) is a runtime parameter: set it with CONFIG SET)"
+    }
+
     private func unknown(_ key: String, origin: SettingOrigin) -> SettingProblem {
         let sections = Setting.all.map(\.section).filter { !$0.isEmpty }
         let nearest =
@@ -150,7 +164,7 @@ private struct SettingsLoader {
             ?? nearestKey(to: key, among: Setting.all.map(\.key) + sections)
         return SettingProblem(
             location: origin.location(of: key), found: "an unknown key",
-            expected: "a setting of docs/reference/configuration.md", nearest: nearest)
+            expected: expectation(forUnknown: key), nearest: nearest)
     }
 }
 

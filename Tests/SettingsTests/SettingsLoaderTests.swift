@@ -301,6 +301,19 @@ struct SettingsLoaderTests {
         #expect(settings.secret == "0123456789abcdef")
     }
 
+    @Test("point to CONFIG SET when given a runtime parameter")
+    func runtimeParameter() {
+        let error = #expect(throws: SettingsError.self) {
+            _ = try NodeSettings.load(
+                file: nil, environment: [(key: "MARTLET_SCRIPT_WORK_LIMIT", value: "5")],
+                flags: ["--script-work-limit=5", "--limits.script-work-limit=5", "--limit=5"],
+                runtimeParameters: ["script-work-limit"])
+        }
+        let problems: [SettingProblem] = error?.problems ?? []
+        let hasHint = problems.map { $0.expected.hasSuffix("set it with CONFIG SET)") }
+        #expect(hasHint == [true, true, true, false])
+    }
+
     @Test(
         "refuse variables as they refuse the file",
         arguments: [

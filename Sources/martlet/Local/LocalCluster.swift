@@ -217,7 +217,8 @@ struct LocalCluster {
         let path = configurationPath(number)
         let settings: NodeSettings
         do {
-            settings = try NodeSettings.load(file: path, flags: state.flags)
+            settings = try NodeSettings.load(
+                file: path, flags: state.flags, runtimeParameters: runtimeParameterNames())
         } catch {
             throw CommandFailure(.settings, error.description)
         }

@@ -12,7 +12,8 @@ extension LocalState {
     func checkPorts(of new: [Int], beside present: [Int]) throws {
         let settings: NodeSettings
         do {
-            settings = try NodeSettings.load(file: nil, flags: addressFlags + flags)
+            settings = try NodeSettings.load(
+                file: nil, flags: addressFlags + flags, runtimeParameters: runtimeParameterNames())
         } catch {
             throw CommandFailure(.settings, error.description)
         }

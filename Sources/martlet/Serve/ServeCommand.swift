@@ -51,7 +51,7 @@ struct ServeCommand: ParsableCommand {
                 Result { () throws(SettingsError) in
                     try NodeSettings.load(
                         file: config, environment: Array(ProcessInfo.processInfo.environment),
-                        flags: flags)
+                        flags: flags, runtimeParameters: runtimeParameterNames())
                 }
             }
             let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
