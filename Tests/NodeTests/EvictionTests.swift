@@ -312,7 +312,7 @@ private final class Cache {
         rig.advance(milliseconds: 1000)
         _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
         rig.advance(milliseconds: 1000)
-        #expect(rig.log(0).count { $0.contains("other nodes would evict keys") } == 1)
+        #expect(rig.log(0).count { $0.contains("more permissive eviction policy") } == 1)
     }
 
     @Test("after a start nothing goes by the policy that the directory's snapshot had")

@@ -82,7 +82,7 @@ extension Replicas {
         guard !memory.hasWarnedOfEviction else { return }
         memory.hasWarnedOfEviction = true
         warnOfRules(
-            "a leader has evicted keys of \(database.prose), which has noeviction on this node",
+            "a leader has evicted keys of \(database.prose), which now has noeviction on this node",
             using: &services)
     }
 
@@ -93,13 +93,16 @@ extension Replicas {
             now.milliseconds(since: $0.at) < lapseMilliseconds && $0.consent.rawValue & ~own != 0
         }
         guard differs else { return }
-        warnOfRules("other nodes would evict keys that this one keeps", using: &services)
+        warnOfRules(
+            "other nodes last reported a more permissive eviction policy than this node's",
+            using: &services)
     }
 
     private func warnOfRules(_ text: String, using services: inout LoopServices) {
         services.outbox.log(
             .warning,
-            text + ". Unless the policy has just been changed, "
+            text
+                + ". This is expected just after a policy change, or while replaying the log across one; otherwise "
                 + "the nodes differ in limits.eviction-policy or limits.databases")
     }
 }
