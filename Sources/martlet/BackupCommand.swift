@@ -102,7 +102,7 @@ struct BackupCommand: ParsableCommand {
         try reportingFailures {
             let access = try options.access()
             let report = options.reporter { (progress: BackupProgress) in
-                "\(progress.shardCount) shards are copied, \(sizeText(progress.byteCount))"
+                "backed up \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
             }
             guard out == "-" else {
                 let done = try backingUp { () throws(BackupFailure) in
@@ -124,7 +124,7 @@ struct BackupCommand: ParsableCommand {
     }
 
     private func text(of done: BackupProgress) -> String {
-        "\(done.shardCount) shards, \(sizeText(done.byteCount))"
+        "\(counted(done.shardCount, "shard")), \(sizeText(done.byteCount))"
     }
 }
 
@@ -180,7 +180,7 @@ struct RestoreCommand: ParsableCommand {
                     file, to: access, replacesKeys: replace, replacesUsers: replaceUsers,
                     willBegin: warn,
                     report: options.reporter { progress in
-                        "\(progress.keyCount) keys are restored, \(sizeText(progress.byteCount))"
+                        "restored \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
                     })
             }
             for refusal in outcome.refusedParameters {
@@ -203,12 +203,13 @@ struct RestoreCommand: ParsableCommand {
                     .unavailable,
                     "the keys are restored, but \(outcome.users.refused.count) users are not")
             }
+            Console.print("restore complete")
         }
     }
 
     private func tell(of users: UserRestorer.Outcome) {
         func list(_ names: [UserName]) -> String { names.map { "\($0)" }.joined(separator: ", ") }
-        if !users.restored.isEmpty { Console.print("users: \(list(users.restored))") }
+        if !users.restored.isEmpty { Console.print("restored users: \(list(users.restored))") }
         if !users.leftOut.isEmpty {
             Console.error(
                 "martlet: not restored: users \(list(users.leftOut)): they may have been changed or removed since. "
@@ -245,10 +246,12 @@ struct RestoreCommand: ParsableCommand {
 
     private func text(of summary: BackupSummary) -> String {
         let header = summary.header
+        let libraries = counted(
+            summary.libraryCount, "function library", plural: "function libraries")
         let scripts =
             summary.scripts.isEmpty && summary.libraryCount == 0
             ? ""
-            : ", \(summary.scripts.count) scripts, \(summary.libraryCount) function libraries"
+            : ", \(counted(summary.scripts.count, "script")), \(libraries)"
         let time = Date(timeIntervalSince1970: Double(header.time) / 1000)
         return """
             \(file): cluster '\(header.clusterName)', \(time.formatted(.iso8601)), by Martlet \(header.version)

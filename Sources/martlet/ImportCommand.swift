@@ -135,7 +135,8 @@ struct ImportCommand: ParsableCommand {
     func show(_ summary: ImportSummary, of name: String) {
         var counts = ["\(summary.keyCount) keys"]
         if !summary.libraries.isEmpty {
-            counts.append("\(summary.libraries.count) function libraries")
+            counts.append(
+                counted(summary.libraries.count, "function library", plural: "function libraries"))
         }
         if summary.endedCount > 0 { counts.append("\(summary.endedCount) keys that have expired") }
         Console.print("\(name): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")

@@ -61,6 +61,17 @@ struct StatusTests {
         #expect(StatusTable(report).text.contains(": 1 node, 1 shard × 1 replica, epoch 9"))
     }
 
+    @Test("says that hold-level is on, and marks the replica of a removed node")
+    func heldAndRemoved() {
+        var report = sampleReport()
+        report.cluster.level = 9
+        report.cluster.held = true
+        report.nodes.removeLast()
+        let text = StatusTable(report).text
+        #expect(text.contains("feature version 9 (held: hold-level is on)"))
+        #expect(text.contains("non-member aaaaaa1 learner"))
+    }
+
     @Test("is shown as a table that names what is wrong")
     func table() {
         let expected = """
@@ -68,7 +79,7 @@ struct StatusTests {
             CRITICAL: Some requests are delayed: 1 of 2 shards have no leader
                 An election normally takes less than a second. If this persists, check for packet loss between the nodes.
             WARNING: founded by 2 seeds: it survives no failure
-            RESOLVED: b, lasted 2 s, ended 98 s ago
+            RESOLVED: "b" lasted 2 s, ended 98 s ago
             NOT READY: no known leader for shard 2
 
             NODE     STATE  DISK  METADATA  CLUSTER         PEER             ADMIN           LEADS  REPLICAS  FEATURES
@@ -184,7 +195,7 @@ struct StatusTests {
         ]
         #expect(
             report.missing == [
-                "this node is behind the leader of the metadata group, shard 1, 2, by up to 70 entries"
+                "this node is lagging on the metadata group and shards 1, 2, by up to 70 entries"
             ])
         report.stopping = true
         #expect(report.missing == ["the node is stopping"])

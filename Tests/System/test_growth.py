@@ -115,7 +115,7 @@ def three_five_three():
                     for number in (2, 3)]
         for process in removals:
             output = process.communicate(timeout=600)[0]
-            assert process.returncode == 0 and "replicas are left" in output and output.endswith("has left\n"), output
+            assert process.returncode == 0 and "left to move off node" in output and output.endswith("has left\n"), output
         wait_for(nodes, even(3))
         for client in clients:
             client.finish()

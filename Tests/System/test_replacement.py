@@ -112,7 +112,7 @@ def a_lost_node_is_replaced():
                 nodes.restart(coordinator)
             output = finished(process)
             assert "node node-3 has left" in output, output
-            assert "replicas are left" in output, output
+            assert "left to move off node" in output, output
             # What a node shows of shards that others lead is what it last heard of them.
             wait_until(lambda: is_out(ids[3], {ids[1], ids[2], extra["id"]}, nodes.nodes[0]), 10,
                        lambda: f"node {ids[3]} is out: {topology(nodes.nodes[0])}")
@@ -170,9 +170,9 @@ def what_cannot_be_is_refused():
         for words, reason in (
                 (("replace", ids[0], ids[1]), "has a replica of shard 1 already"),
                 (("replace", ids[0], ids[0]), "can't replace itself"),
-                (("replace", ids[0], "zz"), 'no node has the name or an id that begins with "zz"'),
+                (("replace", ids[0], "zz"), 'no node has the name or id prefix "zz"'),
                 # The name of a node that is gone must not name another one.
-                (("replace", ids[0][:2], ids[1]), "give 6 digits at least"),
+                (("replace", ids[0][:2], ids[1]), "needs at least 6 digits"),
                 (("forget", ids[2]), "has replicas of 16 shards; replace it by another node")):
             done = subprocess.run([str(MARTLET), "cluster", *words, *connect],
                                   capture_output=True, text=True, timeout=30)

@@ -105,7 +105,7 @@ def kept(nodes):
             done = subprocess.run([MARTLET, *command, path / "file", "--connect",
                                    f"127.0.0.1:{target.nodes[0]['cluster_port']}"], capture_output=True, text=True)
             assert done.returncode == 0, done.stderr
-        assert "1 scripts, 1 function libraries" in done.stdout, done.stdout
+        assert "1 script, 1 function library" in done.stdout and done.stdout.endswith("restore complete\n"), done.stdout
         check_known(other, name, "restored")
         with plain(other, 1) as client:
             assert client.run("FLUSHALL") == b"+OK\r\n"

@@ -23,6 +23,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var plainDatabaseZero: DatabaseID
     /// Whether copies and leaderships move by themselves.
     package var isBalancing: Bool
+    /// Whether `hold-level` is on.
+    package var isLevelHeld: Bool
     /// What the data of each node may take in memory by `CONFIG SET maxmemory`; `nil` where the nodes go by their settings.
     package var maxMemory: Int?
     package var warnings: [ClusterWarning]

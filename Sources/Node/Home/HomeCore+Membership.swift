@@ -90,6 +90,12 @@ extension HomeCore {
     /// How the log calls a node.
     func label(_ node: NodeID) -> String { node.label(named: name(of: node)) }
 
+    /// A node's name for status output, or its id if it has no name.
+    func shownName(_ node: NodeID) -> String {
+        let nodeName = name(of: node)
+        return nodeName.isEmpty ? node.description : nodeName
+    }
+
     private func name(of node: NodeID) -> String {
         if node == nodeID { return settings.addresses.name }
         return (gossip.member(node)?.addresses ?? directory.nodes[node]?.addresses)?.name ?? ""

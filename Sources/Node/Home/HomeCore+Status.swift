@@ -25,6 +25,7 @@ extension HomeCore {
             plainDatabaseZero: directory.isCreated
                 ? directory.plainDatabaseZero : settings.plainDatabaseZero,
             isBalancing: growthSettings.isBalancing,
+            isLevelHeld: directory.parameters["hold-level"] == "yes",
             maxMemory: directory.number(ofParameter: "maxmemory"),
             warnings: warnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
@@ -51,7 +52,7 @@ extension HomeCore {
         if let directoryWarning { all.append(.init(.noMetadataLeader, directoryWarning)) }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
-        all += slowNodes.warnings(label: { label($0) }).map { ClusterWarning(.nodeSlow, $0) }
+        all += slowNodes.warnings(label: { shownName($0) }).map { ClusterWarning(.nodeSlow, $0) }
         all += memoryWarnings(now: now.boot)
         all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
         return all + credentialWarnings(now: now)
@@ -70,7 +71,7 @@ extension HomeCore {
                 return []
             }
             var warnings = credentials.warnings.map {
-                ClusterWarning(.suspiciousSetting, "node \(label(node)), \($0)")
+                ClusterWarning(.suspiciousSetting, "node \(shownName(node)), \($0)")
             }
             if let days = credentials.certificateDayCount(now: now),
                 days < Credentials.warningDayCount
@@ -79,13 +80,13 @@ extension HomeCore {
                 warnings.append(
                     ClusterWarning(
                         days < 0 ? .certificateExpired : .certificateExpiring,
-                        "the TLS certificate of node \(label(node)) \(when)"))
+                        "the TLS certificate of node \(shownName(node)) \(when)"))
             }
             if !credentials.problem.isEmpty {
                 warnings.append(
                     ClusterWarning(
                         .reloadFailed,
-                        "node \(label(node)) keeps its previous certificate and secrets: \(credentials.problem)"
+                        "node \(shownName(node)) keeps its previous certificate and secrets: \(credentials.problem)"
                     )
                 )
             }
@@ -93,7 +94,7 @@ extension HomeCore {
                 warnings.append(
                     ClusterWarning(
                         .aclUnlocked,
-                        "node \(label(node)) runs with security.unlock: the default user has all permissions there"
+                        "node \(shownName(node)) runs with security.unlock: the default user has all permissions there"
                     )
                 )
             }
@@ -110,7 +111,7 @@ extension HomeCore {
             return uses.filter(\.use.isRefusing).map { node, use in
                 ClusterWarning(
                     .memoryFull,
-                    "node \(label(node)), or a node that shares its shards, lacks memory for large writes, which are "
+                    "node \(shownName(node)), or a node that shares its shards, lacks memory for large writes, which are "
                         + "refused: data uses \(use.percent) % of the limit")
             }
         }
@@ -118,10 +119,11 @@ extension HomeCore {
             use.isFull || isRefusing
                 ? ClusterWarning(
                     .memoryFull,
-                    "node \(label(node)) is out of memory: writes that need more are refused")
+                    "node \(shownName(node)) is out of memory: writes that need more are refused")
                 : ClusterWarning(
                     .memoryLow,
-                    "node \(label(node)) is low on memory: data uses \(use.percent) % of the limit")
+                    "node \(shownName(node)) is low on memory: data uses \(use.percent) % of the limit"
+                )
         }
     }
 

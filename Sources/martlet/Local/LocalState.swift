@@ -92,7 +92,7 @@ struct LocalReport: Codable, Equatable, Sendable {
     /// The same for people.
     var text: String {
         var table = TextTable([
-            "NODE", "STATE", "PID", "ID", "CLUSTER", "PLAIN", "PEER", "ADMIN", "FOLDER",
+            "NODE", "STATE", "PID", "ID", "CLUSTER", "STANDALONE", "PEER", "ADMIN", "DIRECTORY",
         ])
         for node in nodes {
             table.add([

@@ -11,7 +11,8 @@ extension StatusReport {
                 formed: status.isFormed, obstacle: status.obstacle, remedy: status.remedy,
                 founders: status.founderCount, replicas: status.replicationFactor,
                 database0: status.plainDatabaseZero.kindName, maxmemory: status.maxMemory,
-                level: Int(status.level), balance: status.isBalancing ? nil : false),
+                level: Int(status.level), balance: status.isBalancing ? nil : false,
+                held: status.isLevelHeld ? true : nil),
             warnings: status.warnings.map(\.text),
             nodes: status.nodes.map { node in
                 Node(

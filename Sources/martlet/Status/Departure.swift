@@ -146,15 +146,16 @@ struct Departure {
         guard leaving.replicas == 0 else {
             let wait =
                 leaving.obstacle ?? report.moving?.delay.map { String($0.prefix { $0 != "," }) }
-            return "\(leaving.replicas) replicas are left on node \(nodeName)"
+            return "\(counted(leaving.replicas, "replica")) left to move off node \(nodeName)"
                 + (wait.map { "; waiting: \($0)" } ?? "")
         }
         if leaving.voter == true {
-            return "no shards are left on node \(nodeName); another node has to take its vote"
+            return
+                "no replicas left on node \(nodeName); waiting for another node to take over its metadata vote"
         }
         // In tens, or there would be a line each second.
         let seconds = leaving.orderly == true ? ((leaving.lingers ?? 0) + 9) / 10 * 10 : 0
-        return "no shards are left on node \(nodeName)"
+        return "no replicas left on node \(nodeName)"
             + (seconds > 0
                 ? "; it redirects clients to the new leaders, and exits within \(seconds) s (cluster.leave-delay)"
                 : "")
@@ -169,15 +170,15 @@ struct Departure {
         guard let only = found.first else {
             throw CommandFailure(
                 .usage,
-                "no node has the name or an id that begins with \"\(prefix)\""
+                "no node has the name or id prefix \"\(prefix)\""
                     + (prefix.count < Self.leastDigitCount
-                        ? " (of an id, give \(Self.leastDigitCount) digits at least)" : "")
+                        ? " (an id prefix needs at least \(Self.leastDigitCount) digits)" : "")
             )
         }
         guard found.count == 1 else {
             throw CommandFailure(
                 .usage,
-                "\(found.count) nodes have the name or an id that begins with \"\(prefix)\": "
+                "\(found.count) nodes have the name or id prefix \"\(prefix)\": "
                     + found.map(\.id).joined(separator: ", "))
         }
         return only.id

@@ -36,7 +36,7 @@ extension StatusReport {
                 } else if departure.replicas == 0, let seconds = departure.lingers {
                     "drained, redirecting clients for another \(Self.span(seconds))"
                 } else {
-                    "\(departure.replicas) replicas left to move"
+                    "\(counted(departure.replicas, "replica")) left to move"
                 }
             return Problem(
                 .nodeLeaving, severity: .note,

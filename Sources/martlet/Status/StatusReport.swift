@@ -28,6 +28,8 @@ struct StatusReport: Codable, Equatable, Sendable {
         var level: Int?
         /// False where nothing moves by itself (cluster.balance); else absent.
         var balance: Bool?
+        /// True while `hold-level` is on; else absent.
+        var held: Bool?
     }
 
     struct Node: Codable, Equatable, Sendable {
@@ -274,7 +276,7 @@ struct StatusReport: Codable, Equatable, Sendable {
                     ", by up to \($0) entries"
                 } ?? ""
             reasons.append(
-                "this node is behind the leader of \(Self.list(behind.map(\.shard)))\(entries)")
+                "this node is lagging on \(Self.list(behind.map(\.shard)))\(entries)")
         }
         if let disk = nodes.first(where: { $0.id == node })?.disk, disk != "ok" {
             reasons.append("the disk of this node is \(disk)")
@@ -335,10 +337,12 @@ struct StatusReport: Codable, Equatable, Sendable {
     /// `the directory, shard 2, 3`.
     private static func list(_ groups: [UInt32]) -> String {
         let shards = groups.filter { $0 != 0 }.map { "\($0)" }.joined(separator: ", ")
+        let noun = groups.count(where: { $0 != 0 }) == 1 ? "shard" : "shards"
         return [
-            groups.contains(0) ? "the metadata group" : "", shards.isEmpty ? "" : "shard \(shards)",
+            groups.contains(0) ? "the metadata group" : "",
+            shards.isEmpty ? "" : "\(noun) \(shards)",
         ]
-        .filter { !$0.isEmpty }.joined(separator: ", ")
+        .filter { !$0.isEmpty }.joined(separator: " and ")
     }
 }
 

@@ -68,12 +68,12 @@ struct StatusTable {
             problem.until.map { (problem: problem, until: $0) }
         }.filter { now - $0.until < Self.passedMilliseconds }.sorted { $0.until < $1.until }
         let lines = over.suffix(Self.passedCount).map { problem, until in
-            "RESOLVED: \(problem.what), lasted \((until - problem.from + 999) / 1000) s, ended "
+            "RESOLVED: \"\(problem.what)\" lasted \((until - problem.from + 999) / 1000) s, ended "
                 + "\((now - until) / 1000) s ago"
         }
         let rest = over.count - lines.count
         return rest > 0
-            ? ["RESOLVED: \(rest) more problems in the last ten minutes"] + lines : lines
+            ? ["RESOLVED: \(counted(rest, "more problem")) in the last ten minutes"] + lines : lines
     }
 
     private static let passedCount = 5
@@ -86,17 +86,17 @@ struct StatusTable {
         let mayRise =
             !report.shards.isEmpty
             && report.nodes.allSatisfy { $0.level ?? 0 > cluster.level ?? .max }
+        let levelNote: String =
+            cluster.held == true
+            ? " (held: hold-level is on)" : mayRise ? " (advances unless hold-level is on)" : ""
+        let layout: String? = cluster.database0 == "whole" ? "unsharded" : cluster.database0
         return "cluster \(cluster.name)\(id): \(counted(report.nodes.count, "node")), "
             + "\(counted(report.shards.count, "shard")) × \(counted(cluster.replicas, "replica")), epoch \(cluster.epoch)"
             + (cluster.level.map { ", feature version \($0)" } ?? "")
-            + (mayRise ? " (advances unless hold-level is on)" : "")
+            + levelNote
             + (cluster.balance == false ? ", rebalancing is off" : "")
-            + (cluster.database0.map { ", database 0 is \($0)" } ?? "")
+            + (layout.map { ", database 0 is \($0)" } ?? "")
             + "; answered by \(name(report.node))"
-    }
-
-    private func counted(_ count: Int, _ noun: String) -> String {
-        "\(count) \(noun)\(count == 1 ? "" : "s")"
     }
 
     private var nodes: String {
@@ -186,7 +186,10 @@ struct StatusTable {
             let role = replica.role == "voter" ? "" : " \(replica.role)"
             let lag = replica.lag.map { "\($0)" } ?? "?"
             let silence = replica.silent.map { $0 >= 1000 ? ", silent \($0 / 1000) s" : "" } ?? ""
-            return "\(name(replica.node))\(role) (\(lag)\(silence))"
+            // A removed node's name leaves the metadata before its last replica does.
+            let isMember = report.nodes.contains { $0.id == replica.node }
+            let node = isMember ? name(replica.node) : "non-member \(digits(replica.node))"
+            return "\(node)\(role) (\(lag)\(silence))"
         }.joined(separator: " ")
     }
 
