@@ -5,7 +5,7 @@ package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     /// How it begins when asking again won't help.
-    package static let refusedCertificate = "its certificate is refused"
+    package static let refusedCertificate = "certificate verification failed"
 
     package init(_ description: String) { self.description = description }
 

@@ -35,17 +35,17 @@ package struct RecoveryReport: Equatable, Sendable {
     /// The report for the log, a sentence each.
     package var lines: [String] {
         var lines = [
-            "journal: \(segmentCount) segments, \(batchCount) batches, \(recordCount) records, "
-                + "\(groupCount) groups with \(entryCount) entries"
+            "WAL: \(segmentCount) segments, \(batchCount) batches, \(recordCount) records, "
+                + "\(groupCount) Raft groups with \(entryCount) entries"
         ]
         if let cut {
             lines.append(
-                "journal: a torn write was truncated from \(cut.file) at offset \(cut.offset): \(cut.what) at "
+                "WAL: a torn write was truncated from \(cut.file) at offset \(cut.offset): \(cut.what) at "
                     + "offset \(cut.damageOffset)")
         }
         if !discarded.isEmpty {
             lines.append(
-                "journal: no valid records in "
+                "WAL: no valid records in "
                     + discarded.map(\.name).joined(separator: ", "))
         }
         return lines
@@ -56,13 +56,13 @@ package struct RecoveryReport: Equatable, Sendable {
     package var damageLines: [String] {
         var lines = damages.map { damage in
             let groups = quarantined.filter { $0.quarantine == damage }.map(\.group)
-            return "journal: corruption in \(damage); "
+            return "WAL: corruption in \(damage); "
                 + (groups.isEmpty
-                    ? "no group is affected"
+                    ? "no Raft group is affected"
                     : "quarantined: \(Self.list(groups))")
         }
         if mayHaveLostGroups {
-            lines.append("journal: entire groups may have been lost")
+            lines.append("WAL: entire Raft groups may have been lost")
         }
         return lines
     }

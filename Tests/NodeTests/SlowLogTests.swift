@@ -239,7 +239,8 @@ final class FakeStopwatch: Sendable {
         let latest = rig.run([["LATENCY", "LATEST"]], on: client)
         #expect(latest.contains("$7\r\ncommand\r\n:17000000"))
         #expect(latest.contains("\r\n:90\r\n:90\r\n"))
-        #expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("- command: in 2 seconds"))
+        #expect(
+            rig.run([["LATENCY", "DOCTOR"]], on: client).contains("- command: 2 latency spikes"))
         #expect(rig.run([["LATENCY", "GRAPH", "command"]], on: client).contains("high 90 ms"))
         #expect(rig.run([["LATENCY", "RESET", "nosuch", "command"]], on: client) == ":1\r\n")
         #expect(rig.run([["LATENCY", "HISTORY", "command"]], on: client) == "*0\r\n")

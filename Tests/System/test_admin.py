@@ -217,7 +217,7 @@ def metrics_listener():
             assert ask(port, "POST", "/departures", b"{}", Content_Type="application/json")[0] == 404
             with RawClient("127.0.0.1", base) as client:
                 assert b"\r\nmartlet_node_name:db-1\r\n" in client.run("INFO", "server")
-            wait_logged(path / "serve.log", " (db-1) listens: cluster")
+            wait_logged(path / "serve.log", " (db-1) is ready: cluster")
 
 
 @suite.test

@@ -56,7 +56,7 @@ def no_forwards(nodes: LocalCluster) -> None:
 @suite.test
 def logged(nodes: LocalCluster) -> None:
     """the log names the ports"""
-    text = ", loops on ports {} {}\n".format(*sorted(loop_ports(nodes.nodes[0])))
+    text = ", event loops on ports {} {}\n".format(*sorted(loop_ports(nodes.nodes[0])))
     log = nodes.path / "node-1" / "node.log"
     wait_until(lambda: text in log.read_text(), 20, log.read_text)
 

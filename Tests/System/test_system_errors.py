@@ -132,7 +132,7 @@ def hanging_name() -> None:
                 variables=fault("getaddrinfo", path="c.test", while_there=hangs)))
         nodes = {name: start(name) for name in names}
         for node in nodes.values():
-            wait_until(lambda node=node: "listens: cluster" in node.text(), 30, node.text)
+            wait_until(lambda node=node: "is ready: cluster" in node.text(), 30, node.text)
         hangs.touch()
         end_process(nodes["c"].process)
         end_process(nodes["b"].process)
@@ -151,7 +151,7 @@ def only_version_six() -> None:
     script = 'ip link set lo up && echo 1 >/proc/sys/net/ipv6/bindv6only && exec "$@"'
     with folder() as path, Node(path, "--listen.peer=[::]:17000", "--advertise.host=127.0.0.1",
                                 program=("unshare", "--net", "sh", "-c", script, "sh", str(MARTLET))) as node:
-        wait_until(lambda: "starts: peer" in node.text(), 20, node.text)
+        wait_until(lambda: "started: peer" in node.text(), 20, node.text)
         # The system tells the sender at once when nobody takes a packet.
         probe = ("import socket; s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.connect(('127.0.0.1', 17000)); "
                  "s.send(b'x'); raise SystemExit(s.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))")
@@ -178,7 +178,7 @@ def quiet_start() -> None:
         # The user may not be allowed to look at the program's folder.
         program = shutil.copy(MARTLET, path / "martlet")
         with Node(path, program=(str(program),), variables=preloaded(), user=NOBODY) as node:
-            wait_until(lambda: "listens: cluster" in node.text(), 20, node.text)
+            wait_until(lambda: "is ready: cluster" in node.text(), 20, node.text)
             lines = node.text().splitlines()
             assert all(line[:2] == "20" for line in lines), lines
 

@@ -238,7 +238,7 @@ def loop_ports(release):
                 assert {client.incr(f"key:{key}") for key in range(100)} == {node["number"]}
         for number in (2, 3):
             log = (nodes.path / f"node-{number}" / "node.log").read_text()
-            assert log.count(" starts in ") == 1 and " error " not in log, log[-3000:]
+            assert log.count(" starts in ") + log.count(" starting in ") == 1 and " error " not in log, log[-3000:]
 
 
 @suite.test_each("d4810a9")

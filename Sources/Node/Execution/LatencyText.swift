@@ -17,9 +17,10 @@ enum LatencyText {
             let total = series.samples.reduce(0) { $0 + $1.milliseconds }
             let average = total / Int64(series.samples.count)
             let ago = now - (series.samples.last?.seconds ?? now)
+            let noun = series.samples.count == 1 ? "spike" : "spikes"
             text +=
-                "- \(event.rawValue): in \(series.samples.count) seconds, on average "
-                + "\(average) ms, at most \(series.highest) ms, the last time \(ago) s ago. "
+                "- \(event.rawValue): \(series.samples.count) latency \(noun), average "
+                + "\(average) ms, maximum \(series.highest) ms, latest \(ago) s ago. "
                 + advice(event) + "\n"
         }
         return text
@@ -28,7 +29,7 @@ enum LatencyText {
     private static func advice(_ event: LatencyEvent) -> String {
         switch event {
         case .command:
-            "SLOWLOG GET names the commands; one that looks at many keys or fields holds up all others."
+            "SLOWLOG GET lists the commands; an O(N) command on many keys or fields delays other requests."
         case .fastCommand:
             "These commands are slow only on large values, or when the process is starved of CPU."
         case .commit:

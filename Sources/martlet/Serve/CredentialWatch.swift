@@ -263,7 +263,7 @@ final class CredentialWatch: @unchecked Sendable {
         if let invalidity = Self.invalidity(of: context, settings) { return invalidity }
         if context != nil || credentials.context != nil {
             let until =
-                context?.expiry.map { ", with a certificate until \(Self.date($0))" } ?? ""
+                context?.expiry.map { ", certificate valid until \(Self.date($0))" } ?? ""
             log(.info, "TLS is \(settings.modeName)\(until)")
         }
         if let mismatch = mismatch(of: context) { log(.warning, mismatch) }

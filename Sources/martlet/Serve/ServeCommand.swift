@@ -113,7 +113,7 @@ private struct NodeServer {
         }
         let credentials = try watchCredentials(of: settings, log: log)
         logger.info(
-            "martlet \(Martlet.versionAndCommit) starts in \(settings.dataDirectory), pid \(getpid())"
+            "martlet \(Martlet.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
         )
         for warning in credentials.current.warnings { log(.warning, warning) }
         let runtime: NodeRuntime
@@ -129,7 +129,7 @@ private struct NodeServer {
         let servers = try startServers(of: runtime, credentials, reload: reload)
         let label = runtime.nodeID.label(named: settings.nodeName)
         logger.info(
-            "node \(label) starts: peer \(runtime.listeners.peer), admin \(settings.adminListen)")
+            "node \(label) started: peer \(runtime.listeners.peer), admin \(settings.adminListen)")
         let watch = Task(executorPreference: servers.source.tasks) {
             await logReadiness(of: runtime, label, servers.source)
         }
@@ -157,8 +157,8 @@ private struct NodeServer {
                     let ports = runtime.listeners.loopPorts.map { "\($0)" }.joined(separator: " ")
                     logger.info(
                         """
-                        node \(label) listens: cluster \(runtime.listeners.cluster), plain \
-                        \(runtime.listeners.plain.map { "\($0)" } ?? "off")\(ports.isEmpty ? "" : ", loops on ports \(ports)")
+                        node \(label) is ready: cluster \(runtime.listeners.cluster), standalone \
+                        \(runtime.listeners.plain.map { "\($0)" } ?? "off")\(ports.isEmpty ? "" : ", event loops on ports \(ports)")
                         """)
                 case .readyAgain: logger.info("node \(label) is ready again")
                 case .notReady(let reasons):
