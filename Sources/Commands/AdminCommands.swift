@@ -14,9 +14,10 @@ enum AdminCommands {
                     "CONFIG GET <parameter> ...", "Answers the values of parameters.",
                     since: "2.0.0", group: .server, complexity: "O(N) for N parameters.",
                     flags: [.admin, .noScript, .loading, .stale],
-                    differs:
-                        "Has the parameters that docs/reference/configuration.md and docs/reference/parameters.md"
-                        + " list.",
+                    differs: """
+                        Supports the parameters listed in docs/reference/configuration.md and \
+                        docs/reference/parameters.md.
+                        """,
                     body: .session(.config)),
                 Command(
                     "CONFIG SET parameter value [parameter value ...]",
@@ -24,8 +25,10 @@ enum AdminCommands {
                     since: "2.0.0", group: .server, complexity: "O(N) for N parameters.",
                     flags: [.admin, .noScript, .loading, .stale],
                     tips: "request_policy:all_nodes response_policy:all_succeeded",
-                    differs: "Sets parameters for the whole cluster, and keeps them through"
-                        + " restarts. Which have an effect is in docs/reference/configuration.md.",
+                    differs: """
+                        Changes are cluster-wide and persist across restarts. \
+                        docs/reference/configuration.md lists the parameters that have an effect.
+                        """,
                     body: .session(.config)),
                 Command(
                     "CONFIG RESETSTAT", "Begins the counts of `INFO` anew, on this node.",
@@ -35,8 +38,10 @@ enum AdminCommands {
                     "CONFIG REWRITE", "Is refused: what `CONFIG SET` sets is kept by the cluster.",
                     since: "2.8.0", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale],
-                    differs: "Always refused: the cluster keeps what `CONFIG SET` has set, and no"
-                        + " file is written.",
+                    differs: """
+                        Always returns an error: `CONFIG SET` already persists its changes, and no \
+                        configuration file is written.
+                        """,
                     body: .session(.config)),
                 .help(of: "CONFIG"),
             ]),
@@ -49,9 +54,11 @@ enum AdminCommands {
                     since: "2.2.12", group: .server, complexity: "O(N) for N entries.",
                     flags: [.admin, .loading, .stale],
                     tips: "request_policy:all_nodes nondeterministic_output",
-                    differs: "Commands are logged by the node that executes them; what another"
-                        + " node's plain client has asked for has the address `?:0` and no name."
-                        + " The `CONFIG SET` that turns logging on is not logged.",
+                    differs: """
+                        Commands are logged by the node that executes them. A command forwarded \
+                        from another node's standalone port has the client address `?:0` and no \
+                        client name. The `CONFIG SET` that enables logging is not logged.
+                        """,
                     body: .session(.slowlog)),
                 Command(
                     "SLOWLOG LEN", "Counts the entries of this node.",
@@ -77,7 +84,7 @@ enum AdminCommands {
                     since: "2.8.13", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale],
                     tips: special,
-                    differs: "Words of its own. " + events,
+                    differs: "The report's text is different. " + events,
                     body: .session(.latency)),
                 Command(
                     "LATENCY GRAPH event", "Draws the latest samples of an event.",
@@ -108,7 +115,7 @@ enum AdminCommands {
                     since: "7.0.0", group: .server, complexity: "O(N) for N commands.",
                     flags: [.admin, .noScript, .loading, .stale],
                     tips: special,
-                    differs: "Commands count on the node that executes them.",
+                    differs: "Commands are counted on the node that executes them.",
                     body: .session(.latency)),
                 .help(of: "LATENCY", since: "2.8.13"),
             ]),

@@ -8,8 +8,10 @@ enum ClientCommands {
                 "CLIENT ID", "Answers the connection's number.",
                 since: "5.0.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "Numbers are unique in the cluster: above 36 bits stands the number of"
-                    + " the node.",
+                differs: """
+                    IDs are unique across the cluster: the bits above the low 36 identify the \
+                    node.
+                    """,
                 body: .session(.client)),
             Command(
                 "CLIENT SETNAME connection-name", "Names the connection.",
@@ -30,9 +32,11 @@ enum ClientCommands {
                 "CLIENT INFO", "Describes the connection.",
                 since: "6.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale], tips: "nondeterministic_output",
-                differs: "`fd` is a number of the node's own; `qbuf-free`, `argv-mem`,"
-                    + " `multi-mem`, `rbs`, `rbp`, `obl` and `oll` are 0. `lib-name` and"
-                    + " `lib-ver` are there, as from Redis 7.2 on.",
+                differs: """
+                    `fd` is an internal connection number; `qbuf-free`, `argv-mem`, `multi-mem`, \
+                    `rbs`, `rbp`, `obl` and `oll` are 0. Includes `lib-name` and `lib-ver`, as in \
+                    Redis 7.2.
+                    """,
                 body: .session(.client)),
             Command(
                 "CLIENT LIST [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>]@5.0.0"
@@ -40,7 +44,7 @@ enum ClientCommands {
                 "Describes the connections of this node.",
                 since: "2.4.0", group: .connection, complexity: "O(N) for N connections.",
                 flags: [.admin, .noScript, .loading, .stale], tips: "nondeterministic_output",
-                differs: "The fields are those of `CLIENT INFO`.",
+                differs: "Returns the same fields as `CLIENT INFO`.",
                 body: .session(.client)),
             Command(
                 "CLIENT KILL <filter: ip:port:string | <new-format: [ID client-id:integer]@2.8.12"
@@ -61,8 +65,9 @@ enum ClientCommands {
                 "Holds back the commands of this node's clients for some time.",
                 since: "2.9.50", group: .connection, complexity: "O(1)",
                 flags: [.admin, .noScript, .loading, .stale],
-                differs: "Holds back the clients of this node only; other nodes' clients go on,"
-                    + " also with what this node does for them.",
+                differs: """
+                    Pauses only this node's clients. Requests forwarded by other nodes still run.
+                    """,
                 body: .session(.client)),
             Command(
                 "CLIENT UNPAUSE", "Lets clients of this node go on after `CLIENT PAUSE`.",
@@ -77,14 +82,14 @@ enum ClientCommands {
                 "Keeps the connection from being closed when memory is short.",
                 since: "7.0.0", group: .connection, complexity: "O(1)",
                 flags: [.admin, .noScript, .loading, .stale],
-                differs: "Accepted and without effect: no client is closed when memory is short.",
+                differs: "Has no effect: clients are never evicted under memory pressure.",
                 body: .session(.client)),
             Command(
                 "CLIENT NO-TOUCH <enabled: ON | OFF>",
                 "Keeps the connection's commands, except TOUCH, from counting as a use of their keys.",
                 since: "7.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "On a shard's followers the connection's writes count all the same.",
+                differs: "The connection's writes still update access statistics on followers.",
                 body: .session(.client)),
             Command(
                 "CLIENT GETREDIR", "Answers which client gets the connection's invalidations.",
@@ -104,8 +109,10 @@ enum ClientCommands {
                 "Has the connection told when keys change that it may have cached.",
                 since: "6.0.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
-                differs: "`REDIRECT` names a client of the same node. Of a script its `KEYS` are"
-                    + " tracked. At most 1000 prefixes.",
+                differs: """
+                    The `REDIRECT` target must be a client of the same node. For a script, the \
+                    keys in `KEYS` are tracked. At most 1000 prefixes are allowed.
+                    """,
                 body: .session(.client)),
             Command(
                 "CLIENT CACHING <mode: YES | NO>",

@@ -9,29 +9,37 @@ enum ClusterCommands {
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output", deprecatedSince: "7.0.0",
                 replacedBy: "`CLUSTER SHARDS`",
-                differs: "Names each range's leader, or the last one while there is none, and no"
-                    + " replicas. Ranges of two shards are never joined.",
+                differs: """
+                    Lists each range's leader (the last known one during an election) and no \
+                    replicas. Ranges of different shards are never merged.
+                    """,
                 body: .session(.cluster)),
             Command(
                 "CLUSTER SHARDS", "Answers which nodes serve which slots, with their state.",
                 since: "7.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output",
-                differs: "Each shard has one node, its leader, or the last one while there is"
-                    + " none; `replication-offset` is 0.",
+                differs: """
+                    Lists one node per shard: its current or last known leader. \
+                    `replication-offset` is 0.
+                    """,
                 body: .session(.cluster)),
             Command(
                 "CLUSTER NODES", "Describes the nodes, a line each.",
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output",
-                differs: "Every node is a `master`. The port behind the `@` is the peer listener's,"
-                    + " and the epoch is the directory's.",
+                differs: """
+                    Every node is a `master`. The port after `@` is the peer port, and the epoch \
+                    is the cluster metadata epoch.
+                    """,
                 body: .session(.cluster)),
             Command(
                 "CLUSTER INFO", "Describes the cluster.",
                 since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.stale],
                 tips: "nondeterministic_output",
-                differs: "`cluster_state` is `fail` while a shard has no leader. Counts of"
-                    + " messages are 0, and epochs are the directory's.",
+                differs: """
+                    `cluster_state` is `fail` while a shard has no leader. Message counters are 0, \
+                    and epochs are the cluster metadata epoch.
+                    """,
                 body: .session(.cluster)),
             Command(
                 "CLUSTER MYID", "Answers this node's id.",
@@ -45,23 +53,24 @@ enum ClusterCommands {
                 "CLUSTER COUNTKEYSINSLOT slot:integer",
                 "Counts the keys that this node has in a slot.",
                 since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.stale],
-                differs: "Where this node follows the slot's shard it is the follower's copy,"
-                    + " which may be behind.",
+                differs: """
+                    A follower of the slot's shard reads its local replica, which may be stale.
+                    """,
                 body: .session(.cluster)),
             Command(
                 "CLUSTER GETKEYSINSLOT slot:integer count",
                 "Answers keys that this node has in a slot.",
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N keys.", flags: [.stale],
                 tips: "nondeterministic_output",
-                differs: "Where this node follows the slot's shard it is the follower's copy,"
-                    + " which may be behind.",
+                differs: """
+                    A follower of the slot's shard reads its local replica, which may be stale.
+                    """,
                 body: .session(.cluster)),
             Command(
                 "CLUSTER LINKS", "Answers the links to other nodes that are up.",
                 since: "7.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output",
-                differs: "Lists only some of the connections between nodes, and the sizes of"
-                    + " buffers are 0.",
+                differs: "Lists only some of the connections between nodes. Buffer sizes are 0.",
                 body: .session(.cluster)),
             Command(
                 "CLUSTER REPLICAS node-id", "Answers no replicas: every node shows as a master.",
@@ -80,7 +89,7 @@ enum ClusterCommands {
                 "CLUSTER MYSHARDID",
                 "Answers this node's id: it shows as a master without replicas.",
                 since: "7.2.0", group: .cluster, complexity: "O(1)", flags: [.stale],
-                differs: "Answers the node's own id.",
+                differs: "Returns the node ID.",
                 body: .session(.cluster)),
             .help(of: "CLUSTER", .cluster, body: .cluster),
         ])

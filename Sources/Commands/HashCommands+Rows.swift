@@ -66,9 +66,11 @@ extension HashCommands {
             since: "2.8.0", group: .hash,
             complexity: "O(1) for a call, O(N) for a whole walk through N fields.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-            differs: "A hash of at most 1024 fields, names and values of at most 4 KiB and 128 KiB"
-                + " in all is answered at once, whatever `COUNT` is. Of a larger one a call"
-                + " passes 16384 fields at most.",
+            differs: """
+                A hash with at most 1024 fields, 4 KiB per name or value, and 128 KiB in total is \
+                returned in one call, regardless of `COUNT`. For a larger hash, one call scans at \
+                most 16384 fields.
+                """,
             body: .read(hscan)),
         Command(
             "HSET key field value [field value ...]",

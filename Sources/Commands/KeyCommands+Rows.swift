@@ -7,8 +7,10 @@ extension KeyCommands {
             since: "6.2.0", group: .generic,
             complexity: "O(N) for a string of N bytes, or a hash of N fields and values in bytes.",
             flags: [.write, .denyOOM], keys: "RO access, OW update",
-            differs: "`DB` with another database than the connection's is refused on both"
-                + " listeners: each may be on another shard.",
+            differs: """
+                `DB` must be the selected database, on both ports, because another database may be \
+                on another shard.
+                """,
             body: .write(copy, peek: peekCopy, weigh: weighCopy)),
         Command(
             "DEL key [key ...]", "Deletes keys.",
@@ -95,8 +97,11 @@ extension KeyCommands {
             since: "2.8.0", group: .generic,
             complexity: "O(1) for a call, O(N) for a whole walk of N keys.", flags: [.readonly],
             tips: "nondeterministic_output request_policy:special",
-            differs: "On the plain listener a walk may go on at any node. On the cluster listener"
-                + " it misses keys of shards whose leadership leaves the node meanwhile.",
+            differs: """
+                On the standalone port, a cursor is valid on any node. On the cluster port, an \
+                iteration misses keys of shards whose leadership moves off the node before it \
+                completes.
+                """,
             body: .session(.scan), wholeBody: .read(DatabaseCommands.scan)),
     ]
 }

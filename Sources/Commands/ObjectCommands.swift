@@ -113,20 +113,24 @@ enum ObjectCommands {
                     "OBJECT ENCODING key", "Answers what Redis would keep the value of a key as.",
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
-                    differs: "A string's goes by its value alone, whichever commands have made it."
-                        + " A hash's is that of the replica that answers, which may change with"
-                        + " the leader; with deadlines of fields it is `hashtable`, where Redis"
-                        + " 7.4 has `listpackex`. Small lists and sets are `listpack`, as from Redis 7.2"
-                        + " on; one that has grown keeps its encoding when it shrinks.",
+                    differs: """
+                        A string's encoding depends only on its value, not on the commands that \
+                        produced it. A hash's encoding is per replica and may change with the \
+                        leader; with field TTLs it is `hashtable`, where Redis 7.4 has \
+                        `listpackex`. Small lists and sets are `listpack`, as in Redis 7.2, but \
+                        are not converted back when they shrink.
+                        """,
                     body: .read(encoding)),
                 Command(
                     "OBJECT FREQ key",
                     "Answers how often a key is used, on a logarithmic scale up to 255.",
                     since: "4.0.0", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
-                    differs:
-                        "Works whatever `maxmemory-policy` is. 5 stands for one use, and 8 more for each doubling."
-                        + " Reads count on the leader that has answered them, and on the followers of a cache.",
+                    differs: """
+                        Works with any `maxmemory-policy`. The counter is 5 after one access and \
+                        grows by 8 with each doubling. Reads are recorded on the leader that \
+                        served them, and also on followers if eviction is enabled.
+                        """,
                     body: .read(freq)),
                 .help(of: "OBJECT", since: "6.2.0", .generic),
                 Command(
@@ -134,14 +138,16 @@ enum ObjectCommands {
                     "Answers for how many seconds a key has not been used.",
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
-                    differs:
-                        "Reads count on the leader that has answered them, and on the followers of a cache, until a restart.",
+                    differs: """
+                        Reads are recorded on the leader that served them, and also on followers \
+                        if eviction is enabled. Read times do not survive a restart.
+                        """,
                     body: .read(idletime)),
                 Command(
                     "OBJECT REFCOUNT key", "Answers how many keys share the value of a key: 1.",
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
-                    differs: "Always 1; Redis's small integers are shared.",
+                    differs: "Always 1, whereas Redis shares small integers.",
                     body: .read(refcount)),
             ]),
         .container(
@@ -159,26 +165,30 @@ enum ObjectCommands {
                     "MEMORY PURGE", "Gives this node's free memory back to the system.",
                     since: "4.0.0", group: .server, complexity: "O(N) for N free blocks.",
                     flags: [], tips: "request_policy:all_shards response_policy:all_succeeded",
-                    differs: "Answers at once; another thread does the work. Requests that need"
-                        + " memory may wait for that thread. The log says how long it took.",
+                    differs: """
+                        Returns immediately and purges on a background thread, which may delay \
+                        requests that allocate memory. The duration is logged.
+                        """,
                     body: .session(.memory)),
                 Command(
                     "MEMORY STATS", "Answers what this node's memory is used for.",
                     since: "4.0.0", group: .server, complexity: "O(1)", flags: [],
                     tips:
                         "nondeterministic_output request_policy:all_shards response_policy:special",
-                    differs: "Counts all replicas on the node. `total.allocated` is the data, as"
-                        + " `used_memory` is; `replication.backlog` is the log entries in memory."
-                        + " `martlet.resident` is the process, `martlet.limit` is `maxmemory`,"
-                        + " `martlet.obtainable` what is free or can be evicted."
-                        + " No figures on peaks, databases or the allocator.",
+                    differs: """
+                        Covers all replicas on the node. `total.allocated` is the data size, like \
+                        `used_memory`; `replication.backlog` is the size of in-memory log entries. \
+                        `martlet.resident` is the process RSS, `martlet.limit` is `maxmemory`, and \
+                        `martlet.obtainable` is free plus evictable memory. Peak, per-database and \
+                        allocator statistics are omitted.
+                        """,
                     body: .session(.memory)),
                 Command(
                     "MEMORY USAGE key [SAMPLES count]",
                     "Estimates how many bytes of memory a key takes, with its value.",
                     since: "4.0.0", group: .server, complexity: "O(N) for N samples.",
                     flags: [.readonly], keys: "RO",
-                    differs: "The numbers are those of Martlet's own memory.",
+                    differs: "Sizes reflect Martlet's data structures.",
                     body: .read(usage)),
             ]),
     ]

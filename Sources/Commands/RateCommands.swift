@@ -9,9 +9,10 @@ enum RateCommands {
             "Allows so many requests in a period of seconds, evenly spaced but for a burst.",
             since: "0.1.0", group: .rate, complexity: "O(1)", flags: [.write, .denyOOM, .fast],
             keys: "RW access update",
-            differs:
-                "The command is that of the module redis-cell. The remaining number is exact, where the module "
-                + "rounds to microseconds, and a negative quantity gives back.",
+            differs: """
+                Implements the command of the redis-cell module. The remaining count is exact, \
+                whereas the module rounds to microseconds. A negative quantity refunds tokens.
+                """,
             body: .write(throttle, peek: peekThrottle)),
         Command(
             "RATE.LIMIT key <limit: max:integer period:integer> ... [COST cost:integer]",

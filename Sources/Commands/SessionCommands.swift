@@ -7,7 +7,7 @@ enum SessionCommands {
             "Agrees on the protocol's version, and may authenticate and name the connection.",
             since: "6.0.0", group: .connection, complexity: "O(1)",
             flags: [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy],
-            differs: "`role` is always `master`, and `id` is that of `CLIENT ID`.",
+            differs: "`role` is always `master`, and `id` equals `CLIENT ID`.",
             body: .session(.hello)),
         Command(
             "AUTH [username]@6.0.0 password", "Authenticates the connection.",
@@ -36,8 +36,10 @@ enum SessionCommands {
             "SELECT index", "Chooses the connection's database.",
             since: "1.0.0", group: .connection, complexity: "O(1)",
             flags: [.loading, .stale, .fast],
-            differs: "The plain listener always has 16 databases; the cluster listener has"
-                + " database 0 only, as in Redis Cluster.",
+            differs: """
+                The standalone port always has 16 databases; the cluster port has only database 0, \
+                as in Redis Cluster.
+                """,
             body: .session(.select)),
         ClientCommands.client,
         Command(
@@ -56,8 +58,10 @@ enum SessionCommands {
                     since: "7.0.0", group: .server, complexity: "O(N) for N commands.",
                     flags: [.loading, .stale], tips: "nondeterministic_output_order",
                     categories: [.connection],
-                    differs: "Summaries and complexities are Martlet's own, and there is no"
-                        + " `history`.",
+                    differs: """
+                        Summaries and complexities describe Martlet's implementation, and \
+                        `history` is omitted.
+                        """,
                     body: .session(.command)),
                 Command(
                     "COMMAND INFO [command-name [command-name ...]]",
@@ -83,14 +87,18 @@ enum SessionCommands {
             since: "1.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale],
             tips: "nondeterministic_output request_policy:all_shards response_policy:special",
             categories: [.dangerous],
-            differs: "Some fields of Redis are missing, and some are new: docs/reference/info.md.",
+            differs: """
+                Some Redis fields are omitted and others are added: docs/reference/info.md.
+                """,
             body: .session(.info)),
         Command(
             "TIME", "Answers the node's time: seconds, and microseconds of the second.",
             since: "2.6.0", group: .server, complexity: "O(1)", flags: [.loading, .stale, .fast],
             tips: "nondeterministic_output",
-            differs: "The node's wall clock, in whole milliseconds. Deadlines of keys go by the"
-                + " clocks of their shards instead.",
+            differs: """
+                Returns the node's wall clock with millisecond resolution. Key expiration uses \
+                each shard's clock instead.
+                """,
             body: .session(.time)),
         Command(
             "DBSIZE", "Counts the keys of this node's shards.",
@@ -114,7 +122,10 @@ enum SessionCommands {
             since: "1.0.0", group: .server, complexity: "O(N) for N keys.", flags: [.write],
             tips: "request_policy:all_shards response_policy:all_succeeded",
             categories: [.keyspace, .dangerous],
-            differs: "`ASYNC` and `SYNC` are the same: memory is freed later, a little at a time.",
+            differs: """
+                `ASYNC` and `SYNC` are equivalent: memory is freed incrementally in the \
+                background.
+                """,
             body: .session(.flushdb), wholeBody: .write(DatabaseCommands.flushdb)),
         Command(
             "FLUSHALL [async: ASYNC@4.0.0 | SYNC@6.2.0]",
@@ -122,47 +133,52 @@ enum SessionCommands {
             since: "1.0.0", group: .server, complexity: "O(N) for N keys.", flags: [.write],
             tips: "request_policy:all_shards response_policy:all_succeeded",
             categories: [.keyspace, .dangerous],
-            differs: "On the cluster listener it empties the shards that this node leads. On the"
-                + " plain listener it empties the 16 databases, one after the other. Each leaves"
-                + " the other's keys alone, unless `plain.database0` is `sharded`. If only some"
-                + " could be emptied, it answers `-UNCERTAIN`. `ASYNC` and `SYNC` are the same.",
+            differs: """
+                On the cluster port it flushes the shards that this node leads. On the standalone \
+                port it flushes the 16 databases sequentially. Neither affects the other port's \
+                keys, unless `plain.database0` is `sharded`. A partial flush returns `-UNCERTAIN`. \
+                `ASYNC` and `SYNC` are equivalent.
+                """,
             body: .session(.flushall)),
         Command(
             "WAIT numreplicas:integer timeout:integer",
             "Waits until the connection's writes are on so many replicas.",
             since: "3.0.0", group: .generic, complexity: "O(1)", flags: [.noScript],
             tips: "request_policy:all_shards response_policy:agg_min", categories: [.connection],
-            differs: "Counts the followers that have the connection's writes on disk (written,"
-                + " with `durability = \"periodic\"`). Through the plain listener it may count only"
-                + " the majority that every confirmed write has. Give it a time limit: `WAIT n 0`"
-                + " ends with `-UNBLOCKED` if `n` can never be confirmed.",
+            differs: """
+                Counts the followers that have fsynced the connection's writes (only written them, \
+                with `durability = \"periodic\"`). On the standalone port it may count only the \
+                quorum that every acknowledged write has. Use a timeout: `WAIT n 0` fails with \
+                `-UNBLOCKED` if `n` acknowledgments are impossible.
+                """,
             body: .session(.wait)),
         Command(
             "DEBUG", "Plants faults, where the settings allow it.",
             since: "1.0.0", group: .server, complexity: "Depends on the subcommand.",
             flags: [.admin, .noScript, .loading, .stale], arity: -2,
-            differs: "Has none of Redis's subcommands, but `POISON key` and `SPOIL key`, which"
-                + " plant faults where `security.debug-commands` allows it.",
+            differs: """
+                Supports none of Redis's subcommands. `POISON key` and `SPOIL key` inject faults \
+                if `security.debug-commands` is enabled.
+                """,
             body: .session(.debug)),
         ClusterCommands.cluster,
         Command(
             "READONLY", "Lets the connection read from replicas.",
             since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.loading, .stale, .fast],
             categories: [.connection],
-            differs: "Accepted and without effect: reads are answered by leaders, and others"
-                + " answer `MOVED`.",
+            differs: "Has no effect: leaders serve reads, and other nodes return `MOVED`.",
             body: .session(.readonly)),
         Command(
             "READWRITE", "Undoes `READONLY`.",
             since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.loading, .stale, .fast],
             categories: [.connection],
-            differs: "Accepted and without effect, as is `READONLY`.",
+            differs: "Has no effect, like `READONLY`.",
             body: .session(.readwrite)),
         Command(
             "ASKING", "Lets the next command use a slot that is on its way to this node.",
             since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.fast],
             categories: [.connection],
-            differs: "Accepted and without effect: no node answers `ASK`.",
+            differs: "Has no effect: nodes never return `ASK`.",
             body: .session(.asking)),
     ]
 }

@@ -3,9 +3,10 @@ extension StreamCommands {
     static let rows: [Command] =
         entryRows + queueRows + scheduleRows + consumerRows + [groupRow, informationRow]
 
-    private static let trimmingDiffers =
-        "`~` trims as Redis does with 100 entries a node, whatever"
-        + " `stream-node-max-entries` and `stream-node-max-bytes` are."
+    private static let trimmingDiffers = """
+        `~` trims as Redis does with 100 entries per node, regardless of `stream-node-max-entries` \
+        and `stream-node-max-bytes`.
+        """
 
     private static let entryRows: [Command] = [
         Command(
@@ -23,9 +24,10 @@ extension StreamCommands {
             flags: [.write, .denyOOM, .fast], keys: "RW update",
             keyNotes: "UPDATE instead of INSERT because of the optional trimming feature",
             tips: "nondeterministic_output",
-            differs:
-                "`DELAY` and `AT` are Martlet's own: the entry enters the stream at that time, and"
-                + " has its ID from the start. The time in an ID is the shard's. \(trimmingDiffers)",
+            differs: """
+                `DELAY` and `AT` are Martlet extensions: the entry gets its ID immediately and \
+                becomes visible at the given time. IDs use the shard's clock. \(trimmingDiffers)
+                """,
             body: .write(xadd, peek: peekXadd)),
         Command(
             """
@@ -164,9 +166,10 @@ extension StreamCommands {
             "Gives back entries that a consumer has got, for others to claim at once.",
             since: "8.8.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast], keys: "RW update",
-            differs:
-                "`DELAY` and `REASON` are Martlet's own. A work queue gives the entries out again by"
-                + " itself, after a while, and `FORCE` does nothing there.",
+            differs: """
+                `DELAY` and `REASON` are Martlet extensions. A work queue redelivers the entries \
+                automatically after a delay, and ignores `FORCE`.
+                """,
             body: .write(xnack, peek: peekXnack)),
         Command(
             """
@@ -187,10 +190,12 @@ extension StreamCommands {
             since: "5.0.0", group: .stream,
             complexity: "O(M log N) for each stream, with M entries in the reply and N pending.",
             flags: [.write, .blocking, .movableKeys, .handsOut], keys: "RO access",
-            differs: "A consumer that gets nothing is added and seen too, as in Redis 7.2, but seen"
-                + " again after a second at the earliest. `CLAIM` removes what is pending of entries"
-                + " that are gone. If a group or a consumer is named `streams`, `GROUP` must be the"
-                + " first option.",
+            differs: """
+                An empty read also creates the consumer and updates its seen time, as in Redis \
+                7.2, but at most once per second. `CLAIM` removes deleted entries from the pending \
+                entries list. If a group or consumer is named `streams`, `GROUP` must be the first \
+                option.
+                """,
             body: .write(xreadgroup, peek: peekXreadgroup, weigh: weighXreadgroup)),
     ]
 
@@ -206,8 +211,10 @@ extension StreamCommands {
                 "Makes a group, which reads a stream from an ID on.",
                 since: "5.0.0", group: .stream, complexity: "O(1)", flags: [.write, .denyOOM],
                 keys: "RW insert",
-                differs: "`ENTRIESREAD` counts as no more than the stream's `entries-added`, as in"
-                    + " later versions of Redis.",
+                differs: """
+                    `ENTRIESREAD` is capped at the stream's `entries-added`, as in later versions \
+                    of Redis.
+                    """,
                 body: .write(xgroupCreate, peek: peekXgroupCreate)),
             Command(
                 "XGROUP CREATECONSUMER key groupname consumername", "Adds a consumer to a group.",
@@ -231,8 +238,10 @@ extension StreamCommands {
                 "Sets up to which entry a group has read.",
                 since: "5.0.0", group: .stream, complexity: "O(1)", flags: [.write],
                 keys: "RW update",
-                differs: "`ENTRIESREAD` counts as no more than the stream's `entries-added`, as in"
-                    + " later versions of Redis.",
+                differs: """
+                    `ENTRIESREAD` is capped at the stream's `entries-added`, as in later versions \
+                    of Redis.
+                    """,
                 body: .write(xgroupSetID)),
         ])
 
@@ -243,7 +252,7 @@ extension StreamCommands {
                 "XINFO CONSUMERS key groupname", "Describes the consumers of a group.",
                 since: "5.0.0", group: .stream, complexity: "O(N) for N consumers.",
                 flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-                differs: "`inactive` is there too, as in Redis 7.2.",
+                differs: "Includes `inactive`, as in Redis 7.2.",
                 body: .read(xinfoConsumers)),
             Command(
                 "XINFO GROUPS key", "Describes the groups of a stream.",
@@ -257,9 +266,11 @@ extension StreamCommands {
                 since: "5.0.0", group: .stream,
                 complexity: "O(log N) for N entries; with `FULL` O(M) for M items in the reply.",
                 flags: [.readonly], keys: "RO access",
-                differs: "`radix-tree-keys` and `radix-tree-nodes` are what Redis would have of so"
-                    + " many entries. `active-time` is there too, as in Redis 8.8, and where they"
-                    + " are used also `nacked-count` and what `XADD … IDMP` has added.",
+                differs: """
+                    `radix-tree-keys` and `radix-tree-nodes` are derived from the number of \
+                    entries. Includes `active-time`, as in Redis 8.8, and also `nacked-count` and \
+                    the `XADD … IDMP` fields when those features are used.
+                    """,
                 body: .read(xinfoStream)),
         ])
 }

@@ -6,7 +6,9 @@ extension StringCommands {
             since: "2.0.0", group: .string,
             complexity: "O(1) amortised over many calls; the string's room doubles as it grows.",
             flags: [.write, .denyOOM, .fast], keys: "RW insert",
-            differs: "A string has at most 512 MiB, whatever `proto-max-bulk-len` is.",
+            differs: """
+                The maximum string size is 512 MiB, regardless of `proto-max-bulk-len`.
+                """,
             body: .write(append, weigh: weighAppend)),
         Command(
             "DECR key", "Subtracts 1 from the integer that a key holds; a missing key counts as 0.",
@@ -81,7 +83,7 @@ extension StringCommands {
             "Finds the longest bytes that two strings have in common, gaps allowed.",
             since: "7.0.0", group: .string, complexity: "O(N*M) for strings of N and M bytes.",
             flags: [.readonly], keys: "RO access",
-            differs: "It takes no more than it would if `proto-max-bulk-len` were 512 MiB.",
+            differs: "Input size is limited as if `proto-max-bulk-len` were 512 MiB.",
             body: .read(lcs)),
         Command(
             "MGET key [key ...]",
@@ -142,7 +144,9 @@ extension StringCommands {
             since: "2.2.0", group: .string,
             complexity: "O(N) for N bytes that are written, zeros before them included.",
             flags: [.write, .denyOOM], keys: "RW update",
-            differs: "A string has at most 512 MiB, whatever `proto-max-bulk-len` is.",
+            differs: """
+                The maximum string size is 512 MiB, regardless of `proto-max-bulk-len`.
+                """,
             body: .write(setrange, peek: peekSetrange, weigh: weighSetrange)),
         Command(
             "STRLEN key", "Answers how many bytes a string has.",

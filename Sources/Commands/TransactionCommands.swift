@@ -5,17 +5,20 @@ enum TransactionCommands {
         Command(
             "MULTI", "Begins a transaction: what follows is queued until `EXEC`.",
             since: "1.2.0", group: .transactions, complexity: "O(1)", flags: flags,
-            differs: "All keys of a transaction are in one database and, on the cluster listener,"
-                + " in one slot: another key is answered `CROSSSLOT` when it is queued. Commands"
-                + " that concern all shards, other connections or the node are refused then too,"
-                + " with the reason.",
+            differs: """
+                All keys of a transaction must be in one database and, on the cluster port, in one \
+                slot; otherwise queuing fails with `CROSSSLOT`. Commands that affect all shards, \
+                other connections or the node are also rejected when queued.
+                """,
             body: .session(.multi)),
         Command(
             "EXEC", "Runs the queued commands as one: all of them or none.",
             since: "1.2.0", group: .transactions, complexity: "Depends on the queued commands.",
             flags: [.noScript, .loading, .stale, .skipSlowlog],
-            differs: "Nothing runs if it answers `MOVED`, `TRYAGAIN` or `CLUSTERDOWN`. After"
-                + " `-UNCERTAIN` either all of it was done or nothing.",
+            differs: """
+                After `MOVED`, `TRYAGAIN` or `CLUSTERDOWN`, no command was executed. After \
+                `-UNCERTAIN`, the transaction was applied either completely or not at all.
+                """,
             body: .session(.exec)),
         Command(
             "DISCARD", "Drops the queued commands, and forgets the watched keys.",
@@ -26,10 +29,11 @@ enum TransactionCommands {
             "Makes the next `EXEC` do nothing if one of the keys has changed by then.",
             since: "2.2.0", group: .transactions, complexity: "O(1) for each key.", flags: flags,
             keys: "RO",
-            differs: "The keys are those of one database and, on the cluster listener, of one slot."
-                + " A key that wasn't there, and isn't there at `EXEC`, counts as unchanged even if"
-                + " it was there in between. In rare cases `EXEC` does nothing though no key has"
-                + " changed since `WATCH`, but was changed just before.",
+            differs: """
+                Watched keys must be in one database and, on the cluster port, in one slot. A key \
+                that is created and deleted again between `WATCH` and `EXEC` counts as unchanged. \
+                Rarely, `EXEC` aborts because a key was modified just before `WATCH`.
+                """,
             body: .session(.watch)),
         Command(
             "UNWATCH", "Forgets the watched keys.",

@@ -14,7 +14,7 @@ extension BitmapCommands {
             since: "3.2.0", group: .bitmap, complexity: "O(1) for each operation.",
             flags: [.write, .denyOOM], keys: "RW access update variable_flags",
             keyNotes: "Only SET and INCRBY change the key.",
-            differs: "A field that is written must end within the 512 MiB that a string may have.",
+            differs: "A written field must end within the maximum string size of 512 MiB.",
             body: .write(bitfield, peek: peekBitfield, weigh: weighBitfield)),
         Command(
             "BITFIELD_RO key [<GET encoding offset> [GET encoding offset ...]]",

@@ -11,9 +11,9 @@ enum SortCommands {
     private static let complexity =
         "O(N log N) for N elements, and a look-up for each element and pattern."
     private static let differs = """
-        `ALPHA` compares bytes, whatever the locale. In the sharded database, a pattern with `*` needs the key's \
-        hash tag before the star, as in `SORT {u}ids BY {u}age:*`. The command is refused if the values that its \
-        patterns fetch exceed both 576 MiB and the memory limit of scripts.
+        `ALPHA` compares bytes, regardless of locale. In the sharded database, a pattern with `*` needs the key's \
+        hash tag before the star, as in `SORT {u}ids BY {u}age:*`. The command is rejected if the values that its \
+        patterns fetch exceed both 576 MiB and the script memory limit.
         """
     /// From how many elements the size of a result is estimated.
     private static let sampleCount = 8

@@ -27,7 +27,7 @@ extension SortedSetCommands {
             "Adds members to a sorted set, or gives them other scores.",
             since: "1.2.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.write, .denyOOM, .fast], keys: "RW update",
-            differs: "A score of -0 is always 0.", body: .write(add(increments: false))),
+            differs: "A score of -0 is normalized to 0.", body: .write(add(increments: false))),
         Command(
             "ZCARD key",
             "Answers how many members a sorted set has.",

@@ -10,14 +10,16 @@ enum DumpCommands {
             since: "2.6.0", group: .generic, complexity: "O(N) for a value of N bytes.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
             level: ApplyLevel.collections,
-            differs: "Writes the format of Redis 7.0, without compression. It lacks when a consumer"
-                + " was last active, the totals of `IDMP`, and when a cached value turns stale. A"
-                + " hash whose fields expire needs Redis 7.4, a stream with what `XNACK`, `XCFGSET`"
-                + " or `IDMP` left needs 8.8; Valkey takes neither. Refused: Martlet's own types;"
-                + " streams with partitions, delayed or redriven entries, or settings of"
-                + " `STREAM.SET`; more than 1 GiB."
-                + " Like a dump of Redis 7.0, a stream with a name or value of exactly"
-                + " 16,378 or 2,097,146 bytes may be refused by Redis 8.8 and Valkey 9.",
+            differs: """
+                Writes the Redis 7.0 format, uncompressed. The payload omits consumers' active \
+                times, `IDMP` counters, and the time at which a cached value becomes stale. \
+                Restoring a hash with field TTLs requires Redis 7.4, and a stream with `XNACK`, \
+                `XCFGSET` or `IDMP` state requires 8.8; Valkey accepts neither. Not supported: \
+                Martlet-specific types; streams with partitions, delayed or redriven entries, or \
+                `STREAM.SET` settings; payloads over 1 GiB. As with Redis 7.0 dumps, Redis 8.8 and \
+                Valkey 9 may reject a stream with a name or value of exactly 16,378 or 2,097,146 \
+                bytes.
+                """,
             body: .read(dump)),
         Command(
             "RESTORE key ttl:integer serialized-value [REPLACE]@3.0.0 [ABSTTL]@5.0.0"
@@ -26,11 +28,13 @@ enum DumpCommands {
             since: "2.6.0", group: .generic, complexity: "O(N log N) for a value of N elements.",
             flags: [.write, .denyOOM], keys: "OW update", categories: [.keyspace, .dangerous],
             level: ApplyLevel.collections,
-            differs: "Takes payloads of Redis up to 8.8 and of Valkey up to 9.1, but no arrays or"
-                + " values of modules, and always checks them fully."
-                + " Refused: a value that expands to more than 128 MiB and 1024 times its payload, or to"
-                + " more than 576 to 1000 MiB, depending on the memory limit of scripts. Each string"
-                + " or number counts 16 bytes extra.",
+            differs: """
+                Accepts payloads from Redis up to 8.8 and Valkey up to 9.1, except arrays and \
+                module values, and always validates them fully. A value is rejected if it expands \
+                to more than both 128 MiB and 1024 times its payload, or to more than 576 to 1000 \
+                MiB, depending on the script memory limit. Each string or number counts 16 bytes \
+                of overhead.
+                """,
             body: .write(restore, weigh: weighRestore)),
     ]
 

@@ -14,7 +14,7 @@ extension GeoCommands {
     private static let searchComplexity =
         "O(N) for the N members in and near the area, and O(M log M) to sort the M in it."
     private static let searchDiffers = """
-        With `COUNT`, members at the same distance may come in another order than in Redis.
+        With `COUNT`, members at the same distance may be ordered differently than in Redis.
         """
     private static let storeDiffers = """
         \(searchDiffers) A distance that `STOREDIST` stores is the same on every machine. Redis's depends on \

@@ -15,8 +15,10 @@ extension HyperLogLogCommands {
             since: "2.8.9", group: .hyperloglog, complexity: "O(N) for N keys.",
             flags: [.readonly], keys: "RW access",
             keyNotes: "RW as in Redis, though the key is never changed.",
-            differs:
-                "It counts each time: the count that Redis caches in the value is neither read nor written.",
+            differs: """
+                The cardinality is recomputed on every call: the cached value in the header is \
+                neither read nor updated.
+                """,
             body: .read(pfcount)),
         Command(
             "PFMERGE destkey:key [sourcekey:key [sourcekey ...]]",

@@ -7,7 +7,7 @@ package enum MessageCommands {
             "PUBLISH channel message", "Sends a message to the subscribers of a channel.",
             complexity: "O(N+M) for N subscribers, and M patterns that begin like the channel.",
             flags: .fast,
-            differs: "Counts the subscribers of all nodes, on both listeners. " + inTransactions,
+            differs: "Counts subscribers on all nodes and both ports. " + inTransactions,
             .message(.publish)),
         row(
             "SPUBLISH shardchannel:key message",
@@ -50,8 +50,10 @@ package enum MessageCommands {
             "MONITOR", "Shows each command that a client of this node sends.", since: "1.0.0",
             group: .server, complexity: "O(1)", flags: [.admin, .noScript, .loading, .stale],
             level: ApplyLevel.messages,
-            differs: "Shows the clients of this node, whichever node does their commands. A command"
-                + " of a transaction is shown when it is queued. What a script calls isn't shown.",
+            differs: """
+                Shows commands from this node's clients, wherever they execute. Commands in a \
+                transaction appear when queued. Commands called by scripts are not shown.
+                """,
             body: .session(.monitor)),
     ]
 
@@ -82,8 +84,9 @@ package enum MessageCommands {
         [Array("PUBLISH-SENT".utf8), Array("\(term)".utf8)]
     }
 
-    private static let inTransactions =
-        "In a transaction or script it answers 0, and the message leaves after the commit."
+    private static let inTransactions = """
+        In a transaction or script it returns 0, and the message is published after the commit.
+        """
 
     private static func row(
         _ line: String, _ summary: String, since: String = "2.0.0",
@@ -102,7 +105,7 @@ package enum MessageCommands {
     ) -> Command {
         row(
             line, summary, since: since, flags: .noScript, keys: keys,
-            differs: "Can't be queued after `MULTI`.", .session(command))
+            differs: "Not allowed in a transaction.", .session(command))
     }
 
     private static func census(_ line: String, _ summary: String, since: String = "2.8.0")
@@ -110,7 +113,9 @@ package enum MessageCommands {
     {
         row(
             "PUBSUB " + line, summary, since: since,
-            differs: "Covers the cluster on the plain listener, and this node on the cluster"
-                + " listener. Not in transactions and scripts.", .session(.pubsub))
+            differs: """
+                Covers the whole cluster on the standalone port, and only this node on the cluster \
+                port. Not allowed in transactions or scripts.
+                """, .session(.pubsub))
     }
 }

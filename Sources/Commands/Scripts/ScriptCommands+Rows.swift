@@ -13,7 +13,7 @@ enum ScriptCommands {
         run("EVALSHA_RO sha1", .id, "Runs a script that is loaded and only reads."),
         run(
             "FCALL function", .function, "Runs a function of a library.",
-            differs: limit + " A library's local variables begin anew with each call."),
+            differs: limit + " A library's local variables are reinitialized on each call."),
         run("FCALL_RO function", .function, "Runs a function that has the flag no-writes."),
         .container(
             "SCRIPT", "Commands about the scripts that are kept.", since: "2.6.0",
@@ -23,7 +23,7 @@ enum ScriptCommands {
                     "SCRIPT EXISTS sha1 [sha1 ...]", "Answers which scripts EVALSHA would find.",
                     since: "2.6.0",
                     tips: "request_policy:all_shards response_policy:agg_logical_and",
-                    differs: "It may answer 0 for a script that `EVAL` sent to another node."),
+                    differs: "May return 0 for a script that was sent to another node with `EVAL`."),
                 subcommand(
                     "SCRIPT FLUSH [sync: ASYNC | SYNC]@6.2.0", "Removes all scripts.",
                     since: "2.6.0", tips: allNodes),
@@ -34,7 +34,10 @@ enum ScriptCommands {
                 subcommand(
                     "SCRIPT LOAD script", "Keeps a script, and answers its SHA-1.", since: "2.6.0",
                     flags: .stale, tips: allNodes,
-                    differs: "It is kept on all nodes, through restarts, and in backups."),
+                    differs: """
+                        The script is replicated to all nodes, persists across restarts, and is \
+                        included in backups.
+                        """),
             ]),
         .container(
             "FUNCTION", "Commands about libraries of functions.", since: "7.0.0", group: .scripting,
@@ -58,7 +61,7 @@ enum ScriptCommands {
                     "FUNCTION LOAD [REPLACE] function-code",
                     "Adds a library, and answers its name.",
                     flags: [.write, .denyOOM], tips: allShards,
-                    differs: "One node loads it for the whole cluster."),
+                    differs: "Loading a library on one node loads it cluster-wide."),
                 subcommand(
                     "FUNCTION RESTORE serialized-value [policy: FLUSH | APPEND | REPLACE]",
                     "Adds the libraries that FUNCTION DUMP has answered.",
@@ -71,8 +74,9 @@ enum ScriptCommands {
             ]),
     ]
 
-    private static let limit =
-        "At `script-work-limit` or at its memory limit it is aborted and changes nothing."
+    private static let limit = """
+        A script that reaches `script-work-limit` or its memory limit is aborted and rolled back.
+        """
     private static let kill = "Stops running read-only scripts."
     private static let unkillable =
         "A script that is allowed to write is `UNKILLABLE` even before its first write, since all replicas run it."

@@ -2,8 +2,10 @@ import Primitives
 
 /// The rows of `ACL`.
 enum UserCommands {
-    private static let everywhere =
-        "It holds on all nodes when it is answered, and through restarts."
+    private static let everywhere = """
+        The change is in effect on all nodes when the command returns, and persists across \
+        restarts.
+        """
 
     static let rows: [Command] = [
         Command(
@@ -14,7 +16,7 @@ enum UserCommands {
                 row(
                     "CAT [categoryname]", "Lists the categories, or the commands of one.",
                     flags: [],
-                    differs: "Also has `lock`, `rate`, `cache` and `once`."),
+                    differs: "Adds the categories `lock`, `rate`, `cache` and `once`."),
                 row(
                     "DELUSER username [username ...]",
                     "Removes users, and closes their connections.",
@@ -28,13 +30,14 @@ enum UserCommands {
                 row("LIST", "Describes all users, a line each.", differs: givenOrder),
                 row(
                     "LOAD", "Is refused: the cluster keeps its users, and no file does.",
-                    differs: "Always refused."),
+                    differs: "Always returns an error."),
                 row(
                     "LOG [operation: count:integer | RESET]",
                     "Answers what this node has denied lately.",
-                    differs:
-                        "What a script was denied is logged by the node that leads its shard, without"
-                        + " `client-info`."),
+                    differs: """
+                        Denials inside a script are logged on the shard's leader, without \
+                        `client-info`.
+                        """),
                 row(
                     "SAVE", "Answers OK: every change is on disk already.",
                     differs: "Writes no file."),
@@ -47,7 +50,7 @@ enum UserCommands {
     ]
 
     private static let givenOrder =
-        "Rules for commands are shown in the order in which they were given."
+        "Command rules are listed in the order in which they were given."
 
     private static func row(
         _ line: String, _ summary: String, since: String = "6.0.0", flags: CommandFlags = .admin,
