@@ -17,7 +17,8 @@
     /// Takes over the memory of an array.
     package init(_ bytes: consuming [UInt8]) {
         count = bytes.count
-        storage = bytes
+        // An assignment would leave the array shared, and so have it copied.
+        swap(&storage, &bytes)
         claimStorage()
     }
 

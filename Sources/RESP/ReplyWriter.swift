@@ -183,6 +183,13 @@ package struct ReplyWriter: ~Copyable, Sendable {
         isTooLong = false
     }
 
+    /// The same, and hands it out. A large one that is alone in ``buffer`` isn't copied.
+    package mutating func takeReply() -> [UInt8] {
+        defer { dropReply() }
+        return replyStart == 0 && buffer.count >= largeByteCount
+            ? buffer.take() : [UInt8](copying: buffer.span.extracting(replyStart...))
+    }
+
     /// Replaces a reply that is too long by an error.
     package mutating func replaceTooLong(by text: String) {
         isTooLong = false

@@ -124,6 +124,7 @@ import Topology
         let early = start(rig, ["INCR", "n"])
         rig.advance(milliseconds: 600)
         #expect(rig.take(early).hasPrefix("-BUSY "))
+        #expect(rig.counters(0).busyShards == 1)
         #expect(ask(rig, "INCR", "n", node: 0).hasPrefix("-BUSY "))
         #expect(ask(rig, "SCRIPT", "KILL").hasPrefix("-UNKILLABLE "))
         release(rig)
@@ -142,6 +143,7 @@ import Topology
         #expect(ask(rig, "SCRIPT", "KILL", node: 2) == "+OK\r\n")
         release(rig)
         #expect(rig.take(script).hasPrefix("-ERR Script killed by user"))
+        #expect(rig.counters(0).abortedScripts == 1 && rig.counters(0).busyShards == 0)
         expectEqualStates(rig)
     }
 

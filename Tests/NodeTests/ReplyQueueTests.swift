@@ -9,6 +9,7 @@ import Testing
         var queue = ReplyQueue()
         var output = ByteBuffer()
         var replies: [[UInt8]] = []
+        var chunks: [UInt8] = []
         var owed: [UInt64] = []
         while replies.count < 300 || !owed.isEmpty {
             if replies.count < 300, owed.isEmpty || generator.below(2) == 0 {
@@ -20,12 +21,20 @@ import Testing
                 }
             } else {
                 let sequence = owed.remove(at: generator.below(owed.count))
-                queue.answer(sequence, with: replies[Int(sequence)], into: &output)
+                if generator.below(5) == 0 {
+                    queue.store(large: replies[Int(sequence)], sequence: sequence, output: &output)
+                } else {
+                    queue.answer(sequence, with: replies[Int(sequence)], into: &output)
+                }
+            }
+            while let chunk = queue.chunks.first {
+                chunks += chunk
+                queue.chunks.removeFirst()
             }
             let head = owed.first.map { Int($0) } ?? replies.count
             let ready = replies.indices.dropFirst(head).filter { !owed.contains(UInt64($0)) }
             let (sent, readyByteCount) = ([UInt8](copying: output.span), queue.readyByteCount)
-            #expect(sent == replies[..<head].flatMap { $0 })
+            #expect(chunks + sent == replies[..<head].flatMap { $0 })
             #expect(readyByteCount == ready.reduce(0) { $0 + replies[$1].count })
             var waiting: [UInt64] = []
             for sequence in 0...UInt64(replies.count) where queue.isWaiting(sequence) {

@@ -39,7 +39,18 @@ extension Connections {
     @inline(never)
     mutating func beginReply(_ ticket: ReplyTicket?) -> OpenReply { beginReplyInPlace(ticket) }
 
-    /// The same without a call, for a run of writes.
+    /// The same for a finished reply of that size, which is to be written with ``ReplyWriter/raw(taking:)``.
+    mutating func beginReply(_ ticket: ReplyTicket?, byteCount: Int) -> OpenReply {
+        let reply = beginReplyInPlace(ticket)
+        guard byteCount >= OutputChunks.largeByteCount, let ticket, let index = reply.recipient,
+            sessions[index].hasSocket
+        else { return reply }
+        cancelReply(reply)
+        writer.beginReply()
+        return OpenReply(.large, of: index, sequence: ticket.sequence)
+    }
+
+    /// ``beginReply(_:)`` without a call, for a run of writes.
     @inline(__always)
     mutating func beginReplyInPlace(_ ticket: ReplyTicket?) -> OpenReply {
         guard let ticket else {
@@ -91,6 +102,7 @@ extension Connections {
             }
             return
         case .nowhere: return
+        case .large: return endLargeReply(sequence, of: index, into: &outbox)
         case .queue:
             if !sessions[index].muting.isMuted { appendWritten(to: index) }
         case .reserved:
@@ -104,13 +116,28 @@ extension Connections {
         writer.buffer.removeAll()
     }
 
+    @inline(never)
+    private mutating func endLargeReply(
+        _ sequence: UInt64, of index: SessionIndex, into outbox: inout Outbox
+    ) {
+        var output = exchange(&sessions[index].output, with: ByteBuffer())
+        sessions[index].replies.store(
+            large: writer.buffer.take(), sequence: sequence, output: &output)
+        sessions[index].output = output
+        listForOutput(index)
+        wake(index)
+        if sessions[index].isClosing, sessions[index].hasNoPendingReplies {
+            finishClosing(index, into: &outbox)
+        }
+    }
+
     /// Discards what is written of the reply: it is written again later.
     mutating func cancelReply(_ reply: consuming OpenReply) {
         let (destination, index, _) = reply.end()
         writer.dropReply()
         switch destination {
         case .output, .outputInTurn: swap(&writer.buffer, &sessions[index].output)
-        case .nowhere, .queue, .reserved: break
+        case .nowhere, .queue, .reserved, .large: break
         }
     }
 

@@ -420,6 +420,7 @@ struct Connections: ~Copyable {
     ///   - send: Gets the bytes; says how many of them the socket took.
     /// - Returns: How many it took.
     mutating func sendOutput(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
+        if sessions[index].replies.chunks.byteCount > 0 { return sendChunks(of: index, send) }
         var output = ByteBuffer()
         swap(&output, &sessions[index].output)
         var first = sessions[index].sentByteCount
@@ -440,6 +441,26 @@ struct Connections: ~Copyable {
             wake(index)
         }
         return sent
+    }
+
+    @inline(never)
+    private mutating func sendChunks(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
+        var total = 0
+        while let chunk = sessions[index].replies.chunks.first {
+            let sent = send(chunk.span.extracting(sessions[index].sentByteCount...))
+            total += sent
+            sessions[index].sentByteCount += sent
+            guard sessions[index].sentByteCount == chunk.count else { break }
+            sessions[index].replies.chunks.removeFirst()
+            sessions[index].sentByteCount = 0
+        }
+        if total > 0 {
+            sessions[index].noteOutputTaken()
+            wake(index)
+        }
+        let isOutputNext =
+            sessions[index].replies.chunks.byteCount == 0 && !sessions[index].output.isEmpty
+        return isOutputNext ? total + sendOutput(of: index, send) : total
     }
 
     /// The clients that have taken none of their output for too long, though there is much of it, and for how

@@ -40,6 +40,8 @@ struct OpenReply: ~Copyable {
         case queue
         /// Kept until those before it have come, or sent to where the connection is.
         case reserved
+        /// Like ``reserved`` or ``outputInTurn``, but in a buffer of its own.
+        case large
     }
 
     private let destination: Destination

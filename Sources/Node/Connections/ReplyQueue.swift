@@ -7,6 +7,8 @@ import Primitives
 struct ReplyQueue: ~Copyable, Sendable {
     struct Reply: Sendable {
         static let waiting = Reply(word: 0, byteCount: -1)
+        /// In the place of a reply that is in ``ReplyQueue/large``.
+        static let large = Reply(word: 0, byteCount: .max)
         static let shortByteCount = 8
 
         /// The bytes of a short one, the first in the lowest place; else where they are in the side buffer.
@@ -15,6 +17,7 @@ struct ReplyQueue: ~Copyable, Sendable {
 
         var isReady: Bool { byteCount >= 0 }
         var isShort: Bool { byteCount <= Self.shortByteCount }
+        var isLarge: Bool { byteCount == .max }
         var range: Range<Int> { Int(word)..<Int(word) + byteCount }
     }
 
@@ -22,6 +25,10 @@ struct ReplyQueue: ~Copyable, Sendable {
     private var replies = UniqueArray<Reply>()
     private var firstReply = 0
     private var side = ByteBuffer()
+    /// By sequence number.
+    private var large = SortedMap<UInt64, [UInt8]>()
+    /// What is sent before the output.
+    var chunks = OutputChunks()
     /// How many bytes of `side` belong to replies that were moved to the output.
     private var spentByteCount = 0
     /// The sequence number of the oldest pending reply.
@@ -33,7 +40,7 @@ struct ReplyQueue: ~Copyable, Sendable {
     /// Bytes of replies that are ready and wait for earlier ones.
     private(set) var readyByteCount = 0
     /// How much memory they take.
-    var heldByteCount: Int { readyByteCount + spentByteCount }
+    var heldByteCount: Int { readyByteCount + spentByteCount + chunks.byteCount }
 
     // MARK: Hot path
 
@@ -70,6 +77,27 @@ struct ReplyQueue: ~Copyable, Sendable {
         }
     }
 
+    /// Takes the reply `sequence` without copying it. Its turn has come if it is ``head``.
+    mutating func store(large reply: [UInt8], sequence: UInt64, output: inout ByteBuffer) {
+        guard sequence != head else {
+            chunks.append(output.take())
+            chunks.append(reply)
+            return advance(into: &output)
+        }
+        store(ByteBuffer(), sequence: sequence)
+        replies[firstReply + Int(sequence - head)] = .large
+        large[sequence] = reply
+        readyByteCount += reply.count
+    }
+
+    @inline(never)
+    private mutating func moveLarge(behind output: inout ByteBuffer) -> Int {
+        let reply = large[head].take() ?? []
+        chunks.append(output.take())
+        chunks.append(reply)
+        return reply.count
+    }
+
     /// The reply `head` has been written: moves every reply that is ready behind it to `output`.
     @inline(__always)
     mutating func advance(into output: inout ByteBuffer) {
@@ -80,9 +108,11 @@ struct ReplyQueue: ~Copyable, Sendable {
     private mutating func moveReady(into output: inout ByteBuffer) {
         firstReply += 1
         while firstReply < replies.count, replies[firstReply].isReady {
-            let reply = replies[firstReply]
+            var reply = replies[firstReply]
             if reply.isShort {
                 output.append(reply.byteCount, of: reply.word)
+            } else if reply.isLarge {
+                reply.byteCount = moveLarge(behind: &output)
             } else {
                 output.append(copying: side.span.extracting(reply.range))
                 spentByteCount += reply.byteCount
@@ -112,7 +142,8 @@ struct ReplyQueue: ~Copyable, Sendable {
         guard spentByteCount > 1 << 16, spentByteCount > readyByteCount else { return }
         var rest = ByteBuffer()
         rest.reserveCapacity(side.count - spentByteCount)
-        for index in firstReply..<replies.count where !replies[index].isShort {
+        for index in firstReply..<replies.count
+        where !replies[index].isShort && !replies[index].isLarge {
             let range = replies[index].range
             replies[index].word = UInt64(rest.count)
             rest.append(copying: side.span.extracting(range))

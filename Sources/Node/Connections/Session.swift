@@ -99,7 +99,7 @@ struct Session: ~Copyable, Sendable {
     var hasArrived = false
     /// How much of the request at the start of ``input`` is known to be valid.
     var partial = PartialRequest()
-    /// Replies; the first ``sentByteCount`` bytes have left.
+    /// Replies, behind ``ReplyQueue/chunks``. The first ``sentByteCount`` bytes of them all have left.
     var output = ByteBuffer()
     var sentByteCount = 0
     var isListedForOutput = false
@@ -169,7 +169,7 @@ struct Session: ~Copyable, Sendable {
     var isOrdinary: Bool { hasSocket && isAuthenticated && !transaction.isOpen }
 
     /// Bytes of replies that have not left.
-    var unsentByteCount: Int { output.count - sentByteCount }
+    var unsentByteCount: Int { replies.chunks.byteCount &+ output.count &- sentByteCount }
 
     /// How many of these may be messages, and other things that the client hasn't asked for.
     var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }

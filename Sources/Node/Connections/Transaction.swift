@@ -22,6 +22,8 @@ struct Transaction: Sendable {
     private(set) var commandCount = 0
     private(set) var watchedCount = 0
     private var commands: [UInt8] = []
+    /// What a large transaction has queued before ``commands``.
+    private var slices: TransactionSlices?
     private var watched: [UInt8] = []
     /// The queued commands that the node answers itself, and where in ``commands`` they belong.
     private(set) var nodeCommands: [(offset: Int, request: [UInt8])] = []
@@ -37,7 +39,10 @@ struct Transaction: Sendable {
     init() {}
 
     /// How much memory it takes.
-    var byteCount: Int { commands.count + watched.count + nodeByteCount + request.count }
+    var byteCount: Int {
+        commands.count &+ watched.count &+ nodeByteCount &+ request.count
+            &+ (slices?.byteCount ?? 0)
+    }
 
     /// Whether a shard has something to do at `EXEC`.
     var concernsShard: Bool { watchedCount > 0 || commandCount > nodeCommands.count }
@@ -105,6 +110,7 @@ struct Transaction: Sendable {
         _ request: Span<UInt8>, as kind: TransactionRequest.Queued = .command, isWrite: Bool,
         mayGrow: Bool, at location: KeyLocation, isKeyless: Bool = false
     ) {
+        if commands.count > TransactionSlices.sliceByteCount { endSlice() }
         commands.append(kind, request)
         if case .once = kind { isOnce = true }
         commandCount += 1
@@ -147,13 +153,7 @@ struct Transaction: Sendable {
             requestName, slot: location.slot, watchedCount: watchedCount,
             queuedCount: commandCount)
         made.append(copying: watched.span)
-        var start = 0
-        for (command, reply) in zip(nodeCommands, replies) {
-            made.append(copying: commands.span.extracting(start..<command.offset))
-            made.append(.reply, reply.span)
-            start = command.offset
-        }
-        made.append(copying: commands.span.extracting(start..<commands.count))
+        made.append(commands, with: replies, to: nodeCommands)
         request = made
         commands.removeAll(keepingCapacity: true)
         watched = []
@@ -167,6 +167,41 @@ struct Transaction: Sendable {
     }
 
     mutating func putBack(_ request: consuming [UInt8]) { self.request = request }
+
+    // MARK: Large transactions
+
+    /// Whether its request is made by ``nextSlice()`` and ``join(_:)`` in turn.
+    var hasSlices: Bool { slices != nil }
+
+    @inline(never)
+    private mutating func endSlice() {
+        var all = slices.take() ?? TransactionSlices()
+        all.add(
+            .init(
+                commands: commands, nodeCommands: nodeCommands,
+                commandCount: commandCount - all.commandCount))
+        (slices, commands, nodeCommands) = (all, [], [])
+    }
+
+    mutating func nextSlice() -> TransactionSlices.Slice? {
+        if slices?.isJoining == false, let location = destination {
+            endSlice()
+            var head: [UInt8] = []
+            head.append(
+                requestName, slot: location.slot, watchedCount: watchedCount,
+                queuedCount: commandCount)
+            head += exchange(&watched, with: [])
+            slices?.beginJoining(head: head)
+        }
+        return slices?.next()
+    }
+
+    /// - Returns: The request's size so far.
+    mutating func join(_ words: [UInt8]) -> Int {
+        let byteCount = slices?.join(words) ?? 0
+        if let whole = slices?.request { (request, slices) = (whole, nil) }
+        return byteCount
+    }
 }
 
 private let keptByteCount = 2048

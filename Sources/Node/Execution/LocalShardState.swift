@@ -20,6 +20,8 @@ final class LocalShardState {
     var memory = ShardMemory()
     var pacing = LoanPacing()
     var nextAbortWarningAt = Instant.zero
+    /// How much of a ``RequestInParts`` a due snapshot has last seen, and since when.
+    var seenParts = (byteCount: 0, since: Instant.zero)
     /// What all replicas can give a script (``ScriptHeadroom``).
     var scriptMemoryLimit = 0
     /// ``StateMachine/changeCount`` at the start of the latest snapshot, and of the latest complete one.

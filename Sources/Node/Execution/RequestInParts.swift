@@ -70,7 +70,8 @@ extension StateMachine {
     /// Takes the next part of a request, and gets memory for what it will store.
     func takePart(_ part: Span<UInt8>) {
         requestInParts.take(part)
-        if requestInParts.isEmpty {
+        // A request above the limit for commands is a transaction, in which no value needs so large a block.
+        if requestInParts.isEmpty || requestInParts.wholeByteCount > NodeLimits().writeByteCount {
             spare = SpareBlock()
         } else {
             spare.prepare(

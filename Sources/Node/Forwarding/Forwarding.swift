@@ -247,7 +247,8 @@ struct Forwarding: ~Copyable {
         let reply = services.connections.beginReply(
             ReplyTicket(
                 session: services.connections.reference(to: session),
-                sequence: clients[session].requests[record].sequence, version: .two))
+                sequence: clients[session].requests[record].sequence, version: .two),
+            byteCount: partial.count)
         if before > 0 {
             services.connections.writer.raw(taking: &partial)
         } else {

@@ -89,8 +89,11 @@ package struct LoopCore: ~Copyable {
         dropIdleClients(now: now)
         scriptCache.tick(now: now.boot, services.connections)
         replicas.keepSnapshots(now: now, using: &services)
+        let busy = replicas.paceLoans(
+            busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
+        )
         incoming.report(
-            busy: replicas.paceLoans(now: now) + announcements.delayedGroups, now: now,
+            busy: busy + announcements.delayedGroups, now: now,
             using: &services)
         resumeSuspended(now: now)
         if administration.rates.measure(services.statistics, now: now.boot) { reportActivity() }

@@ -45,7 +45,7 @@ struct LoopServices: ~Copyable {
         guard limit >= NodeLimits().writeByteCount,
             cluster.directory.level >= ApplyLevel.longCommands
         else { return limit }
-        return max(limit, min(4 * limit, executor.scriptTerms.memoryLimit / 2))
+        return max(limit, min(8 * limit, executor.scriptTerms.memoryLimit / 2))
     }
 
     /// Why a request of so many bytes is refused, if it is; `row` is its command's.

@@ -46,6 +46,10 @@ package struct LoopStatistics: Equatable, Sendable {
     /// How often a request that had to wait was tried again, and how often a `WAIT` was checked.
     package var resumptions = 0
     package var waitChecks = 0
+    /// Scripts of this leader's clients that a limit or `SCRIPT KILL` has stopped.
+    package var abortedScripts = 0
+    /// Replicas that a worker thread had at the last tick.
+    package var busyShards = 0
     package var entriesApplied = 0
     package var commandsApplied = 0
     package var snapshotsTaken = 0

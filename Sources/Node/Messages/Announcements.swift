@@ -189,10 +189,11 @@ struct Announcements {
         guard let place = waiting.index(of: number) else { return }
         waiting[valueAt: place].openCount -= 1
         guard waiting[valueAt: place].openCount == 0 else { return }
-        let announcement = waiting[valueAt: place].announcement
+        var announcement = waiting[valueAt: place].announcement
         waiting[number] = nil
-        let reply = services.connections.beginReply(announcement.ticket)
-        services.connections.writer.raw(announcement.reply)
+        let reply = services.connections.beginReply(
+            announcement.ticket, byteCount: announcement.reply.count)
+        services.connections.writer.raw(taking: &announcement.reply)
         services.endReply(reply)
     }
 }

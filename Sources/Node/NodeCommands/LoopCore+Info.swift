@@ -186,6 +186,8 @@ extension LoopCore {
         section.add("tracking_total_items", report.listeners.trackedReads)
         section.add("tracking_total_prefixes", report.listeners.prefixes)
         section.add("total_error_replies", report.errorCount)
+        section.add("martlet_busy_shards", statistics.busyShards)
+        section.add("martlet_scripts_aborted", statistics.abortedScripts)
         section.add("martlet_entries_applied", statistics.entriesApplied)
         section.add("martlet_elections_won", statistics.elections)
         section.add("martlet_redirections", statistics.redirections)

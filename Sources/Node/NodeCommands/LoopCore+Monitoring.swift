@@ -327,7 +327,9 @@ extension LoopCore {
         report.clientCount += 1
         if services.connections[index].client?.speaksTLS == true { report.tlsClientCount += 1 }
         if isBlocked(index) { report.blockedClientCount += 1 }
-        report.clientByteCount += input + services.connections[index].output.count
+        report.clientByteCount +=
+            input + services.connections[index].output.count
+            + services.connections[index].replies.chunks.byteCount
         report.largestInputByteCount = max(report.largestInputByteCount, input)
         report.largestOutputByteCount = max(report.largestOutputByteCount, unsent)
         report.queues.outputByteCount +=

@@ -36,7 +36,7 @@ extension LoopCore {
             + wordByteCount
         if byteCount > services.settings.limits.writeByteCount,
             let error = services.sizeError(request.bytes.count, row: row)
-                ?? services.sizeError(byteCount, row: services.executor.table.firstTransactionRow)
+                ?? refusal(ofLargeTransaction: byteCount, index)
         {
             return services.refuse(requester, error)
         }
@@ -227,13 +227,20 @@ extension LoopCore {
             return .executed
         }
         guard services.connections[index].transaction.concernsShard else {
-            let replies = answerNodeCommands(of: index, now: now)
+            let replies = answer(
+                services.connections[index].transaction.nodeCommands, of: index, now: now)
             services.connections[index].transaction.end()
             let reply = services.connections.beginReply(to: requester)
             services.connections.writer.array(replies.count)
             for bytes in replies { services.connections.writer.raw(bytes) }
             services.endReply(reply)
             return .executed
+        }
+        if services.connections[index].transaction.hasSlices {
+            do { try joinSlices(of: index, now: now) } catch {
+                return services.refuse(requester, error)
+            }
+            guard services.connections[index].transaction.isMade else { return .wait(.turn) }
         }
         if services.connections[index].transaction.needsScripts,
             let slot = services.connections[index].transaction.destination?.slot,
@@ -244,7 +251,8 @@ extension LoopCore {
             return disposition
         }
         if !services.connections[index].transaction.isMade {
-            let replies = answerNodeCommands(of: index, now: now)
+            let replies = answer(
+                services.connections[index].transaction.nodeCommands, of: index, now: now)
             services.connections[index].transaction.makeRequest(replies: replies)
             if let error = review(transactionOf: index, now: now) {
                 scriptCache.note(.refused, of: index)
@@ -280,6 +288,52 @@ extension LoopCore {
         return disposition
     }
 
+    /// Makes the request of a large transaction, as far as this turn allows.
+    @inline(never)
+    private mutating func joinSlices(of index: SessionIndex, now: Moment) throws(CommandError) {
+        while let slice = services.connections[index].transaction.nextSlice() {
+            var words = slice.words(replies: answer(slice.nodeCommands, of: index, now: now))
+            if let rights = services.connections[index].rights {
+                var head: [UInt8] = []
+                var frame = RequestFrame()
+                head.append(
+                    .write, slot: SlotID(0), watchedCount: 0, queuedCount: slice.commandCount)
+                let part = head + words
+                _ = services.executor.parseKept(part.span, into: &frame)
+                words = try reviewed(
+                    Request(bytes: part.span, frame: frame), by: rights, index, now: now)
+                words.removeFirst(head.count)
+            }
+            let limit = services.transactionByteLimit
+            guard services.connections[index].transaction.join(words) <= limit else {
+                throw .writeTooLarge(limit)
+            }
+            services.executor.workInTurn += words.count
+            if services.isTurnSpent { return }
+        }
+    }
+
+    /// Why a transaction can't grow to that size, which is above `limits.max-write-size`.
+    @inline(never)
+    private mutating func refusal(ofLargeTransaction byteCount: Int, _ index: SessionIndex)
+        -> CommandError?
+    {
+        let limit = services.transactionByteLimit
+        guard
+            byteCount > limit
+                || services.connections[index].transaction.commandCount >= largeCommandLimit
+        else { return nil }
+        let error =
+            byteCount > limit
+            ? .writeTooLarge(limit)
+            : CommandError("ERR a transaction of this size may have \(largeCommandLimit) commands")
+        // Some libraries ignore EXECABORT.
+        services.outbox.log(
+            .warning,
+            "refused a transaction from \(services.connections.address(of: index)): \(error.text)")
+        return error
+    }
+
     /// Has the request that was made go by the client's rights.
     ///
     /// - Returns: Why nothing of it may be done.
@@ -301,8 +355,10 @@ extension LoopCore {
     }
 
     /// The replies to the queued commands that no shard does.
-    private mutating func answerNodeCommands(of index: SessionIndex, now: Moment) -> [[UInt8]] {
-        services.connections[index].transaction.nodeCommands.map { $0.request }.map { bytes in
+    private mutating func answer(
+        _ commands: [(offset: Int, request: [UInt8])], of index: SessionIndex, now: Moment
+    ) -> [[UInt8]] {
+        commands.map { _, bytes in
             var frame = RequestFrame()
             guard let row = services.executor.parseKept(bytes.span, into: &frame),
                 case .session(let command) = services.executor.table.rows[row].kind
@@ -388,6 +444,8 @@ extension LoopCore {
 
 /// More than a ``TransactionRequest`` has beside a queued command or key, its own beginning included.
 private let wordByteCount = 64
+/// The leader inspects all commands of a transaction in one turn.
+private let largeCommandLimit = 2_000_000
 
 /// Subcommands of `CLIENT` that only tell something of the connection itself.
 private let ownFacts = [

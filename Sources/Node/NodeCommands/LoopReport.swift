@@ -133,6 +133,8 @@ package struct LoopReport: Sendable {
         statistics.fullDisks += other.statistics.fullDisks
         statistics.hungDisks += other.statistics.hungDisks
         statistics.diskRefusals += other.statistics.diskRefusals
+        statistics.abortedScripts += other.statistics.abortedScripts
+        statistics.busyShards += other.statistics.busyShards
         statistics.memoryRefusals += other.statistics.memoryRefusals
         statistics.handovers += other.statistics.handovers
         takingSnapshotCount += other.takingSnapshotCount

@@ -192,6 +192,11 @@ package enum MetricsText {
             "max_memory_bytes", report.memoryLimit,
             "Data memory limit; 0 means no limit.")
         page.gauge("journal_segments", report.segmentCount, "WAL segment files.")
+        page.gauge(
+            "busy_shards", statistics.busyShards, "Replicas running a long script or command.")
+        page.counter(
+            "scripts_aborted_total", statistics.abortedScripts,
+            "Scripts stopped by a limit or by SCRIPT KILL.")
         page.counter("snapshots_taken_total", statistics.snapshotsTaken, "Snapshots taken.")
         page.counter(
             "snapshots_installed_total", statistics.snapshotsInstalled, "Snapshots received.")

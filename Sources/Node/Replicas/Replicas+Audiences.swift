@@ -113,9 +113,7 @@ extension Replicas {
         local.recentChannels.hasSent = true
         announcement.group = shards[shard].group
         // What the client publishes next must come after these.
-        announcement.reply = [UInt8](
-            copying: services.connections.writer.buffer.span.extracting(
-                services.connections.writer.replyStart...))
+        announcement.reply = services.connections.writer.takeReply()
         services.connections.cancelReply(reply)
         add(.announces(announcement))
     }

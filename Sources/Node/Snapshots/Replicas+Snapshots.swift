@@ -76,7 +76,8 @@ extension Replicas {
             let byteCount =
                 journal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
             guard isWanted || pinning.contains(group) || byteCount > limit, maySnapshot(index),
-                !isNeededByChild(index, using: services)
+                !isNeededByChild(index, using: services),
+                !isReceivingLongRequest(index, now: now.boot)
             else { continue }
             let weight = isWanted ? Int.max : byteCount
             if weight > longest?.byteCount ?? -1 { longest = (index, weight) }
@@ -84,13 +85,22 @@ extension Replicas {
         if let longest { beginSnapshot(of: longest.index, using: &services) }
     }
 
+    /// A snapshot copies the parts of a long request in one turn, so it waits for the request's end. But not when the parts stop
+    /// coming: their commit may depend on the snapshot, for disk space or for a follower.
+    private func isReceivingLongRequest(_ index: ShardIndex, now: Instant) -> Bool {
+        let (local, byteCount) = (
+            shards[index].local, shards[index].ownedMachine.requestInParts.byteCount
+        )
+        if byteCount != local.seenParts.byteCount { local.seenParts = (byteCount, now) }
+        return byteCount > 4 << 20 && now.milliseconds(since: local.seenParts.since) < 2000
+    }
+
     private func maySnapshot(_ index: ShardIndex) -> Bool {
         let (group, applied) = (shards[index].group, shards[index].appliedIndex)
         // A file that is on its way to be removed must be gone before another one gets its name.
         return shards[index].snapshotState == .none && shards[index].isReady
             && shards[index].check.digest == nil && !isPartlyApplied(index)
-            && shards[index].ownedMachine.requestInParts.byteCount <= SnapshotFile.maxBlockByteCount
-                / 4
+
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
             && !transfers.incoming.contains { $0.group == group }
             && !isBeingRemoved(group, applied)

@@ -23,7 +23,8 @@ enum SnapshotFile {
     static let format: UInt8 = 3
     static let headerByteCount = 15
     static let blockHeaderByteCount = 8
-    static let maxBlockByteCount = 1 << 28
+    /// The first block may hold most of the largest transaction.
+    static let maxBlockByteCount = 640 << 20
 }
 
 /// What a shard's first block holds. It ends early where the rest is empty.

@@ -16,13 +16,16 @@ final class Loan {
     let number: UInt64
     let summary: StateSummary
     let kind: Kind
+    private let database: DatabaseID
     private let since: Instant
+    private var hasWarned = false
     /// To be freed by the state when it is back.
     var abandonedReaders: [SnapshotFileReader] = []
 
-    init(number: UInt64, kind: Kind, summary: StateSummary, since: Instant) {
+    init(number: UInt64, kind: Kind, database: DatabaseID, summary: StateSummary, since: Instant) {
         self.number = number
         self.kind = kind
+        self.database = database
         self.summary = summary
         self.since = since
     }
@@ -30,6 +33,16 @@ final class Loan {
     /// Whether new requests get `-BUSY` instead of waiting. As in Redis only a script causes that, and 0 turns it off.
     func refusesRequests(afterMilliseconds threshold: Int, now: Instant) -> Bool {
         kind != .command && threshold > 0 && now.milliseconds(since: since) >= threshold
+    }
+
+    /// For the log, once.
+    func takeBusyWarning(afterMilliseconds threshold: Int, now: Instant) -> String? {
+        guard refusesRequests(afterMilliseconds: threshold, now: now),
+            !exchange(&hasWarned, with: true)
+        else { return nil }
+        return
+            "a script in \(database.prose) has been running for \(Double(threshold) / 1000) s: clients of its shard get BUSY"
+            + (kind == .readOnlyScript ? " (SCRIPT KILL stops it)" : "")
     }
 }
 

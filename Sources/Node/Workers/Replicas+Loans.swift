@@ -15,7 +15,8 @@ extension Replicas {
         lastLentAt = now.boot
         shards[index].local.pacing.noteLent(now: now.boot)
         let loan = Loan(
-            number: loanCount, kind: request.kind, summary: shards[index].summary, since: now.boot)
+            number: loanCount, kind: request.kind, database: request.context.database,
+            summary: shards[index].summary, since: now.boot)
         let entry = CrashMark(
             group: shards[index].group, replica: shards[index].replica,
             index: shards[index].appliedIndex.next)
@@ -39,6 +40,7 @@ extension Replicas {
         shards[index].isResting = local.pacing.noteReturn(now: now.boot)
         (mayHaveToApply, lastLentAt, machine.compactLimits) = (true, now.boot, compactLimits)
         services.executor.add(outcome.records)
+        if outcome.records.abortWarning != nil { services.statistics.abortedScripts += 1 }
         if let warning = outcome.records.abortWarning, now.boot >= local.nextAbortWarningAt {
             local.nextAbortWarningAt = now.boot.advanced(milliseconds: 1000)
             services.outbox.log(.warning, warning)
@@ -83,7 +85,7 @@ extension Replicas {
                     of: request, row: row, at: location, on: index, context, for: ticket, now: now,
                     using: &services)
         }
-        let reply = services.connections.beginReply(ticket)
+        let reply = services.connections.beginReply(ticket, byteCount: outcome.reply.count)
         services.relay(&outcome, of: suspended, request, to: reply.recipient)
         guard !suspended.isRead, services.settings.fault != .workerWakesNobody else {
             return services.endReply(reply)
@@ -117,11 +119,21 @@ extension Replicas {
     /// Called at the end of each tick.
     ///
     /// - Returns: The shards whose clients wait for a worker.
-    mutating func paceLoans(now: Moment) -> [GroupID] {
+    mutating func paceLoans(busyMilliseconds: Int, now: Moment, using services: inout LoopServices)
+        -> [GroupID]
+    {
+        services.statistics.busyShards = 0
         var busy: [GroupID] = []
         for index in shards.indices where !shards[index].local.pacing.isIdle {
             busy.append(shards[index].group)
-            if shards[index].loan != nil {
+            if let loan = shards[index].loan {
+                services.statistics.busyShards += 1
+                if shards[index].isLeader,
+                    let warning = loan.takeBusyWarning(
+                        afterMilliseconds: busyMilliseconds, now: now.boot)
+                {
+                    services.outbox.log(.warning, warning)
+                }
                 lastLentAt = now.boot
                 shards[index].local.pacing.noteLent(now: now.boot)
             } else if !isPartlyApplied(index) {
