@@ -82,7 +82,7 @@ def healthy(nodes, browser, _disk):
     console = Console(browser, nodes.nodes[0])
     console.wait(lambda: console.health == WELL, WELL)
     rows = console.page.locator("#nodes tbody tr")
-    assert rows.count() == 3 and all("\tup\t" in row for row in rows.all_inner_texts())
+    console.wait(lambda: ["\tup\t" in row for row in rows.all_inner_texts()] == [True] * 3, "three nodes that are up")
     shards = console.page.locator("#shards tbody tr").all_inner_texts()
     assert len(shards) == 16 and not any("none" in row for row in shards), shards
     assert sorted(int(row.split("\t")[-1]) for row in shards) == list(range(16)), "each shard shows its database"
