@@ -102,7 +102,7 @@ extension HomeCore {
         return directory.nodes.keys.filter { node in
             (node == nodeID || gossip.member(node)?.status == .alive) && hindrances[node] == nil
                 && !slowNodes.contains(node) && directory.departures[node] == nil
-                && lagging[node] == nil
+                && lagging[node] == nil && !laggingNodes.contains(node)
         }
     }
 
@@ -135,7 +135,11 @@ extension HomeCore {
         var memory = MemoryUse()
         for part in loopMemories.values { memory.add(part) }
         memories[nodeID] = (memory, now)
-        let condition = HomeMessage.condition(delays, isSlow: isSlow, memory: memory)
+        let isLagging = !behindStatuses(now: now).isEmpty
+        laggingNodes.note(nodeID, isLagging: isLagging, now: now)
+        laggingNodes.expire(now: now)
+        let condition = HomeMessage.condition(
+            delays, isSlow: isSlow, memory: memory, isLagging: isLagging)
         for link in links { send(condition, to: link.node, into: &effects) }
         // `label` reads this core, so the comparison can't mutate it in place.
         var compared = slowNodes

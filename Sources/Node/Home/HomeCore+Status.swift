@@ -53,6 +53,10 @@ extension HomeCore {
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
         all += slowNodes.warnings(label: { shownName($0) }).map { ClusterWarning(.nodeSlow, $0) }
+        all += laggingNodes.persistent.map {
+            ClusterWarning(
+                .nodeCatchingUp, "node \(shownName($0)) has not caught up with its shards' leaders")
+        }
         all += memoryWarnings(now: now.boot)
         all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
         return all + credentialWarnings(now: now)

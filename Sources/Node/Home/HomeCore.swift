@@ -53,6 +53,7 @@ package struct HomeCore: ~Copyable {
     /// What the data takes in memory: of each loop of this node, and of each node, with the time when it said so.
     var loopMemories = SortedMap<Int, MemoryUse>()
     var memories = SortedMap<NodeID, (use: MemoryUse, at: Instant)>()
+    var laggingNodes = LaggingNodes()
     /// What each loop of this node did in the last second.
     var loopActivities: [LoopActivity]
     /// What the nodes said last, and when.
@@ -292,7 +293,8 @@ package struct HomeCore: ~Copyable {
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
         case .question(let number): send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
-        case .condition(let delays, let isSlow, let memory):
+        case .condition(let delays, let isSlow, let memory, let isLagging):
+            laggingNodes.note(node, isLagging: isLagging, now: now.boot)
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
             memories[node] = memory.map { (use: $0, at: now.boot) }
         case .activity(let activity): note(activity, of: node, now: now.boot)

@@ -27,7 +27,7 @@ package enum HomeMessage: Equatable, Sendable {
     case answer(UInt64)
     /// How long other nodes take to answer the sender and, at the end, how long its own disk takes; whether it finds itself
     /// slow; and what its data takes in memory, `nil` from earlier versions.
-    case condition([NodeDelay], isSlow: Bool, memory: MemoryUse?)
+    case condition([NodeDelay], isSlow: Bool, memory: MemoryUse?, isLagging: Bool = false)
     /// What the sender does for clients.
     case activity(NodeActivity)
     /// An operator has given up these nodes: shards without a leader go on without them.
@@ -110,7 +110,7 @@ package enum HomeMessage: Equatable, Sendable {
         case .answer(let number):
             bytes.append(Kind.answer.rawValue)
             bytes.append(littleEndian: number)
-        case .condition(let delays, let isSlow, let memory):
+        case .condition(let delays, let isSlow, let memory, let isLagging):
             bytes.append(Kind.condition.rawValue)
             bytes.append(isSlow ? 1 : 0)
             bytes.append(memory?.isScarce == true ? 1 : 0)
@@ -123,6 +123,7 @@ package enum HomeMessage: Equatable, Sendable {
             if let memory, level >= ApplyLevel.eviction {
                 bytes.append(littleEndian: UInt64(clamping: memory.obtainableByteCount))
             }
+            if isLagging, level >= ApplyLevel.longCommands { bytes.append(1) }
         case .activity(let activity):
             bytes.append(Kind.activity.rawValue)
             activity.encode(for: level, into: &bytes)
@@ -208,7 +209,8 @@ package enum HomeMessage: Equatable, Sendable {
             if memory != nil, !reader.isAtEnd {
                 memory?.obtainableByteCount = try reader.readQuantity("obtainable memory")
             }
-            self = .condition(delays, isSlow: isSlow, memory: memory)
+            let lag = reader.isAtEnd ? 0 : try reader.read(UInt8.self, "lag")
+            self = .condition(delays, isSlow: isSlow, memory: memory, isLagging: lag != 0)
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
         case .loopPorts:
             var ports: [UInt16] = []

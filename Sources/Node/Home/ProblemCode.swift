@@ -24,6 +24,7 @@ package enum ProblemCode: String, Sendable {
     // Replication
     case underReplicated = "under-replicated"
     case replicaLagging = "replica-lagging"
+    case nodeCatchingUp = "node-catching-up"
     case replicaHalted = "replica-halted"
     case replicaQuarantined = "replica-quarantined"
     case staleDataDirectory = "stale-data-directory"

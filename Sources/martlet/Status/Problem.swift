@@ -293,6 +293,7 @@ extension StatusReport {
         let advice: String? =
             switch warning.code {
             case .memoryLow, .memoryFull: memoryAdvice
+            case .nodeCatchingUp: "Wait for it before you stop another node."
             case .certificateExpiring, .certificateExpired:
                 "Replace its tls.cert-file and tls.key-file; they are reloaded within seconds."
             case .nodeSlow:

@@ -1,0 +1,27 @@
+import Node
+import Testing
+
+@Suite("A node that has stored its logs but not applied them") struct LaggingNodeTests {
+    private func restartedWorld(seed: UInt64) throws -> HomeWorld {
+        let world = HomeWorld(seedCount: 3, seed: seed)
+        try world.startAll()
+        world.run(milliseconds: 15_000)
+        world.kill(2)
+        world.run(milliseconds: 2000)
+        world.adjust(2) { $0.unappliedCount = 1000 }
+        try world.start(2)
+        world.run(milliseconds: 12_000)
+        return world
+    }
+
+    @Test("leads nothing, and is a warning on every node, until it has", arguments: 0..<3)
+    func balance(seed: UInt64) throws {
+        let world = try restartedWorld(seed: seed)
+        #expect(world.leaderCounts[2] == 0)
+        #expect((0..<3).allSatisfy { world.status($0)?.warnings.map(\.code) == [.nodeCatchingUp] })
+        world.adjust(2) { $0.unappliedCount = 0 }
+        world.run(milliseconds: 25_000)
+        #expect(world.leaderCounts[2] >= 5 && world.status(0)?.warnings.isEmpty == true)
+    }
+
+}
