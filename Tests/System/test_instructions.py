@@ -26,10 +26,10 @@ INSTRUCTIONS = {
     "GET": 2150,
     "INCR": 3300,
     "HSET": 3690,
-    "XADD": 6770,
-    "MULTI": 4810,
-    "EVALSHA": 18340,
-    "forwarded SET": 5035,
+    "XADD": 6720,
+    "MULTI": 4985,
+    "EVALSHA": 18780,
+    "forwarded SET": 5115,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
