@@ -14,11 +14,15 @@
 
     package init() {}
 
-    /// Takes over the memory of an array.
-    package init(_ bytes: consuming [UInt8]) {
+    package init(_ bytes: consuming [UInt8]) { adopt(&bytes) }
+
+    /// Replaces the contents with an array's, and empties that. Nothing is copied, whereas the compiler may keep a second
+    /// reference to an array that is passed by value.
+    @inline(never)
+    package mutating func adopt(_ bytes: inout [UInt8]) {
         count = bytes.count
-        // An assignment would leave the array shared, and so have it copied.
         swap(&storage, &bytes)
+        bytes = []
         claimStorage()
     }
 

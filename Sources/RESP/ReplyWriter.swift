@@ -231,9 +231,7 @@ package struct ReplyWriter: ~Copyable, Sendable {
     /// The same without a copy, if nothing is written yet; `reply` is empty then.
     package mutating func raw(taking reply: inout [UInt8]) {
         guard buffer.isEmpty, !isDiscarding else { return raw(reply) }
-        var taken: [UInt8] = []
-        swap(&taken, &reply)
-        buffer = ByteBuffer(taken)
+        buffer.adopt(&reply)
     }
 
     /// The same for bytes that are borrowed.

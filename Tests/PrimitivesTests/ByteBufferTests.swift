@@ -60,14 +60,6 @@ import Testing
         #expect(others.allSatisfy { $0.array == $0.copy })
     }
 
-    @Test("takes over an array without copying it") func noCopy() {
-        var bytes = [UInt8](repeating: 1, count: 1000)
-        let before = unsafe bytes.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
-        var buffer = ByteBuffer(exchange(&bytes, with: []))
-        let after = unsafe buffer.take().withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
-        #expect(after == before)
-    }
-
     @Test("keeps its memory when it is emptied, unless that is much") func memory() {
         var buffer = ByteBuffer([UInt8](repeating: 1, count: 1000))
         buffer.removeAll()

@@ -54,3 +54,11 @@ def test_large_transaction_keeps_watch_local_commands_and_permissions(replicas):
     exchange(follower, watch + b"SET app:text ''\r\n" + queued + b"EXEC\r\n", b"+OK\r\n" * 3 + accepted + b"*-1\r\n")
     exchange(follower, watch + queued + b"EXEC\r\n", b"+OK\r\n" * 2 + accepted + b"*270\r\n"
              + b"".join(b":%d\r\n%s:1\r\n" % ((n + 1) * 100_000, bulk(b"%d" % n)) for n in range(90)))
+
+
+def test_huge_pipeline_of_a_client_that_reads_only_after_sending(replicas):
+    _, follower, _ = replicas.nodes()
+    word, count = b"x" * 1000, 30_000
+    with socket.create_connection(("127.0.0.1", follower["plain_port"]), 60) as connection:
+        connection.sendall((array(b"ECHO", word) + array(b"EXISTS", word * 4)) * count + b"QUIT\r\n")
+        assert connection.makefile("rb").read().count(bulk(word) + b":0\r\n") == count

@@ -71,14 +71,15 @@ def test_backup_and_split_that_meet_a_script_have_all_of_it():
         _, follower = leader_and_follower(nodes)
         with connect(nodes, follower) as client, connect(nodes, follower) as other:
             assert client.run("MSET", *[word for n in range(300) for word in (n, "x" * 30_000)]) == b"+OK\r\n"
+            address = "{}:{}".format(*nodes.addresses()[0])
             start_script(client, other, "n")
             assert other.run("CONFIG", "SET", "cluster-split-size", "6mb") == b"+OK\r\n"
-            subprocess.run([harness.MARTLET, "backup", "--connect", "%s:%d" % nodes.addresses()[0], "--out", folder / "b"], check=True)
+            subprocess.run([harness.MARTLET, "backup", "--connect", address, "--out", folder / "b"], check=True)
             assert client.reply() == b":2\r\n"
             harness.wait_until(lambda: len(shards(nodes)) == 2, 90, "the shard splits")
             assert (client.run("GET", "n"), client.run("DBSIZE")) == (b"$1\r\n2\r\n", b":301\r\n")
             assert client.run("FLUSHALL") == b"+OK\r\n"
-            subprocess.run([harness.MARTLET, "restore", folder / "b", "--connect", "%s:%d" % nodes.addresses()[0]], check=True)
+            subprocess.run([harness.MARTLET, "restore", folder / "b", "--connect", address], check=True)
             assert (client.run("GET", "n"), client.run("DBSIZE")) == (b"$1\r\n2\r\n", b":301\r\n")
 
 

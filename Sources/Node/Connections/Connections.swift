@@ -180,6 +180,11 @@ struct Connections: ~Copyable {
         if sessions[index].input.count > queryBufferByteCount {
             outbox.log(.warning, "closing a client whose query buffer is full")
             close(index, into: &outbox)
+        } else if sessions[index].waitReason == .output, !sessions[index].readsLate,
+            !mayStillSend(index)
+        {
+            sessions[index].readsLate = true
+            wake(index)
         } else if sessions[index].waitReason != nil, !sessions[index].isPaused,
             !mustSeeEnd(of: index), !mayStillSend(index)
         {
@@ -244,7 +249,7 @@ struct Connections: ~Copyable {
     @inline(__always)
     func replyWaitReason(of index: SessionIndex) -> WaitReason? {
         if sessions[index].unsentByteCount > settings.limits.outputPauseByteCount,
-            sessions[index].hasSocket
+            sessions[index].hasSocket, sessions[index].unsentByteCount > outputLimit(of: index)
         {
             return .output
         }
@@ -260,6 +265,12 @@ struct Connections: ~Copyable {
             return .replies
         }
         return nil
+    }
+
+    private func outputLimit(of index: SessionIndex) -> Int {
+        max(
+            settings.limits.outputPauseByteCount,
+            sessions[index].readsLate ? settings.limits.outputCloseByteCount : 0)
     }
 
     mutating func suspend(_ index: SessionIndex, until reason: WaitReason, now: Moment) {
@@ -329,7 +340,7 @@ struct Connections: ~Copyable {
 
     private func areRepliesDone(_ reason: WaitReason, for index: SessionIndex) -> Bool {
         switch reason {
-        case .output: sessions[index].unsentByteCount <= settings.limits.outputPauseByteCount / 2
+        case .output: sessions[index].unsentByteCount <= outputLimit(of: index) / 2
         case .round: sessions[index].roundReadCount == 0
         case .replies: sessions[index].hasNoPendingReplies
         case .pendingReplies:

@@ -103,6 +103,8 @@ struct Session: ~Copyable, Sendable {
     var output = ByteBuffer()
     var sentByteCount = 0
     var isListedForOutput = false
+    /// Whether the client has sent a huge pipeline without reading. Its replies may pile up further, or both ends would wait forever.
+    var readsLate = false
     /// What ``unreadPushByteCount`` was after the last push.
     var pushedByteCount = 0
     /// Whether the shell reads nothing from the socket.

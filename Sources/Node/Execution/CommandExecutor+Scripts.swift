@@ -65,12 +65,12 @@ extension CommandExecutor {
         } else if script.canRollBack {
             // Only the replica with the client runs a script that can't write, so that it may be killed there.
             guard script.mayWrite || script.counts else { return context.seed = script.seed }
-            // The limit was chosen before the entry's earlier writes, which may take half as much again.
+            // The limit was chosen before the entry's earlier writes.
             let (limit, grown) = (
                 context.scriptTerms.memoryLimit, script.mayWrite ? context.grownByteCount : 0
             )
             context.scriptMemoryLeft = max(
-                smallScriptByteCount, min(limit, limit &+ limit / 2 &- grown))
+                smallScriptByteCount, limit &- max(0, grown))
         }
         let limit = Int(context.scriptTerms.workLimit)
         var job = LuaEngine.Job(
