@@ -17,14 +17,15 @@ class Replicas:
         cluster.wait_ready()
         cluster.wait_balanced()
         with client_of(cluster, 1) as client:
+            # Rebalancing by load would raise terms, as an election does.
+            client.config_set("cluster-balance", "no")
             client.set("probe", 1)
         [self._shard] = wait_until(lambda: [number for number, shard in shards(cluster.nodes[0]).items() if shard.get("keys")],
                                    10, "a shard reports the key")
 
     def nodes(self):
-        """The leader, then the followers, once leadership is balanced."""
+        """The leader, then the followers."""
         self._cluster.wait_ready()
-        self._cluster.wait_balanced()
         leader = wait_until(lambda: shards(self._cluster.nodes[0])[self._shard].get("leader"), 10, "the shard has a leader")
         return sorted(self._cluster.nodes, key=lambda node: node["id"] != leader)
 
