@@ -209,7 +209,10 @@ final class HomeWorld {
                 act(index) { $0.tick(now: $1, into: &$2) }
             }
             applyLog(index)
-            if millisecond % 1000 == 0 { report(index) }
+            // One that stutters would miss most full seconds.
+            if machines[index].isStuttering ? millisecond % 1020 == 150 : millisecond % 1000 == 0 {
+                report(index)
+            }
         }
         elect()
         if groups.values.contains(where: { $0.settlesAt == millisecond }) {

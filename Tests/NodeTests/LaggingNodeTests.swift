@@ -1,4 +1,5 @@
 import Node
+import Primitives
 import Testing
 
 @Suite("A node that has stored its logs but not applied them") struct LaggingNodeTests {
@@ -10,6 +11,9 @@ import Testing
         world.run(milliseconds: 2000)
         world.adjust(2) { $0.unappliedCount = 1000 }
         try world.start(2)
+        for node in (0..<2).compactMap(world.node) {
+            world.act(on: 2) { $0.linkUp(node, applyLevel: ApplyLevel.newest, now: $1, into: &$2) }
+        }
         world.run(milliseconds: 12_000)
         return world
     }
