@@ -28,7 +28,8 @@ package enum Simulation {
         let plan = SimulationPlan(seed: seed, bug: bug)
         let world = World(
             plan: plan, bug: bug, isJudged: isJudged, traceCapacity: max(4_000, traceLineCount))
-        world.takesShortWay = isJudged
+        // Below the default threshold the two ways hand different requests to workers, which changes the timing.
+        world.takesShortWay = isJudged || world.workers.variesThreshold
         if let observer { world.trace.observer = { observer($0.description) } }
         world.trace.record(.fault, at: 0, host: 0, text: "plan: \(plan)")
         var undecidedCount = 0

@@ -4,7 +4,7 @@ import Primitives
 struct VirtualWorkers {
     private var generator: SeededGenerator
     /// Most runs keep the default, so that the fast paths are tested as well.
-    private let variesThreshold: Bool
+    let variesThreshold: Bool
     /// The duration of every job while a drill sets it.
     var fixedDuration: UInt64?
 
