@@ -305,7 +305,13 @@ class LocalCluster:
     def wait_balanced(self):
         """Until three nodes lead 5, 5 and 6 of 16 shards: from then on no leadership moves by itself, which would let
         readers of a lock pass a writer that waits."""
-        wait_until(lambda: all(self.slots_led_by(number) >= 5120 for number in (1, 2, 3)), 60, "leaders are spread")
+        def is_balanced_at(number):
+            with contextlib.suppress(OSError, Closed), self.connect(number, timeout=2) as client:
+                slots = slots_by_port(client)
+                return all(slots.get(node["cluster_port"], 0) >= 5120 for node in self.nodes[:3])
+
+        # Each node learns of the last transfer in its own time.
+        wait_until(lambda: all(is_balanced_at(number) for number in (1, 2, 3)), 60, "leaders are spread")
 
 
 @contextlib.contextmanager

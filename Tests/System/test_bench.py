@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """`martlet bench` itself: it measures any server, checks every reply, and follows leaders that move."""
+import contextlib
 import json
 import socketserver
 import subprocess
@@ -145,6 +146,11 @@ class Member(socketserver.ThreadingTCPServer):
 
 class Handler(socketserver.StreamRequestHandler):
     def handle(self):
+        # The benchmark exits with replies unread.
+        with contextlib.suppress(ConnectionError):
+            self.serve()
+
+    def serve(self):
         while line := self.rfile.readline():
             words = []
             for _ in range(int(line[1:])):

@@ -9,7 +9,7 @@ import redis
 from redis.cache import CacheConfig
 
 from harness import CALM, Suite, cluster, options_of, redis_server, request, wait_until
-from messages import Client, compare, connect, databases_at, loops_of, names_at
+from messages import Client, compare, connect, databases_at, loops_of, names_at, slot_leaders
 
 suite = Suite("tracking")
 
@@ -91,7 +91,7 @@ def compare_at(nodes, reader, dialogues, protocols, **more):
 
 
 def leader_of_database_0(nodes):
-    return next(number for number in (1, 2, 3) if 0 in databases_at(nodes, number))
+    return slot_leaders(nodes)(0)
 
 
 @suite.test_each("its own node", "another node")
