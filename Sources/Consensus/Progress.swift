@@ -112,6 +112,8 @@ package struct FollowerProgress: Equatable, Sendable {
     package var member: Member
     /// Everything up to here is durable at the member and equal to the leader's log.
     package var match: LogIndex
+    /// The next entry to send.
+    package var next: LogIndex
     package var isLearner: Bool
     package var state: FollowerState
     /// When its last message of this term came; the start of the leadership before that.

@@ -26,6 +26,8 @@ package enum RaftEffect: Equatable, Sendable {
     case readsDropped
     /// The member needs a snapshot of this replica's applied state. Repeated until it has arrived.
     case needsSnapshot(for: Member)
+    /// The member needs evicted entries; see ``RaftGroup/send(stored:to:now:into:)``. Repeated until they are sent.
+    case needsEntries(for: Member, from: LogIndex)
     /// The member has broken a rule of Raft: it, or this replica, may run on an old copy of its data. Its message was
     /// ignored.
     case contradicted(by: Member, String)

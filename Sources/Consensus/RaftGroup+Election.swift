@@ -24,7 +24,7 @@ extension RaftGroup {
     /// a hung disk it skips all of them, as its own vote couldn't become durable; with a full disk, or
     /// halted, only a few.
     mutating func leavesElectionToOthers() -> Bool {
-        guard hindrance != .none, !isSoleVoter else { return false }
+        guard hindrance != .none || hasBacklog, !isSoleVoter else { return false }
         if hindrance != .stalled, postponedElectionCount >= settings.postponedElectionLimit {
             return false
         }

@@ -53,7 +53,7 @@ extension RaftGroup {
             isFirst = false
             let next = followers[position].next
             guard let previousTerm = log.term(at: next.previous) else {
-                return requestSnapshot(position, now: now, into: &effects)
+                return sendEvicted(to: position, isProbe: isProbe, now: now, into: &effects)
             }
             var entries: [LogEntry] = []
             if followers[position].state == .probe
@@ -63,13 +63,7 @@ extension RaftGroup {
                     fresh.first?.index == next
                     ? fresh : log.entries(from: next, byteCount: settings.maxMessageByteCount)
             }
-            let append = RaftMessage.Append(
-                previousIndex: next.previous, previousTerm: previousTerm,
-                commitIndex: commitIndex, clock: stamp(now: now),
-                session: followers[position].session, nonce: followers[position].nonce,
-                entries: entries)
-            effects.append(
-                .send(message(.append(append), to: followers[position].member, term: term)))
+            effects.append(append(entries, after: previousTerm, to: position, now: now))
             switch followers[position].state {
             case .probe: followers[position].probeRound = reads.latest
             case .replicate:
@@ -79,6 +73,19 @@ extension RaftGroup {
             case .snapshot: return
             }
         }
+    }
+
+    /// An append that begins at the follower's next index. Mutating so that the group isn't copied.
+    @inline(__always)
+    mutating func append(
+        _ entries: [LogEntry], after previousTerm: Term, to position: Int, now: Moment
+    ) -> RaftEffect {
+        let append = RaftMessage.Append(
+            previousIndex: followers[position].next.previous, previousTerm: previousTerm,
+            commitIndex: commitIndex, clock: stamp(now: now),
+            session: followers[position].session, nonce: followers[position].nonce,
+            entries: entries)
+        return .send(message(.append(append), to: followers[position].member, term: term))
     }
 
     mutating func receiveAccepted(
@@ -99,7 +106,7 @@ extension RaftGroup {
         followers[position].acknowledged(match)
         switch followers[position].state {
         case .probe: followers[position].becomeReplicating()
-        case .snapshot where followers[position].match >= log.boundaryIndex:
+        case .snapshot where followers[position].match.next >= firstAvailableIndex:
             followers[position].becomeReplicating()
         case .snapshot, .replicate: break
         }
@@ -145,9 +152,11 @@ extension RaftGroup {
         guard role == .leader, let position = followerPosition(sender) else { return }
         followers[position].lastHeard = now.boot
         guard rejection.session == followers[position].session else { return }
-        let agreed = log.lastAgreement(
-            through: rejection.hintIndex, term: rejection.hintTerm
-        ).index
+        let (hint, hintTerm) = (rejection.hintIndex, rejection.hintTerm)
+        var agreed = log.lastAgreement(through: hint, term: hintTerm).index
+        if agreed == log.boundaryIndex {
+            agreed = stored.lastAgreement(through: hint, term: hintTerm) ?? agreed
+        }
         if rejection.nonce != 0 {
             guard rejection.nonce != followers[position].nonce else { return }
             followers[position].startSession(
@@ -200,7 +209,7 @@ extension RaftGroup {
         }
     }
 
-    private mutating func requestSnapshot(
+    mutating func requestSnapshot(
         _ position: Int, now: Moment, into effects: inout [RaftEffect]
     ) {
         followers[position].becomeSnapshot(
@@ -226,7 +235,7 @@ extension RaftGroup {
         guard succeeded else { return followers[position].snapshotRetry = now.boot }
         followers[position].snapshotRetry = now.boot.advanced(
             milliseconds: settings.snapshotRetryMilliseconds)
-        guard index >= log.boundaryIndex else { return }
+        guard index.next >= firstAvailableIndex else { return }
         // A follower that has restarted doesn't know of this session, and what it acknowledges doesn't
         // count. An append tells it.
         followers[position].becomeProbing(next: index.next)

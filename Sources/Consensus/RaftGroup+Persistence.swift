@@ -95,6 +95,7 @@ extension RaftGroup {
             persistTruncation(after: snapshot.index.previous, into: &effects)
         }
         let before = configuration
+        stored = StoredTerms()
         effects.append(.persistSnapshot(snapshot))
         let sequence = nextPersistSequence()
         if known == snapshot.term {

@@ -53,6 +53,7 @@ package struct RaftGroup: Sendable {
     package internal(set) var leader: Member?
     package internal(set) var commitIndex: LogIndex
     var log: RaftLog
+    var stored = StoredTerms()
     var configurations: ConfigurationHistory
 
     // Disk.
@@ -98,6 +99,8 @@ package struct RaftGroup: Sendable {
     /// What the host says of its disk. A hindered replica leaves elections to others, and tells its
     /// leader.
     package var hindrance = Hindrance.none
+    /// Whether the host has much to load or apply, for which this replica's clients would wait if it led. It then campaigns late.
+    package var hasBacklog = false
     /// How many more bytes the host may keep in memory, as it says; the largest number: it has no limit. A
     /// follower applies what it gets all the same: the leader must refuse writes before.
     package var memoryLeft = Int.max
@@ -186,7 +189,7 @@ package struct RaftGroup: Sendable {
     package var progress: [FollowerProgress] {
         followers.map { follower in
             FollowerProgress(
-                member: follower.member, match: follower.match,
+                member: follower.member, match: follower.match, next: follower.next,
                 isLearner: !configuration.hasVote(follower.member.replica), state: follower.state,
                 lastHeard: follower.lastHeard, hindrance: follower.hindrance)
         }
@@ -277,31 +280,6 @@ package struct RaftGroup: Sendable {
         let index = appendOwn(.command, payload, now: now, into: &effects)
         announce(into: &effects)
         return index
-    }
-
-    /// Drops entries up to and with `index` from memory. They must be applied. A follower that needs
-    /// them will need a snapshot.
-    package mutating func forgetEntries(through index: LogIndex) {
-        precondition(index <= commitIndex, "forgetting \(index), committed \(commitIndex)")
-        log.forget(through: index)
-        configurations.forget(through: index)
-    }
-
-    /// Drops applied entries from memory, the oldest first.
-    ///
-    /// - Parameters:
-    ///   - last: The last one that may go; it must be applied.
-    ///   - byteCount: How many bytes to drop; the last entry may go beyond it.
-    /// - Returns: How many bytes were dropped.
-    package mutating func forgetEntries(through last: LogIndex, byteCount: Int) -> Int {
-        var forgotten = 0
-        var next = firstIndex
-        while forgotten < byteCount, next <= min(last, log.lastIndex) {
-            forgotten += log.byteCount(at: next)
-            next = next.next
-        }
-        if next > firstIndex { forgetEntries(through: next.previous) }
-        return forgotten
     }
 
     /// What changes while the group works.

@@ -61,20 +61,21 @@ struct BatchHeader: Equatable, Sendable {
     }
 
     /// The header at `offset`, if an intact one is there that was written to that very offset.
-    init?(at offset: Int, of bytes: [UInt8]) {
+    /// `bytes` are those of the segment from `start` on.
+    init?(at offset: Int, of bytes: [UInt8], readFrom start: Int = 0) {
         guard offset >= 0, bytes.count - offset >= Self.byteCount,
             bytes[offset] == UInt8(truncatingIfNeeded: Self.magic),
             load(UInt32.self, bytes, offset) == Self.magic,
             load(UInt32.self, bytes, offset + 84)
                 == crc32c(bytes.span.extracting(offset..<offset + 84)),
-            load(UInt64.self, bytes, offset + 24) == UInt64(offset),
+            load(UInt64.self, bytes, offset + 24) == UInt64(start + offset),
             load(UInt64.self, bytes, offset + 32) <= highestCount,
             let synced = Int(exactly: load(UInt64.self, bytes, offset + 40))
         else { return nil }
         self.init(
             batchByteCount: Int(load(UInt32.self, bytes, offset + 4)),
             sequence: load(UInt64.self, bytes, offset + 8),
-            segmentID: load(UInt64.self, bytes, offset + 16), offset: offset,
+            segmentID: load(UInt64.self, bytes, offset + 16), offset: start + offset,
             number: load(UInt64.self, bytes, offset + 32), syncedThrough: synced,
             moment: Moment(
                 boot: Instant(nanoseconds: load(UInt64.self, bytes, offset + 48)),

@@ -87,10 +87,15 @@ extension Journal {
         bytes.reserveCapacity(start + header.batchByteCount)
         let seed = header.checksumSeed
         header.encode(into: &bytes)
-        for record in front { record.encode(into: &bytes, seed: seed) }
+        for record in front {
+            record.encode(into: &bytes, seed: seed)
+            if case .carried(let group, let entry) = record, let place = groups.index(of: group) {
+                groups[valueAt: place].pages.move(entry.index, to: header.range)
+            }
+        }
         for record in records {
             if record.needsSync { mustSync = true }
-            let keepsLog = apply(record, segment: segment.sequence, now: now, &mustSync)
+            let keepsLog = apply(record, in: header.range, now: now, &mustSync)
             StoredRecord.logged(record, keepsLog: keepsLog).encode(into: &bytes, seed: seed)
         }
         let padding = header.batchByteCount - (bytes.count - start)
@@ -105,13 +110,13 @@ extension Journal {
     ///
     /// - Parameters:
     ///   - record: The one that is being written.
-    ///   - segment: Where it is written.
+    ///   - batch: Where it is written.
     ///   - now: The batch's moment.
     ///   - mustSync: Set when the record takes something away that was there.
     /// - Returns: Whether a snapshot keeps the entries after it: it does when it was taken of this very
     ///   log (Raft paper, figure 13, step 6).
     private mutating func apply(
-        _ record: JournalRecord, segment: UInt64, now: Moment, _ mustSync: inout Bool
+        _ record: JournalRecord, in batch: SegmentRange, now: Moment, _ mustSync: inout Bool
     ) -> Bool {
         guard let group = record.group else {
             if record == .lostGroupsSettled { mayHaveLostGroups = false }
@@ -122,7 +127,7 @@ extension Journal {
             precondition(groups[group] == nil, "group \(group) is here already")
             groups[group] = LiveGroup(
                 state: GroupState(replica: replica, initialConfiguration: configuration),
-                log: LiveLog(heldByteCount: settings.heldByteCount))
+                log: LiveLog(heldByteCount: settings.heldByteCount), pages: PageIndex(settings))
             return false
         case .groupRemoved:
             guard let removed = groups[group] else {
@@ -169,7 +174,8 @@ extension Journal {
         {
             supersededFiles.append(.snapshot(group, index))
         }
-        groups[valueAt: place].log.apply(change, segment: segment)
+        groups[valueAt: place].log.apply(change, segment: batch.segment)
+        groups[valueAt: place].pages.apply(change, in: batch)
         return keepsLog
     }
 

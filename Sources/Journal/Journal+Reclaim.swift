@@ -64,9 +64,9 @@ extension Journal {
         for file in leftoverSegments { retire(file, into: &requests) }
         leftoverSegments.removeAll()
         while let oldest = older.first, !hasEntries(in: oldest.sequence) {
-            older.removeFirst()
-            retire(oldest, into: &requests)
+            retained.append(older.removeFirst())
         }
+        while let file = takeUnneededSegment() { retire(file, into: &requests) }
     }
 
     private func hasEntries(in segment: UInt64) -> Bool {
@@ -91,10 +91,14 @@ extension Journal {
         lacksSegment = false
     }
 
-    /// Removes the spare segments but the next one, when the disk is short of room for something else.
+    /// Removes the retained segments, and the spare ones but the next, when the disk is short of room for something else.
     package mutating func giveBackSpares(into requests: inout [DiskRequest]) {
         for file in furtherSpares { request(.remove(.segment(file.sequence)), into: &requests) }
         furtherSpares.removeAll()
+        retention = LogRetention()
+        while let file = takeUnneededSegment() {
+            request(.remove(.segment(file.sequence)), into: &requests)
+        }
     }
 
     /// Gives a file that is not needed the next sequence number; it becomes the spare.

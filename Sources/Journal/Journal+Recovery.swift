@@ -154,8 +154,12 @@ private struct Findings {
             recovered.append(RecoveredGroup(group, state, entries: slots.map(\.entry)))
             report.entryCount += slots.count
             var log = LiveLog(heldByteCount: settings.heldByteCount)
-            for slot in slots { log.append(slot.entry, segment: slot.segment) }
-            live[group] = Journal.LiveGroup(state: state, log: log)
+            var pages = PageIndex(settings)
+            for slot in slots {
+                log.append(slot.entry, segment: slot.batch.segment)
+                pages.append(slot.entry, in: slot.batch)
+            }
+            live[group] = Journal.LiveGroup(state: state, log: log, pages: pages)
         }
         report.groupCount = recovered.count
         report.mayHaveLostGroups = replay.mayHaveLostGroups || !chain.lost.isEmpty

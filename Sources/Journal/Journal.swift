@@ -35,6 +35,7 @@ package struct Journal: Sendable {
     struct LiveGroup: Sendable {
         var state: GroupState
         var log: LiveLog
+        var pages: PageIndex
     }
 
     /// A request that has been emitted and not yet completed.
@@ -60,6 +61,9 @@ package struct Journal: Sendable {
     var active: Segment?
     /// Oldest first; each may hold live entries.
     var older: Deque<SegmentFile>
+    /// Those before ``older``, oldest first: only followers need their entries.
+    var retained: Deque<SegmentFile> = []
+    var retention = LogRetention()
     /// The next segment, made ahead of need.
     var spare: SegmentFile?
     /// Those after it: several segments may get free at once.
@@ -244,6 +248,10 @@ package struct Journal: Sendable {
             noteSynced(flush: flush, segment: segment, end: end)
         case .file: break
         }
+        reclaimIfSynced(into: &requests)
+    }
+
+    mutating func reclaimIfSynced(into requests: inout [DiskRequest]) {
         if mayReclaim, syncedFlush == lastFlush, lastFlush > 0 { reclaim(into: &requests) }
     }
 

@@ -6,6 +6,8 @@ package protocol JournalDisk {
     func read(_ file: JournalFile) throws(DiskFailure) -> [UInt8]
     /// Replaces the contents of `bytes` by a whole file; the memory may be reused.
     func read(_ file: JournalFile, into bytes: inout [UInt8]) throws(DiskFailure)
+    /// A whole file in pieces of `byteCount`, which can be freed one by one.
+    func pieces(of file: JournalFile, byteCount: Int) throws(DiskFailure) -> [[UInt8]]
     /// The first bytes of a file: at most `byteCount` of them, perhaps fewer.
     func beginning(
         of file: JournalFile, byteCount: Int
@@ -31,6 +33,13 @@ extension JournalDisk {
 
     package func read(_ file: JournalFile, into bytes: inout [UInt8]) throws(DiskFailure) {
         bytes = try read(file)
+    }
+
+    package func pieces(of file: JournalFile, byteCount: Int) throws(DiskFailure) -> [[UInt8]] {
+        let bytes = try read(file)
+        return stride(from: 0, to: bytes.count, by: byteCount).map {
+            Array(bytes[$0...].prefix(byteCount))
+        }
     }
 
     package func beginning(

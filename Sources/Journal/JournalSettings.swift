@@ -36,6 +36,9 @@ extension JournalSettings {
     /// What is left of a segment to votes, terms and truncations when there is no next one: about as much
     /// as a makeshift segment takes.
     package var reserveByteCount: Int { segmentByteCount / JournalLimits.reserveShare }
+
+    /// The size of a ``LogPage``, unless one batch is larger.
+    var pageByteCount: Int { min(1 << 20, segmentByteCount / 4) }
 }
 
 /// The numbers that bound what a journal does.

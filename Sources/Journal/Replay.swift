@@ -235,7 +235,7 @@ struct Replay {
                 throw Contradiction("a copied entry of a group that is not here")
             }
             guard groups[valueAt: place].isSound else { return }
-            try groups[valueAt: place].log.put(entry, segment: header.sequence)
+            try groups[valueAt: place].log.put(entry, in: header.range)
         case .logged(let logged, let keepsLog): try apply(logged, keepsLog: keepsLog, header)
         }
     }
@@ -272,7 +272,7 @@ struct Replay {
         let change = try groups[valueAt: place].state.apply(
             record, keepsLog: keepsLog, moment: header.moment, bootID: header.bootID,
             fault: settings.fault)
-        groups[valueAt: place].log.apply(change, segment: header.sequence)
+        groups[valueAt: place].log.apply(change, in: header.range)
     }
 
     /// Where the group is. If a record names one that is not here, it was created in the damaged part.

@@ -8,7 +8,7 @@ import Primitives
 struct ReplayedLog: Sendable {
     struct Slot: Sendable {
         var entry: LogEntry
-        var segment: UInt64
+        var batch: SegmentRange
     }
 
     /// The place before the first one of the log.
@@ -23,12 +23,12 @@ struct ReplayedLog: Sendable {
         self.last = max(base, last)
     }
 
-    mutating func apply(_ change: GroupState.LogChange, segment: UInt64) {
+    mutating func apply(_ change: GroupState.LogChange, in batch: SegmentRange) {
         switch change {
         case .none: break
         case .append(let entry):
             cut(after: entry.index.previous)
-            slots.append(Slot(entry: entry, segment: segment))
+            slots.append(Slot(entry: entry, batch: batch))
             last = entry.index
         case .cut(let last): cut(after: last)
         case .compact(let through):
@@ -43,13 +43,13 @@ struct ReplayedLog: Sendable {
     }
 
     /// Puts an entry that was copied forward into its place.
-    mutating func put(_ entry: LogEntry, segment: UInt64) throws(Contradiction) {
+    mutating func put(_ entry: LogEntry, in batch: SegmentRange) throws(Contradiction) {
         guard entry.index > base, entry.index <= last else {
             throw Contradiction("copied entry \(entry.index) in a log of \(base.next)…\(last)")
         }
         let place = position(of: entry.index)
         guard place < slots.count, slots[place].entry.index == entry.index else {
-            slots.insert(Slot(entry: entry, segment: segment), at: place)
+            slots.insert(Slot(entry: entry, batch: batch), at: place)
             return
         }
         guard slots[place].entry == entry else {
@@ -57,7 +57,7 @@ struct ReplayedLog: Sendable {
                 "copied entry \(entry.index) of term \(entry.term), the log has one of term "
                     + "\(slots[place].entry.term)")
         }
-        slots[place].segment = segment
+        slots[place].batch = batch
     }
 
     /// The first range of entries that no segment held.

@@ -17,6 +17,8 @@ package enum SnapshotRequest: Equatable, Sendable {
     case giveReserve(byteCount: Int)
     /// Reads from a finished snapshot, as much as is there.
     case read(GroupID, LogIndex, offset: Int, byteCount: Int)
+    /// Reads a ``LogPage``. It never fails: an unreadable segment counts as missing.
+    case readLog(SegmentRange)
 }
 
 /// How a ``SnapshotRequest`` ended.

@@ -100,6 +100,20 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
         }
     }
 
+    package func pieces(of file: JournalFile, byteCount: Int) throws(DiskFailure) -> [[UInt8]] {
+        do throws(SystemError) {
+            let opened = try File(path(of: file), O_RDONLY)
+            let total = try opened.byteCount()
+            var pieces: [[UInt8]] = []
+            for offset in stride(from: 0, to: total, by: byteCount) {
+                pieces.append(try opened.read(min(byteCount, total - offset), at: offset))
+            }
+            return pieces
+        } catch {
+            throw DiskFailure(error)
+        }
+    }
+
     package func beginning(
         of file: JournalFile, byteCount: Int
     ) throws(DiskFailure) -> FileBeginning {

@@ -107,6 +107,7 @@ package final class SnapshotFolder: @unchecked Sendable {
             return .reserved(byteCount: reserve.makeRoom(for: byteCount))
         case .read(let group, let index, let offset, let byteCount):
             return .bytes(try bytes(of: group, index, offset: offset, byteCount: byteCount))
+        case .readLog(let range): return .bytes(bytes(at: range))
         }
         return .done
     }
@@ -132,7 +133,7 @@ package final class SnapshotFolder: @unchecked Sendable {
             .finish(let group, let index):
             close(group, index)
             _ = try? FileSystem.remove(path(of: .partialSnapshot(group, index)))
-        case .discard, .reserve, .giveReserve, .read: break
+        case .discard, .reserve, .giveReserve, .read, .readLog: break
         }
     }
 
@@ -198,6 +199,13 @@ package final class SnapshotFolder: @unchecked Sendable {
 
     // MARK: Reading
 
+    private func bytes(at range: SegmentRange) -> [UInt8]? {
+        try? shortage.waiting { () throws(SystemError) in
+            try File(path(of: .segment(range.segment)), O_RDONLY)
+                .read(range.bytes.count, at: range.bytes.lowerBound)
+        }
+    }
+
     private func bytes(
         of group: GroupID, _ index: LogIndex, offset: Int, byteCount: Int
     ) throws(SystemError) -> [UInt8]? {
@@ -211,7 +219,7 @@ package final class SnapshotFolder: @unchecked Sendable {
         }
         let bytes = try open.file.read(byteCount, at: offset)
         // After its last bytes a file is closed; a further read opens it again.
-        if bytes.count == byteCount {
+        if try offset + byteCount < open.file.byteCount() {
             if read.count == Self.openLimit { read.removeFirst() }
             read.append(open)
         }

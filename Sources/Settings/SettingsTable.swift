@@ -422,7 +422,7 @@ extension Setting {
         Setting(
             "journal.snapshot-after",
             .byteCount(\.limits.snapshotLogByteCount, (1 << 20)...maximumLimit),
-            "Log size per shard that triggers a snapshot."),
+            "Log size per shard that triggers a snapshot; at least the last snapshot's size."),
         Setting(
             "journal.snapshot-bandwidth",
             .byteCount(\.limits.snapshotTransferByteCount, (1 << 20)...maximumLimit),

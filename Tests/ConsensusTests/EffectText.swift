@@ -20,6 +20,8 @@ extension RaftEffect {
         case .readsConfirmed(let round): "\(number) reads confirmed \(round)"
         case .readsDropped: "\(number) reads dropped"
         case .needsSnapshot(let member): "\(number) needs snapshot for \(member.replica)"
+        case .needsEntries(let member, let index):
+            "\(number) needs entry \(index) for \(member.replica)"
         case .contradicted(let sender, let text):
             "\(number) ignores \(sender.replica): \(text)"
         case .overruled(let sender, let text):

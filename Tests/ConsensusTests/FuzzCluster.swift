@@ -10,6 +10,8 @@ struct FuzzPlan {
     var isPeriodic = false
     /// In periodic mode, restarts without the amnesia rule.
     var forgetsAmnesia = false
+    /// Leaders can usually read compacted entries back.
+    var readsBack = false
 }
 
 /// What a life came to.
@@ -26,6 +28,7 @@ struct FuzzReport {
     var configurations = 0
     var transfers = 0
     var amnesiaEnds = 0
+    var readsBack = 0
 }
 
 /// Five replicas, of which some take part, under faults drawn from a seed.
@@ -33,11 +36,14 @@ struct FuzzCluster {
     private enum Packet {
         case message(RaftMessage)
         case snapshot(SnapshotMetadata, from: ReplicaID, to: ReplicaID)
+        /// A read of the leader's own disk.
+        case stored([LogEntry], leader: ReplicaID, follower: ReplicaID)
 
         var ends: (from: ReplicaID, to: ReplicaID) {
             switch self {
             case .message(let message): (message.from.replica, message.to.replica)
             case .snapshot(_, let from, let to): (from, to)
+            case .stored(_, let leader, _): (leader, leader)
             }
         }
     }
@@ -82,6 +88,7 @@ struct FuzzCluster {
     private var pendingWrites: [PendingWrite] = []
     private var pendingReads: [PendingRead] = []
     private var checker = RaftChecker()
+    private var appliedEntries: [LogIndex: LogEntry] = [:]
     private(set) var report = FuzzReport()
 
     init(_ plan: FuzzPlan) {
@@ -253,6 +260,9 @@ struct FuzzCluster {
         switch packet {
         case .message(let message):
             replicas[position].group?.receive(message, now: now, into: &effects)
+        case .stored(let entries, _, let follower):
+            replicas[position].group?.send(stored: entries, to: follower, now: now, into: &effects)
+            report.readsBack += 1
         case .snapshot(let metadata, _, _):
             let isTaken =
                 replicas[position].group?.restore(metadata, now: now, into: &effects) ?? false
@@ -287,6 +297,17 @@ struct FuzzCluster {
                 let id = replicas[position].id
                 pendingReads.removeAll { $0.replica == id }
             case .needsSnapshot(let member): sendSnapshot(from: position, to: member)
+            case .needsEntries(let member, let first):
+                let follower = member.replica
+                guard
+                    !packets.contains(where: {
+                        if case .stored(_, _, follower) = $0 { true } else { false }
+                    })
+                else { continue }
+                let count = min(
+                    1 + random.below(20), (replicas[position].group?.firstIndex ?? first) - first)
+                let entries = (0..<count).compactMap { appliedEntries[first + $0] }
+                packets.append(.stored(entries, leader: replicas[position].id, follower: follower))
             case .persistTruncation: report.truncations += 1
             case .persistCaughtUp: report.amnesiaEnds += 1
             case .contradicted(let sender, let text):
@@ -317,6 +338,7 @@ struct FuzzCluster {
                 return checker.fail("\(id) has committed \(next) and doesn't hold it")
             }
             checker.applied(entry, by: id)
+            appliedEntries[next] = entry
             replicas[position].appliedIndex = next
             for write in pendingWrites where write.replica == id && write.index == next {
                 if write.term == entry.term {
@@ -474,7 +496,10 @@ struct FuzzCluster {
         // What is still on its way to disk may truncate, so wait for it.
         guard replicas[position].writes.isEmpty else { return }
         replicas[position].disk.write(.persistSnapshot(metadata))
-        replicas[position].group?.forgetEntries(through: metadata.index)
+        _ = replicas[position].group?.evictEntries(through: metadata.index, byteCount: .max)
+        if !plan.readsBack || random.chance(percent: 20) {
+            replicas[position].group?.storedEntriesLost(through: metadata.index)
+        }
     }
 
     private mutating func configure() {

@@ -27,6 +27,20 @@ struct RaftFuzzTests {
         #expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
     }
 
+    @Test("keep them when leaders read entries back from disk") func readsBack() {
+        var readCount = 0
+        for seed in 1...seedCount {
+            var cluster = FuzzCluster(
+                FuzzPlan(seed: seed, isPeriodic: seed % 2 == 0, readsBack: true))
+            let report = cluster.run()
+            #expect(report.violation == nil, "seed \(seed)")
+            let isHealed = cluster.heal()
+            #expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
+            readCount += report.readsBack
+        }
+        #expect(readCount > seedCount)
+    }
+
     @Test("meet everything that they are meant to test")
     func meetsEverything() {
         var sum = FuzzReport()

@@ -222,7 +222,8 @@ struct ScriptCluster {
     mutating func fill(_ number: Int) { replicas[number - 1].group?.hindrance = .noRoom }
 
     mutating func forget(_ number: Int, _ index: LogIndex) {
-        replicas[number - 1].group?.forgetEntries(through: index)
+        _ = replicas[number - 1].group?.evictEntries(through: index, byteCount: .max)
+        replicas[number - 1].group?.storedEntriesLost(through: index)
     }
 
     /// Hands `number` a snapshot of all that `source` has committed.

@@ -24,7 +24,7 @@ struct TestDisk {
             entries.removeAll { $0.index <= metadata.index }
         case .persistCaughtUp: isAmnesiac = false
         case .send, .committed, .becameLeader, .leaderChanged, .readsConfirmed, .readsDropped,
-            .needsSnapshot, .configurationChanged, .contradicted, .overruled:
+            .needsSnapshot, .needsEntries, .configurationChanged, .contradicted, .overruled:
             break
         }
     }
@@ -45,7 +45,7 @@ extension RaftEffect {
             .persistCaughtUp:
             true
         case .send, .committed, .becameLeader, .leaderChanged, .readsConfirmed, .readsDropped,
-            .needsSnapshot, .configurationChanged, .contradicted, .overruled:
+            .needsSnapshot, .needsEntries, .configurationChanged, .contradicted, .overruled:
             false
         }
     }

@@ -47,6 +47,7 @@ struct FuzzFolder: JournalDisk {
         case .discard(let group, let index): contents[.partialSnapshot(group, index)] = nil
         case .reserve(let byteCount): return .reserved(byteCount: byteCount)
         case .giveReserve: return .reserved(byteCount: 0)
+        case .readLog: return .bytes(nil)
         case .read(let group, let index, let offset, let byteCount):
             return .bytes(
                 contents[.snapshot(group, index)].map {

@@ -1,6 +1,6 @@
 import Consensus
 import Journal
-import Node
+@testable import Node
 import Primitives
 import Topology
 
@@ -61,6 +61,8 @@ final class ClusterRig {
     var deliversStatusBetweenLoops = true
     /// Whether worker threads take until ``finishJobs()``.
     var holdsJobs = false
+    /// Changes what is read from a WAL. With `nil`, followers that are behind the entry cache need snapshots.
+    var readsLog: ([UInt8]) -> [UInt8]? = { $0 }
     private(set) var jobCount = 0
     private var jobs: [(node: Int, loop: Int, job: WorkerJob, isInterrupted: Bool)] = []
     private var runners: [Int: JobRunner] = [:]
@@ -282,6 +284,10 @@ final class ClusterRig {
     /// What a node has said in its log.
     func log(_ node: Int) -> [String] { machines[node].log }
 
+    func retainedByteCount(_ node: Int) -> Int {
+        core(node).core.replicas.journal.retainedByteCount
+    }
+
     /// Changes the snapshots of group 1 that a node has on its disk.
     ///
     /// - Returns: Whether there are any.
@@ -436,9 +442,13 @@ final class ClusterRig {
             isQuiet = false
             let request = machines[node].waitingSnapshots[loop].removeFirst()
             let folder = machines[node].folders[loop]
-            box.core.snapshotCompleted(
+            var outcome =
                 machines[node].isDiskFull
-                    ? folder.carryOutWhenFull(request) : folder.carryOut(request), now: now)
+                ? folder.carryOutWhenFull(request) : folder.carryOut(request)
+            if case .readLog = request, case .bytes(let bytes?) = outcome {
+                outcome = .bytes(readsLog(bytes))
+            }
+            box.core.snapshotCompleted(outcome, now: now)
         }
         return isQuiet
     }

@@ -137,9 +137,9 @@ import Testing
             bytes += writer.end()
             let other = StateMachine(kind: .shard)
             other.compactLimits = CompactLimits(fieldCount: 5 - limit)
-            try other.recover(bytes, index: LogIndex(5))
+            try other.recover([bytes], index: LogIndex(5))
             other.makeReady(hashSecret: 7, slots: ServedSlots())
-            while other.isLoading { try other.load(byteCount: 100) }
+            while other.isLoading { try other.load() }
             #expect(areCompact(other) == [limit == 2, limit == 2])
             #expect(other.stateHash() == machine.stateHash())
         }

@@ -290,6 +290,7 @@ import Testing
     @Test("keep a follower from acknowledging, and it catches up when there is room")
     func follower() throws {
         let rig = try cluster { $0.limits.entryCacheByteCount = 1 << 16 }
+        rig.readsLog = { _ in nil }
         rig.setDisk(of: 2, isFull: true)
         let client = rig.connect(0)
         #expect(fill(rig, on: client, limit: 150) == "+OK\r\n")

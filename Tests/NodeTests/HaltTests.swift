@@ -103,6 +103,7 @@ import Testing
             settings.limits.entryCacheByteCount = 4096
             settings.proposalByteCount = 4096
         }
+        rig.readsLog = { _ in nil }
         try Self.restart(rig, 2, [marks[2], marks[2]])
         rig.advance(milliseconds: 1000)
         let client = rig.connect(0)

@@ -237,6 +237,7 @@ import Topology
                 1 << 10, 4 << 10
             )
         }
+        rig.readsLog = { _ in nil }
         rig.holdsJobs = true
         #expect(ask(rig, "EVAL", Self.counting, "0") == Self.counted)
         rig.advance(milliseconds: 100)

@@ -44,6 +44,8 @@ final class MemoryFolder: JournalDisk {
             reservedByteCount = byteCount
             return .reserved(byteCount: byteCount)
         case .giveReserve: return .reserved(byteCount: reservedByteCount)
+        case .readLog(let range):
+            return .bytes(contents[.segment(range.segment)].map { Array($0[range.bytes]) })
         case .read(let group, let index, let offset, let byteCount):
             return .bytes(
                 contents[.snapshot(group, index)].map {
@@ -448,7 +450,7 @@ extension MemoryFolder {
                 givenByteCount += byteCount
             }
             return .reserved(byteCount: reservedByteCount)
-        case .finish, .discard, .read: needed = 0
+        case .finish, .discard, .read, .readLog: needed = 0
         }
         guard needed <= reservedByteCount else {
             return .full(code: 28, operation: "write a snapshot")

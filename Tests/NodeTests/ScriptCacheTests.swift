@@ -16,6 +16,7 @@ import Topology
 
     init() throws {
         rig = try ClusterRig(loops: 2) { _, settings in settings.limits.entryCacheByteCount = 4096 }
+        rig.readsLog = { _ in nil }
         rig.link()
         rig.advance(milliseconds: 300)
     }

@@ -75,6 +75,7 @@ import Topology
     @Test("a replica that has read a snapshot knows the scripts, and walks keys in the same order")
     func snapshot() throws {
         let rig = try rig { _, settings in settings.limits.entryCacheByteCount = 4096 }
+        rig.readsLog = { _ in nil }
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
         #expect(ask(rig, "SCRIPT", "LOAD", "return 1") == "$40\r\n\(Self.one)\r\n")
         #expect(ask(rig, "FUNCTION", "LOAD", Self.library) == "$8\r\ncounting\r\n")
@@ -102,6 +103,7 @@ import Topology
     @Test("replicas whose tables differ draw the same fields, in scripts and after ONCE")
     func draws() throws {
         let rig = try rig { _, settings in settings.limits.entryCacheByteCount = 4096 }
+        rig.readsLog = { _ in nil }
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
         let fill = """
             for i = 1, 6000 do redis.call('HSET', 'h', i, i) end

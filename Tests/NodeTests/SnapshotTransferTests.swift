@@ -14,6 +14,7 @@ import Testing
             settings.snapshotChunkByteCount = 1024
             adjust(&settings)
         }
+        rig.readsLog = { _ in nil }
         let client = rig.connect(0)
         let value = String(repeating: "v", count: 500)
         for number in 0..<heardCount {
@@ -53,7 +54,9 @@ import Testing
     func lostAcceptance() throws {
         let rig = try lagging()
         rig.delivers = { from, _, message in
-            if from == 2, case .appendAccepted = message.body { return false }
+            if from == 2, rig.bulkByteCount > 0, case .appendAccepted = message.body {
+                return false
+            }
             return true
         }
         rig.advance(milliseconds: 1000)

@@ -285,6 +285,7 @@ import Topology
     @Test("a replica that gets a snapshot instead of the entry gets one of the child too")
     func missed() throws {
         let rig = try Self.rig { $0.limits.entryCacheByteCount = 1 }
+        rig.readsLog = { _ in nil }
         _ = rig.run([["SET", "{c}", "1"]], on: rig.connect(0))
         Self.splitUnheard(rig)
         rig.advance(milliseconds: 500)

@@ -63,7 +63,8 @@ def captured():
                 with contextlib.suppress(redis.ResponseError):
                     return writers[number % 2].set(f"hidden-key-{number % 10}", b"hidden-value" * 10_000)
 
-            for number in range(120):
+            # More than the 16 segments that the leader may retain for it.
+            for number in range(200):
                 wait_until(lambda number=number: write(number), 60, "a write is taken")
             nodes.restart(3)
             nodes.wait_ready()

@@ -60,7 +60,6 @@ enum FunctionReplies {
         reply.bulk(library.source.text)
     }
 
-    /// No script is running: each ends before the next request is read.
     static func statistics(_ libraries: Libraries, _ reply: inout ReplyWriter) {
         reply.map(2)
         reply.bulk("running_script")

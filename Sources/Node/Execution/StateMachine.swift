@@ -104,7 +104,8 @@ final class StateMachine {
     /// A snapshot file that is being turned into a state, part by part.
     private struct UnreadSnapshot {
         var index: LogIndex
-        var bytes: [UInt8]
+        /// The next one is last. The keys reuse the memory of those that are loaded.
+        var pieces: [[UInt8]]
         var offset = 0
         /// Made when the hash secret is known.
         var reader: SnapshotFileReader?
@@ -121,15 +122,15 @@ final class StateMachine {
     // MARK: Starting
 
     /// Takes a snapshot file that is known to be complete and undamaged.
-    func recover(_ bytes: [UInt8], index: LogIndex) throws(DecodingFailure) {
-        unread = UnreadSnapshot(index: index, bytes: bytes)
+    func recover(_ pieces: [[UInt8]], index: LogIndex) throws(DecodingFailure) {
+        unread = UnreadSnapshot(index: index, pieces: pieces.reversed())
         guard kind == .directory else { return }
         unread?.reader = SnapshotFileReader(kind: kind, index: index, hashSecret: 0)
-        while isLoading { try load(byteCount: bytes.count) }
+        while isLoading { try load() }
     }
 
     /// Makes the shard's keyspace, now that the cluster's hash secret is known. If there is a snapshot,
-    /// ``load(byteCount:)`` reads it from then on.
+    /// ``load()`` reads it from then on.
     ///
     /// - Parameters:
     ///   - hashSecret: The directory's.
@@ -150,20 +151,20 @@ final class StateMachine {
         }
     }
 
-    /// Whether ``load(byteCount:)`` has something to do.
+    /// Whether ``load()`` has something to do.
     var isLoading: Bool { unread?.reader != nil }
 
     /// Reads some more of the snapshot.
     ///
     /// - Throws: ``DecodingFailure`` when it can't be read.
-    func load(byteCount: Int) throws(DecodingFailure) {
-        guard let unread, let reader = unread.reader else { return }
-        let end = min(unread.offset + byteCount, unread.bytes.count)
-        try reader.read(unread.bytes[unread.offset..<end])
-        self.unread?.offset = end
-        guard end == unread.bytes.count else { return }
+    func load() throws(DecodingFailure) {
+        guard let reader = unread?.reader else { return }
+        let piece = unread?.pieces.popLast() ?? []
+        try reader.read(piece[...])
+        unread?.offset += piece.count
+        guard let unread, unread.pieces.isEmpty else { return }
         guard reader.isComplete else {
-            throw DecodingFailure(what: "end of a snapshot", offset: end)
+            throw DecodingFailure(what: "end of a snapshot", offset: unread.offset)
         }
         install(reader)
     }

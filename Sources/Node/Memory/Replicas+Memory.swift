@@ -94,7 +94,9 @@ extension Replicas {
     private mutating func count(_ index: ShardIndex, now: Moment) -> Int {
         let local = shards[index].local
         guard let machine = shards[index].machine else { return countLent(index) }
-        let garbage = machine.garbageByteCount
+        var garbage = machine.garbageByteCount
+        local.memory.replacedByteCount = min(local.memory.replacedByteCount, garbage)
+        garbage -= local.memory.replacedByteCount
         // On its way to become data.
         let coming =
             shards[index].proposedByteCount + shards[index].openByteCount
@@ -137,8 +139,9 @@ extension Replicas {
         let (state, coming) = (
             shards[index].summary, shards[index].proposedByteCount + shards[index].openByteCount
         )
-        memory.own.used += state.memoryByteCount + state.garbageByteCount + coming
-        memory.own.garbage += state.garbageByteCount
+        let garbage = max(0, state.garbageByteCount - shards[index].local.memory.replacedByteCount)
+        memory.own.used += state.memoryByteCount + garbage + coming
+        memory.own.garbage += garbage
         for database in shards[index].local.memory.databases.values {
             memory.own.evictable += database.evictableByteCount
         }

@@ -13,6 +13,9 @@ struct ShardMemory {
     /// The databases that have keys and a policy that evicts, or a quota.
     var databases = SortedMap<DatabaseID, DatabaseMemory>()
     var reservations = ShardReservations()
+    /// What is still to be freed of a state that a snapshot has replaced. It doesn't count toward `maxmemory`: the data has not
+    /// grown, and the leader would refuse writes.
+    var replacedByteCount = 0
     var pace = RequestPace()
     /// Writes that wait for room on a node: here, or on the leader.
     var wanted = WantedRoom()

@@ -156,6 +156,7 @@ extension LoopCore {
         section.add("martlet_snapshots_taken", report.statistics.snapshotsTaken)
         section.add("martlet_snapshots_taking", report.takingSnapshotCount)
         section.add("martlet_snapshots_installed", report.statistics.snapshotsInstalled)
+        section.add("martlet_wal_entries_read", report.statistics.entriesReadBack)
         section.add("martlet_snapshots_sending", report.outgoingSnapshotCount)
         section.add("martlet_snapshots_reserve", report.reservedByteCount)
         section.add("martlet_snapshots_reserve_wanted", report.wantedReserveByteCount)

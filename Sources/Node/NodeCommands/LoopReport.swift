@@ -89,6 +89,7 @@ package struct LoopReport: Sendable {
         statistics.stalledClients += other.statistics.stalledClients
         statistics.snapshotsTaken += other.statistics.snapshotsTaken
         statistics.snapshotsInstalled += other.statistics.snapshotsInstalled
+        statistics.entriesReadBack += other.statistics.entriesReadBack
         statistics.splits += other.statistics.splits
         statistics.longestTurn = max(statistics.longestTurn, other.statistics.longestTurn)
         statistics.longestProcessorTurn = max(

@@ -201,6 +201,9 @@ package enum MetricsText {
         page.counter(
             "snapshots_installed_total", statistics.snapshotsInstalled, "Snapshots received.")
         page.counter(
+            "wal_entries_read_total", statistics.entriesReadBack,
+            "Entries read from the WAL for lagging followers.")
+        page.counter(
             "shard_splits_total", statistics.splits, "Shard splits applied on this node.")
         page.counter("full_disks_total", statistics.fullDisks, "Disk-full events.")
         page.counter("hung_disks_total", statistics.hungDisks, "Disk stalls.")

@@ -46,7 +46,7 @@ extension Replicas {
     /// Loads the next part of the snapshot that the shard had when the node started.
     private mutating func load(_ index: ShardIndex, using services: inout LoopServices) {
         do throws(DecodingFailure) {
-            try shards[index].ownedMachine.load(byteCount: services.settings.snapshotChunkByteCount)
+            try shards[index].ownedMachine.load()
             shards[index].ownedMachine.setSnapshotTime(shards[index].appliedStamp)
             if shards[index].isReady { indexSlots(by: services.cluster) }
         } catch {

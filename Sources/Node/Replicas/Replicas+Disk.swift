@@ -105,52 +105,76 @@ extension Replicas {
 
     /// Drops applied entries from memory. A shard without followers drops all of them: so the next entries
     /// use memory that is in the processor's cache. The other shards drop some once all together hold too
-    /// much, and only those that hold more than their share. Entries behind a snapshot that is being sent are
-    /// kept longer, or the follower would need another snapshot as soon as it has this one.
+    /// much, and only those that hold more than their share.
     mutating func trimCache(using services: inout LoopServices) {
+        let limit = services.settings.limits.entryCacheByteCount
         let total = shards.indices.reduce(0) { $0 + shards[$1].heldByteCount }
-        let share = services.settings.limits.entryCacheByteCount / max(1, shardIndexes.count)
+        let share = limit / max(1, shardIndexes.count)
         for index in shards.indices where shards[index].heldByteCount > 0 {
             if shards[index].raft.configuration.hasOneMember {
-                dropEntries(of: index, through: shards[index].appliedIndex, downTo: 0)
-            } else if total > services.settings.limits.entryCacheByteCount,
-                shards[index].heldByteCount > share
-            {
-                let end =
-                    total > services.settings.limits.entryCacheByteCount * transferCacheFactor
-                    ? shards[index].appliedIndex : lastEntryToDrop(of: index)
-                dropEntries(of: index, through: end, downTo: share / 2)
+                dropEntries(of: index, downTo: 0)
+            } else if total > limit, shards[index].heldByteCount > share {
+                dropEntries(of: index, downTo: share / 2)
             }
         }
+        for group in catchUpWindow.groups {
+            let index = shardIndexes[group]
+            let isBehind = index.map { shards[$0].appliedIndex < shards[$0].raft.commitIndex }
+            let applied = isBehind == true ? index.map { shards[$0].appliedIndex } : nil
+            catchUpWindow.release(through: applied, of: group, limit: limit)
+        }
     }
 
-    /// Drops a shard's oldest entries up to `end`, until it holds no more than `byteCount`.
-    private mutating func dropEntries(
-        of index: ShardIndex, through end: LogIndex, downTo byteCount: Int
-    ) {
-        shards[index].heldByteCount -= shards[index].raft.forgetEntries(
-            through: end, byteCount: shards[index].heldByteCount - byteCount)
+    /// Drops a shard's oldest applied entries, until it holds no more than `byteCount`.
+    private mutating func dropEntries(of index: ShardIndex, downTo byteCount: Int) {
+        shards[index].heldByteCount -= shards[index].raft.evictEntries(
+            through: shards[index].appliedIndex, byteCount: shards[index].heldByteCount - byteCount)
     }
 
-    /// The last applied entry that may be dropped. Later ones are needed by followers that are being sent a
-    /// snapshot, or have just got one.
-    private func lastEntryToDrop(of index: ShardIndex) -> LogIndex {
-        let group = shards[index].group
-        var last = shards[index].appliedIndex
-        for transfer in transfers.outgoing where transfer.group == group {
-            last = min(last, transfer.snapshot.metadata.index)
+    /// Tells the Raft groups what the journal has released, and the journal what their followers still need.
+    mutating func retainLogs(now: Moment) {
+        guard now.boot.milliseconds(since: lastRetentionAt) >= RetentionPlan.intervalMilliseconds,
+            !isStopping
+        else { return }
+        lastRetentionAt = now.boot
+        var plan = RetentionPlan(now: now.boot)
+        for index in shards.indices where !shards[index].isRetired {
+            let first =
+                journal.firstStoredIndex(of: shards[index].group) ?? shards[index].raft.firstIndex
+            shards[index].raft.storedEntriesLost(through: first.previous)
+            guard shards[index].isLeader else { continue }
+            plan.add(
+                shards[index].raft, snapshot: shards[index].storedSnapshot,
+                transfers: transfers.outgoing)
         }
-        let isWaitedFor = transfers.waiting.contains { $0.group == group }
-        if isWaitedFor, let taking, taking.group == group {
-            last = min(last, taking.metadata.index)
+        journal.retain(plan.retention(journal.settings), into: &diskRequests)
+    }
+
+    mutating func beginLogReads(using services: inout LoopServices) {
+        while !isStopping, let range = logReader.nextRead(in: journal) {
+            request(.readLog(range), .logPage, using: &services)
         }
-        for follower in shards[index].raft.progress
-        where transfers.isCatchingUp(follower.member, in: group, at: follower.match) {
-            last = min(last, follower.match)
+    }
+
+    mutating func logPageRead(_ bytes: [UInt8]?, now: Moment, using services: inout LoopServices) {
+        defer { beginLogReads(using: &services) }
+        let (need, outcome) = logReader.finishRead(bytes, in: journal)
+        guard let index = shardIndexes[need.group] else { return }
+        switch outcome {
+        case .entries(let entries):
+            services.statistics.entriesReadBack += entries.count
+            shards[index].raft.send(
+                stored: entries, to: need.follower, now: now, into: &raftEffects)
+            handleRaftEffects(of: index, now: now, using: &services)
+        case .outdated: services.statistics.outdatedLogReads += 1
+        case .damaged(let page):
+            services.statistics.damagedLogReads += 1
+            shards[index].raft.storedEntriesLost(through: page.last)
+            services.outbox.log(
+                .error,
+                "corruption or read error in \(JournalFile.segment(page.range.segment)) after offset "
+                    + "\(page.range.bytes.lowerBound); a follower of group \(need.group) gets a snapshot instead"
+            )
         }
-        return last
     }
 }
-
-/// While a snapshot is being sent, entries may take this many times their usual memory.
-private let transferCacheFactor = 4

@@ -27,15 +27,18 @@ extension Replicas {
             shards[parent].raft.recall(committedThrough: snapshot.index)
         } else if let snapshot = recovered.snapshot {
             let file = JournalFile.snapshot(recovered.group, snapshot.index)
-            let bytes: [UInt8]
+            let pieces: [[UInt8]]
             do {
-                bytes = try disk.read(file)
-                guard !SnapshotFile.isNewer(bytes) else {
+                pieces = try disk.pieces(
+                    of: file,
+                    byteCount: max(
+                        SnapshotFile.headerByteCount, services.settings.snapshotChunkByteCount))
+                guard !SnapshotFile.isNewer(pieces.first ?? []) else {
                     throw LoopStartFailure.newerSnapshot(recovered.group, file.name)
                 }
                 stored = StoredSnapshot(
-                    metadata: snapshot, byteCount: bytes.count,
-                    checksum: try SnapshotFile.check(bytes, expecting: snapshot.index))
+                    metadata: snapshot, byteCount: pieces.reduce(0) { $0 + $1.count },
+                    checksum: try SnapshotFile.check(pieces, expecting: snapshot.index))
             } catch let refusal as LoopStartFailure {
                 throw refusal
             } catch {
@@ -49,7 +52,7 @@ extension Replicas {
             }
             // A file that is undamaged, and still can't be read, is kept as it is: the node doesn't start.
             do throws(DecodingFailure) {
-                try machine.recover(bytes, index: snapshot.index)
+                try machine.recover(pieces, index: snapshot.index)
             } catch {
                 throw .unreadableSnapshot(recovered.group, "\(file.name): \(error)")
             }
@@ -421,6 +424,11 @@ extension Replicas {
         case .readsDropped: dropRoundReads(of: index, now: now, using: &services)
         case .needsSnapshot(let member):
             startTransfer(of: index, to: member, now: now, using: &services)
+        case .needsEntries(let member, let first):
+            let last = max(first, shards[index].raft.firstIndex.previous)
+            logReader.add(
+                LogReader.Need(group: group, follower: member.replica, indexes: first...last))
+            beginLogReads(using: &services)
         case .contradicted(let sender, let text):
             services.outbox.post(.contradiction(sender.node, text), to: .home)
         case .overruled(let sender, let text):

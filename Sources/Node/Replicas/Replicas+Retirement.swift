@@ -99,7 +99,6 @@ extension Replicas {
         }
         transfers.outgoing.removeAll { $0.group == group }
         transfers.waiting.removeAll { $0.group == group }
-        transfers.catchingUp.removeAll { $0.group == group }
         if let incoming = transfers.removeIncoming(of: group) {
             abandon(incoming, using: &services)
         }

@@ -94,6 +94,11 @@ struct Replicas: ~Copyable {
     var copies = SnapshotCopies()
     var reserve = SnapshotReserve()
 
+    // Lagging followers.
+    var logReader = LogReader()
+    var catchUpWindow = CatchUpWindow()
+    var lastRetentionAt = Instant.zero
+
     // Splits.
 
     var splitLimits = SplitLimits()
@@ -154,10 +159,15 @@ struct Replicas: ~Copyable {
     /// Lets time pass for the Raft groups, and answers what has waited too long for them.
     mutating func tick(now: Moment, using services: inout LoopServices) {
         for index in shards.indices where !shards[index].isRetired {
+            shards[index].raft.hasBacklog =
+                shards[index].machine?.isLoading == true
+                || shards[index].appliedIndex < shards[index].raft.commitIndex
+                    && shards[index].heldByteCount > services.settings.limits.entryCacheByteCount
             shards[index].raft.tick(now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
         }
         trimCache(using: &services)
+        retainLogs(now: now)
         makeRoom(now: now, using: &services)
         sendUses(now: now, using: &services)
         shareScriptHeadroom(now: now, using: &services)
@@ -276,6 +286,12 @@ struct Replicas: ~Copyable {
                 shards[index].replica == message.to.replica,
                 !hasNoRoom(for: message, index, using: services)
             {
+                if case .append(let append) = message.body,
+                    append.previousIndex < append.commitIndex
+                {
+                    catchUp(index, by: message, now: now, using: &services)
+                    continue
+                }
                 shards[index].raft.receive(message, now: now, into: &raftEffects)
                 handleRaftEffects(of: index, now: now, using: &services)
             }
@@ -285,6 +301,23 @@ struct Replicas: ~Copyable {
         for (loop, bytes) in elsewhere {
             services.outbox.post(.frame(from: node, PeerFrame(type: type, body: bytes)), to: loop)
         }
+    }
+
+    /// Takes an append whose entries were committed without this replica.
+    @inline(never)
+    private mutating func catchUp(
+        _ index: ShardIndex, by message: RaftMessage, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard !catchUpWindow.isClosed(for: message.group) else { return }
+        let before = shards[index].heldByteCount
+        shards[index].raft.receive(message, now: now, into: &raftEffects)
+        handleRaftEffects(of: index, now: now, using: &services)
+        guard shards[index].heldByteCount > before else { return }
+        catchUpWindow.add(
+            byteCount: shards[index].heldByteCount - before,
+            through: shards[index].raft.commitIndex,
+            of: message.group, limit: services.settings.limits.entryCacheByteCount)
     }
 
     private mutating func keep(payload: Span<UInt8>, of group: GroupID) -> SharedBytes {

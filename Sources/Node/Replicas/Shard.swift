@@ -186,7 +186,7 @@ struct Shard: ~Copyable {
     var failedProposals: [FailedProposal] = []
     /// Bytes of the entries that the log holds in memory.
     var heldByteCount = 0
-    /// Set when the log lost entries other than by ``RaftGroup/forgetEntries(through:)``.
+    /// Set when the log lost entries other than by ``RaftGroup/evictEntries(through:byteCount:)``.
     var mustCountHeldBytes = false
     var snapshotState = SnapshotState.none
     /// The last snapshot, own or received.

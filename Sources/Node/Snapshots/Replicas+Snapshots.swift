@@ -40,6 +40,8 @@ enum SnapshotPurpose: Sendable {
     case sentChunk(GroupID, LogIndex, Member, offset: Int)
     /// A part for a client that copies the snapshot.
     case copiedPart(GroupID, LogIndex, offset: Int, ReplyTicket)
+    /// The oldest read of the ``LogReader``.
+    case logPage
 }
 
 extension SnapshotPurpose {
@@ -50,7 +52,7 @@ extension SnapshotPurpose {
             .ownFile(let group, let index), .receivedChunk(let group, let index, _),
             .receivedFile(let group, let index):
             (group, index)
-        case .none, .reserve, .sentChunk, .copiedPart: nil
+        case .none, .reserve, .sentChunk, .copiedPart, .logPage: nil
         }
     }
 }
@@ -70,9 +72,12 @@ extension Replicas {
                 shards[index].mustRenewSnapshot
                 || transfers.waiting.contains { $0.group == group }
                 || copies.wantSnapshot(of: group, at: shards[index].appliedIndex)
-            let limit = max(
-                services.settings.limits.snapshotLogByteCount,
-                2 * (shards[index].storedSnapshot?.byteCount ?? 0))
+            // A newer snapshot would replace the file that is being sent.
+            let isBeingSent = transfers.outgoing.contains { $0.group == group }
+            let limit =
+                max(
+                    services.settings.limits.snapshotLogByteCount,
+                    shards[index].storedSnapshot?.byteCount ?? 0) * (isBeingSent ? 4 : 1)
             let byteCount =
                 journal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
             guard isWanted || pinning.contains(group) || byteCount > limit, maySnapshot(index),
@@ -298,6 +303,9 @@ extension Replicas {
         }
         switch purpose {
         case .none, .begin: break
+        case .logPage:
+            guard case .bytes(let bytes) = outcome else { return }
+            logPageRead(bytes, now: now, using: &services)
         case .reserve:
             if case .reserved(let byteCount) = outcome { reserveKept(byteCount, now: now) }
         case .ownBlock(let group, let index):

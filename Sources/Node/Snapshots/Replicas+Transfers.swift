@@ -9,9 +9,10 @@ extension Replicas {
     // MARK: To a follower
 
     /// Begins to send a follower, whose log is too far behind, the last snapshot; or has one taken
-    /// first, if the log doesn't go on from there.
+    /// first, if it is older than the entry cache and not `isFresh`: loading is cheaper than replaying.
     mutating func startTransfer(
-        of index: ShardIndex, to member: Member, now: Moment, using services: inout LoopServices
+        of index: ShardIndex, to member: Member, isFresh: Bool = false, now: Moment,
+        using services: inout LoopServices
     ) {
         let group = shards[index].group
         guard shards[index].isReady, shards[index].appliedIndex > .zero,
@@ -23,7 +24,9 @@ extension Replicas {
             return resend(position, now: now, using: &services)
         }
         guard let stored = shards[index].storedSnapshot,
-            stored.metadata.index.next >= shards[index].raft.firstIndex
+            stored.metadata.index.next
+                >= (isFresh
+                    ? shards[index].raft.firstAvailableIndex : shards[index].raft.firstIndex)
         else {
             let waiting = SnapshotTransfers.Waiting(group: group, member: member)
             if !transfers.waiting.contains(waiting) { transfers.waiting.append(waiting) }
@@ -32,6 +35,12 @@ extension Replicas {
         transfers.outgoing.append(
             SnapshotTransfers.Outgoing(
                 group: group, member: member, snapshot: stored, now: now.boot))
+        if stored.byteCount >= 1 << 20 {
+            services.outbox.log(
+                .info,
+                "sending a snapshot of shard \(group) (\(stored.byteCount >> 20) MB) to node \(services.cluster.directory.label(member.node))"
+            )
+        }
         sendChunk(of: transfers.outgoing.count - 1, using: &services)
     }
 
@@ -55,7 +64,7 @@ extension Replicas {
         transfers.waiting.removeAll { $0.group == group }
         guard shards[index].isLeader else { return }
         for follower in waiting {
-            startTransfer(of: index, to: follower.member, now: now, using: &services)
+            startTransfer(of: index, to: follower.member, isFresh: true, now: now, using: &services)
         }
     }
 
@@ -103,14 +112,14 @@ extension Replicas {
                 offset: transfer.sentByteCount), using: &services)
     }
 
-    /// Whether a snapshot is for a copy that only moves: the shard has all its voters, and can keep the entries that the
+    /// Whether a snapshot is for a copy that only moves: the shard has all its voters, and few entries that the
     /// copy will need afterwards.
     private func canWait(
         _ transfer: SnapshotTransfers.Outgoing, using services: borrowing LoopServices
     ) -> Bool {
         guard let index = shardIndexes[transfer.group], transfer.group != .directory,
             !shards[index].raft.configuration.hasVote(transfer.member.replica),
-            shards[index].heldByteCount <= services.settings.limits.entryCacheByteCount
+            journal.logByteCount(of: transfer.group) <= services.settings.limits.entryCacheByteCount
         else { return false }
         let now = services.executor.present.boot
         return shards[index].raft.progress.allSatisfy {
@@ -212,10 +221,6 @@ extension Replicas {
         }
         let done = transfers.outgoing.remove(at: position)
         guard let shard = shardIndexes[group] else { return }
-        transfers.catchingUp.append(
-            SnapshotTransfers.CatchingUp(
-                group: group, member: done.member, goal: shards[shard].appliedIndex,
-                since: now.boot))
         shards[shard].raft.snapshotSent(
             to: done.member.replica, index: index, succeeded: true, now: now, into: &raftEffects)
         handleRaftEffects(of: shard, now: now, using: &services)
@@ -394,6 +399,7 @@ extension Replicas {
         forgetWaiters(of: index, in: machine, using: &services)
         local.audience.close(before: nil)
         machine.install(received.reader)
+        local.memory.replacedByteCount = machine.garbageByteCount
         machine.setSnapshotTime(metadata.stamp)
         shards[index].noteApplied(through: metadata)
         indexSlots(by: services.cluster)

@@ -240,18 +240,24 @@ extension SnapshotFile {
     /// - Returns: Its last checksum, which covers all of it.
     /// - Throws: ``DecodingFailure`` when it is not that snapshot, or damaged.
     static func check(
-        _ bytes: [UInt8], expecting index: LogIndex
+        _ pieces: [[UInt8]], expecting index: LogIndex
     ) throws(DecodingFailure) -> UInt32 {
-        var (_, checksum) = try checkHeader(of: bytes, expecting: index)
-        var offset = headerByteCount
-        while let block = try block(of: bytes, at: offset, checksum: &checksum) {
-            offset = block.upperBound
-            if block.isEmpty {
-                guard offset == bytes.count else { break }
-                return checksum
+        var blocks = SnapshotBlocks(index: index)
+        var (byteCount, end) = (0, 0)
+        for piece in pieces {
+            blocks.append(piece[...])
+            byteCount += piece.count
+            let start = byteCount - blocks.pending.count
+            do {
+                while let block = try blocks.next() { end = start + block.upperBound }
+            } catch {
+                throw DecodingFailure(what: error.what, offset: start + error.offset)
             }
         }
-        throw DecodingFailure(what: "end of a snapshot", offset: offset)
+        guard blocks.isComplete, end == byteCount else {
+            throw DecodingFailure(what: "end of a snapshot", offset: end)
+        }
+        return blocks.checksum
     }
 
     /// Whether a later version of Martlet wrote the file: it is not damaged, and must not be replaced. The

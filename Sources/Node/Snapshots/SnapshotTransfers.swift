@@ -51,15 +51,6 @@ struct SnapshotTransfers {
         }
     }
 
-    /// A follower that has got a snapshot and needs the entries behind it.
-    struct CatchingUp: Sendable {
-        var group: GroupID
-        var member: Member
-        /// Where the leader was when the snapshot had arrived.
-        var goal: LogIndex
-        var since: Instant
-    }
-
     /// A snapshot on its way from a leader.
     struct Incoming {
         var group: GroupID
@@ -88,18 +79,12 @@ struct SnapshotTransfers {
 
     var outgoing: [Outgoing] = []
     var waiting: [Waiting] = []
-    var catchingUp: [CatchingUp] = []
     var incoming: [Incoming] = []
     /// For all snapshots, and for those of copies that move.
     var allowance = Allowance()
     var moveAllowance = Allowance()
     /// `cluster.move-rate`, or what `CONFIG SET` has set in its place.
     var moveByteCount = GrowthSettings().moveByteCount
-
-    /// Whether the member, whose log agrees up to `match`, has yet to come to where the leader was.
-    func isCatchingUp(_ member: Member, in group: GroupID, at match: LogIndex) -> Bool {
-        catchingUp.contains { $0.group == group && $0.member == member && match < $0.goal }
-    }
 
     /// The index in ``incoming`` of a snapshot that is being received.
     func incomingIndex(of snapshot: StoredSnapshot, _ group: GroupID) -> Int? {
@@ -123,7 +108,6 @@ struct SnapshotTransfers {
     /// - Returns: The incoming ones among them.
     mutating func dropStale(now: Instant) -> [Incoming] {
         outgoing.removeAll { now.milliseconds(since: $0.lastProgress) > Self.staleMilliseconds }
-        catchingUp.removeAll { now.milliseconds(since: $0.since) > Self.staleMilliseconds }
         let stale = incoming.filter {
             !$0.isWhole && now.milliseconds(since: $0.lastProgress) > Self.staleMilliseconds
         }

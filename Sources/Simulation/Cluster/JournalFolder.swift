@@ -57,6 +57,10 @@ extension DiskOperation {
             self = .read(
                 name: JournalFile.snapshot(group, index).name, offset: offset,
                 byteCount: byteCount)
+        case .readLog(let range):
+            self = .read(
+                name: JournalFile.segment(range.segment).name, offset: range.bytes.lowerBound,
+                byteCount: range.bytes.count)
         }
     }
 

@@ -67,6 +67,9 @@ package struct Marks: Equatable, Sendable {
     package var lostWrites = 0
     /// Snapshot files that were found damaged on their way to a follower, and taken again.
     package var damagedSnapshots = 0
+    package var entriesReadBack = 0
+    package var outdatedLogReads = 0
+    package var damagedLogReads = 0
     /// Acknowledged entries that were looked for on disk after a restart.
     package var acknowledgementsKept = 0
     /// Runs of a cluster of seven nodes.
@@ -107,6 +110,9 @@ package struct Marks: Equatable, Sendable {
             ("joint elections", jointElections), ("joint commits", jointCommits),
             ("rotten bytes", rottenBytes), ("misdirected writes", misdirectedWrites),
             ("lost writes", lostWrites), ("damaged snapshots", damagedSnapshots),
+            ("entries read from the WAL", entriesReadBack),
+            ("reads of recycled segments", outdatedLogReads),
+            ("reads of damaged segments", damagedLogReads),
             ("acknowledgements kept", acknowledgementsKept), ("large clusters", largeClusters),
             ("lines of waiting clients", lines), ("several nodes damaged", severalDamaged),
             ("writes beside silent links", writesBesideSilentLinks),
@@ -141,6 +147,9 @@ package struct Marks: Equatable, Sendable {
         stateChecks += statistics.stateChecks
         stateDifferences += statistics.stateDifferences
         damagedSnapshots += statistics.damagedSnapshots
+        entriesReadBack += statistics.entriesReadBack
+        outdatedLogReads += statistics.outdatedLogReads
+        damagedLogReads += statistics.damagedLogReads
     }
 
     package static func += (left: inout Self, right: Self) {
@@ -193,6 +202,9 @@ package struct Marks: Equatable, Sendable {
         left.misdirectedWrites += right.misdirectedWrites
         left.lostWrites += right.lostWrites
         left.damagedSnapshots += right.damagedSnapshots
+        left.entriesReadBack += right.entriesReadBack
+        left.outdatedLogReads += right.outdatedLogReads
+        left.damagedLogReads += right.damagedLogReads
         left.acknowledgementsKept += right.acknowledgementsKept
         left.largeClusters += right.largeClusters
         left.lines += right.lines

@@ -155,6 +155,7 @@ final class World {
     }
 
     lazy var workers = VirtualWorkers(seed: plan.seed)
+    private lazy var logReadFaults = LogReadFaults(seed: plan.seed)
 
     var now: UInt64 { queue.now }
 
@@ -427,11 +428,17 @@ final class World {
                 core.identityPersisted(now: moment, into: &effects)
             }
         } else if let operation, operation.isForSnapshots {
+            var isOfLog = false
             if case .read(let name, _, _) = operation {
-                rotWhatIsRead(name, on: life, disk)
-                delaySnapshot(name, from: life.node)
+                if case .segment? = JournalFile(name: name) {
+                    isOfLog = true
+                } else {
+                    rotWhatIsRead(name, on: life, disk)
+                    delaySnapshot(name, from: life.node)
+                }
             }
-            let outcome = snapshotOutcome(of: operation, result, nodes[life.node].disks[disk])
+            var outcome = snapshotOutcome(of: operation, result, nodes[life.node].disks[disk])
+            if isOfLog, now < settledAt { outcome = logReadFaults.apply(to: outcome) }
             withLoop(life, disk) { core, moment in
                 core.snapshotCompleted(outcome, now: moment)
             }

@@ -1,0 +1,43 @@
+package import Primitives
+
+/// What lagging followers still need of logs that snapshots have compacted.
+package struct LogRetention: Sendable {
+    /// The first entry that is needed, by group.
+    package var firstIndexes = SortedMap<GroupID, LogIndex>()
+    /// The limit for segments that are kept for no other reason.
+    package var byteCount = 0
+
+    package init() {}
+}
+
+extension Journal {
+    /// The first entry from which a group's log can be read back; `nil` if there is none.
+    package func firstStoredIndex(of group: GroupID) -> LogIndex? {
+        groups.index(of: group).flatMap { groups[valueAt: $0].pages.firstIndex }
+    }
+
+    package func page(of group: GroupID, holding index: LogIndex) -> LogPage? {
+        groups.index(of: group).flatMap { groups[valueAt: $0].pages.page(holding: index) }
+    }
+
+    package var retainedByteCount: Int { retained.reduce(0) { $0 + $1.byteCount } }
+
+    /// Replaces the last request. It is ignored while the disk is full.
+    package mutating func retain(_ retention: LogRetention, into requests: inout [DiskRequest]) {
+        self.retention = retention
+        guard !retained.isEmpty else { return }
+        mayReclaim = true
+        reclaimIfSynced(into: &requests)
+    }
+
+    /// Takes the oldest segment without live entries, unless it is retained.
+    mutating func takeUnneededSegment() -> SegmentFile? {
+        guard let oldest = retained.first else { return nil }
+        let isNeeded = retention.firstIndexes.contains { group, index in
+            groups[group]?.pages.needs(oldest.sequence, from: index) == true
+        }
+        guard !isNeeded || isFull || retainedByteCount > retention.byteCount else { return nil }
+        for place in groups.keys.indices { groups[valueAt: place].pages.release(oldest.sequence) }
+        return retained.removeFirst()
+    }
+}

@@ -1,0 +1,49 @@
+package import Primitives
+
+/// Whole batches of one segment.
+package struct SegmentRange: Equatable, Sendable {
+    package let segment: UInt64
+    package var bytes: Range<Int>
+}
+
+extension BatchHeader {
+    var range: SegmentRange { SegmentRange(segment: sequence, bytes: offset..<end) }
+}
+
+/// Consecutive entries of one group and term that a single read brings back from the disk.
+package struct LogPage: Equatable, Sendable {
+    package var first: LogIndex
+    package var last: LogIndex
+    let term: Term
+    package internal(set) var range: SegmentRange
+
+    /// Picks the entries out of what was read at ``range``. That also holds other groups' records, truncated entries, and perhaps
+    /// a last batch that is still being written.
+    ///
+    /// - Returns: `nil` unless all entries are there and intact.
+    package func entries(of group: GroupID, in bytes: [UInt8]) -> [LogEntry]? {
+        var found = [LogEntry?](repeating: nil, count: last - first + 1)
+        var start = 0
+        while let batch = BatchHeader(at: start, of: bytes, readFrom: range.bytes.lowerBound),
+            batch.sequence == range.segment, batch.batchByteCount >= BatchHeader.byteCount
+        {
+            let (seed, end) = (batch.checksumSeed, min(start + batch.batchByteCount, bytes.count))
+            var next = start + BatchHeader.byteCount
+            while let head = RecordHead(at: next, of: bytes, limit: end, seed: seed) {
+                next += RecordHead.byteCount + head.bodyByteCount
+                let body = next - head.bodyByteCount..<next
+                guard head.group == group, head.term == term, (first...last).contains(head.index),
+                    crc32c(bytes.span.extracting(body), continuing: seed) == head.bodyChecksum
+                else { continue }
+                switch try? StoredRecord(head, body: body, of: bytes) {
+                case .logged(.entry(_, let entry), _)?, .carried(_, let entry)?:
+                    found[entry.index - first] = entry
+                default: break
+                }
+            }
+            start = end
+        }
+        let entries = found.compactMap { $0 }
+        return entries.count == found.count ? entries : nil
+    }
+}

@@ -1,0 +1,163 @@
+import Primitives
+import Testing
+
+@testable import Node
+
+/// Node 0 leads, and node 2 falls behind the entry cache.
+@Suite("Catching up from the WAL") struct CatchUpTests {
+    private static let segmentByteCount = 64 << 10
+    private static let longScript = "for i = 1, 300 do redis.call('INCR', KEYS[1]) end"
+
+    private func cluster(
+        snapshotAfter: Int = 64 << 20, _ adjust: @escaping (inout LoopSettings) -> Void = { _ in }
+    ) throws -> ClusterRig {
+        let rig = try ClusterRig(segmentByteCount: Self.segmentByteCount) { _, settings in
+            settings.limits.entryCacheByteCount = 4096
+            settings.limits.snapshotLogByteCount = snapshotAfter
+            settings.snapshotChunkByteCount = 1024
+            adjust(&settings)
+        }
+        write(kilobytes: 30, to: rig)
+        rig.advance(milliseconds: 100)
+        rig.delivers = { from, to, _ in from != 2 && to != 2 }
+        return rig
+    }
+
+    /// One kilobyte every 10 ms. The counter shows an entry that is skipped or repeated.
+    private func write(kilobytes: Int, to rig: ClusterRig) {
+        let client = rig.connect(rig.leader(of: 1) ?? 0)
+        let value = String(repeating: "v", count: 800)
+        for number in 0..<kilobytes {
+            let reply = rig.run(
+                [["SET", "{b}\(number % 30)", value], ["INCR", "{b}n"]], on: client)
+            #expect(reply.hasPrefix("+OK\r\n:"))
+            rig.advance(milliseconds: 10)
+        }
+    }
+
+    private func expectCatchUp(
+        _ rig: ClusterRig, snapshots: Int, sourceLocation: SourceLocation = #_sourceLocation
+    ) {
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 5000)
+        #expect(rig.stateHash(2) == rig.stateHash(0), sourceLocation: sourceLocation)
+        #expect(rig.counters(2).snapshotsInstalled == snapshots, sourceLocation: sourceLocation)
+        #expect(rig.retainedByteCount(0) == 0, sourceLocation: sourceLocation)
+    }
+
+    @Test("needs no snapshot, across segments, terms and a restart") func fromDisk() throws {
+        let rig = try cluster()
+        write(kilobytes: 100, to: rig)
+        rig.lead(1)
+        write(kilobytes: 100, to: rig)
+        rig.crash(0)
+        try rig.start(0)
+        rig.advance(milliseconds: 1000)
+        rig.lead(0)
+        expectCatchUp(rig, snapshots: 0)
+        #expect(rig.counters(0).entriesReadBack >= 190)
+    }
+
+    @Test("replaces what a deposed leader did not commit") func divergent() throws {
+        let rig = try cluster()
+        expectCatchUp(rig, snapshots: 0)
+        rig.lead(2)
+        rig.delivers = { from, to, _ in from != 2 && to != 2 }
+        for _ in 0..<20 { #expect(rig.run([["INCR", "{b}lost"]], on: rig.connect(2)) == "") }
+        rig.advance(milliseconds: 2000)
+        write(kilobytes: 100, to: rig)
+        expectCatchUp(rig, snapshots: 0)
+        #expect(rig.counters(2).truncations == 1)
+    }
+
+    @Test("survives the leader's snapshots") func retained() throws {
+        let rig = try cluster(snapshotAfter: 8192)
+        write(kilobytes: 600, to: rig)
+        #expect(rig.retainedByteCount(0) > 0)
+        expectCatchUp(rig, snapshots: 0)
+    }
+
+    @Test("retains a bounded log for an absent follower") func bounded() throws {
+        let rig = try cluster(snapshotAfter: 8192)
+        rig.advance(milliseconds: 11_000)
+        for _ in 0..<20 {
+            write(kilobytes: 20, to: rig)
+            #expect(rig.retainedByteCount(0) <= 2 * Self.segmentByteCount)
+        }
+        #expect(rig.retainedByteCount(0) == 0)
+        expectCatchUp(rig, snapshots: 1)
+    }
+
+    @Test("retains nothing that a full disk needs") func fullDisk() throws {
+        let rig = try cluster(snapshotAfter: 8192)
+        write(kilobytes: 600, to: rig)
+        #expect(rig.retainedByteCount(0) > 0)
+        rig.setDisk(of: 0, isFull: true)
+        write(kilobytes: 150, to: rig)
+        #expect(rig.retainedByteCount(0) == 0)
+    }
+
+    @Test("follows a single slow snapshot under steady writes") func afterSnapshot() throws {
+        let rig = try cluster(snapshotAfter: 8192) { $0.limits.snapshotTransferByteCount = 10_000 }
+        rig.advance(milliseconds: 11_000)
+        write(kilobytes: 600, to: rig)
+        rig.delivers = { _, _, _ in true }
+        for _ in 0..<200 {
+            write(kilobytes: 1, to: rig)
+            rig.advance(milliseconds: 30)
+        }
+        rig.advance(milliseconds: 100)
+        #expect(rig.stateHash(2) == rig.stateHash(0))
+        expectCatchUp(rig, snapshots: 1)
+    }
+
+    @Test("falls back on a snapshot when an entry is corrupt") func corrupt() throws {
+        let rig = try cluster()
+        write(kilobytes: 100, to: rig)
+        rig.readsLog = { bytes in
+            var bytes = bytes
+            let text = Array("vvvvvvvv".utf8)
+            if let last = bytes.ranges(of: text).last { bytes[last.lowerBound] ^= 1 }
+            return bytes
+        }
+        expectCatchUp(rig, snapshots: 1)
+        #expect(rig.log(0).contains { $0.contains("corruption or read error in segment-") })
+    }
+
+    @Test("leaves an election to the replica that has applied more", arguments: [1, 2])
+    func election(applied: Int) throws {
+        let rig = try cluster { $0.inlineWork = 20_000 }
+        expectCatchUp(rig, snapshots: 0)
+        rig.link()
+        rig.holdsJobs = true
+        _ = rig.run([["EVAL", Self.longScript, "1", "{b}n"]], on: rig.connect(0))
+        rig.advance(milliseconds: 100)
+        for node in [0, applied] { rig.finishJobs(of: node) }
+        rig.advance(milliseconds: 100)
+        write(kilobytes: 20, to: rig)
+        rig.advance(milliseconds: 100)
+        rig.crash(0)
+        rig.advance(milliseconds: 1000)
+        #expect(rig.leader(of: 1) == applied)
+    }
+
+    @Test("pauses while the follower can't apply") func window() throws {
+        let rig = try cluster { $0.inlineWork = 20_000 }
+        rig.link()
+        _ = rig.run([["EVAL", Self.longScript, "1", "{b}n"]], on: rig.connect(0))
+        write(kilobytes: 200, to: rig)
+        rig.holdsJobs = true
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 1000)
+        let readCount = rig.counters(0).entriesReadBack
+        rig.advance(milliseconds: 1000)
+        #expect(rig.counters(0).entriesReadBack == readCount)
+        let (match, last) = (
+            try #require(rig.matchIndex(of: 2)), try #require(rig.matchIndex(of: 1))
+        )
+        #expect(last - match > 150)
+        rig.holdsJobs = false
+        rig.finishJobs()
+        expectCatchUp(rig, snapshots: 0)
+    }
+}
