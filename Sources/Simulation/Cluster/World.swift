@@ -428,17 +428,21 @@ final class World {
                 core.identityPersisted(now: moment, into: &effects)
             }
         } else if let operation, operation.isForSnapshots {
-            var isOfLog = false
+            var segment: String?
             if case .read(let name, _, _) = operation {
                 if case .segment? = JournalFile(name: name) {
-                    isOfLog = true
+                    segment = name
                 } else {
                     rotWhatIsRead(name, on: life, disk)
                     delaySnapshot(name, from: life.node)
                 }
             }
             var outcome = snapshotOutcome(of: operation, result, nodes[life.node].disks[disk])
-            if isOfLog, now < settledAt { outcome = logReadFaults.apply(to: outcome) }
+            if let segment, result == .done {
+                // A real journal has a thread of its own, which can overtake the read.
+                if nodes[life.node].disks[disk].isAboutToVanish(segment) { outcome = .bytes(nil) }
+                if now < settledAt { outcome = logReadFaults.apply(to: outcome) }
+            }
             withLoop(life, disk) { core, moment in
                 core.snapshotCompleted(outcome, now: moment)
             }

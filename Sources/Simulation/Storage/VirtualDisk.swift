@@ -59,6 +59,16 @@ package struct VirtualDisk: Sendable {
 
     package mutating func submit(_ operation: DiskOperation) { queue.append(operation) }
 
+    /// Whether a queued operation renames or removes the file.
+    func isAboutToVanish(_ name: String) -> Bool {
+        queue.contains {
+            switch $0 {
+            case .rename(from: name, to: _), .remove(name: name): true
+            default: false
+            }
+        }
+    }
+
     /// Begins the next operation, if there is one and none is under way.
     ///
     /// - Returns: In how many nanoseconds ``finish()`` is due.
