@@ -32,7 +32,7 @@ struct Progress: Sendable {
     private(set) var session: UInt32 = 0
     private(set) var nonce: UInt64 = 0
     private var inflight: Deque<Inflight> = []
-    private var inflightByteCount = 0
+    private(set) var inflightByteCount = 0
 
     init(member: Member, next: LogIndex, now: Instant) {
         self.member = member

@@ -68,6 +68,9 @@ extension RaftGroup {
         if followers[position].state == .probe {
             followers[position].probeRound = reads.latest
         } else if !isProbe {
+            guard followers[position].inflightByteCount < settings.maxStoredInflightByteCount else {
+                return
+            }
             return effects.append(.needsEntries(for: followers[position].member, from: next))
         }
         effects.append(append([], after: previousTerm, to: position, now: now))

@@ -11,6 +11,8 @@ package struct RaftSettings: Sendable {
     /// Entries sent to one follower and not yet acknowledged.
     package var maxInflightByteCount = 8 << 20
     package var maxInflightMessageCount = 256
+    /// Less for entries from disk: all groups may catch up at once, over the link that carries their heartbeats.
+    package var maxStoredInflightByteCount: Int { max(1, maxInflightByteCount / 4) }
     /// Entries in one append; a single larger entry is still sent alone.
     package var maxMessageByteCount = 1 << 20
     /// Past this, proposals are refused until entries commit.

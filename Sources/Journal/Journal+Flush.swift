@@ -104,6 +104,7 @@ extension Journal {
             "a batch of \(header.batchByteCount) bytes came out as \(bytes.count - start)")
         bytes.append(addingCapacity: padding) { $0.append(repeating: 0, count: padding) }
         segment.tail = header.end
+        lastBatch = header.range
     }
 
     /// Applies a record to the state that checkpoints are made of.

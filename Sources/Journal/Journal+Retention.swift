@@ -16,8 +16,17 @@ extension Journal {
         groups.index(of: group).flatMap { groups[valueAt: $0].pages.firstIndex }
     }
 
+    /// Its range leaves out a batch that is still being written, so the entries to be read must be durable.
+    ///
+    /// - Returns: `nil` if the entry is gone, or is just being copied forward.
     package func page(of group: GroupID, holding index: LogIndex) -> LogPage? {
-        groups.index(of: group).flatMap { groups[valueAt: $0].pages.page(holding: index) }
+        guard var page = groups[group]?.pages.page(holding: index) else { return nil }
+        if isWriting, let lastBatch,
+            lastBatch.segment == page.range.segment
+        {
+            page.range.bytes = page.range.bytes.clamped(to: 0..<lastBatch.bytes.lowerBound)
+        }
+        return page.range.bytes.isEmpty ? nil : page
     }
 
     package var retainedByteCount: Int { retained.reduce(0) { $0 + $1.byteCount } }

@@ -107,6 +107,8 @@ package struct Journal: Sendable {
     /// Flushes are numbered from 1 on.
     var lastFlush: UInt64 = 0
     var isWriting = false
+    /// Where the last flush went.
+    var lastBatch: SegmentRange?
     var syncRequestedFlush: UInt64 = 0
     var lastSync: Instant
     private var writtenFlush: UInt64 = 0

@@ -17,24 +17,29 @@ package struct LogPage: Equatable, Sendable {
     let term: Term
     package internal(set) var range: SegmentRange
 
-    /// Picks the entries out of what was read at ``range``. That also holds other groups' records, truncated entries, and perhaps
-    /// a last batch that is still being written.
+    /// Picks the entries out of what was read at ``range``. That also holds other groups' records, and truncated entries.
     ///
     /// - Returns: `nil` unless all entries are there and intact.
     package func entries(of group: GroupID, in bytes: [UInt8]) -> [LogEntry]? {
         var found = [LogEntry?](repeating: nil, count: last - first + 1)
         var start = 0
-        while let batch = BatchHeader(at: start, of: bytes, readFrom: range.bytes.lowerBound),
-            batch.sequence == range.segment, batch.batchByteCount >= BatchHeader.byteCount
-        {
-            let (seed, end) = (batch.checksumSeed, min(start + batch.batchByteCount, bytes.count))
+        while start < range.bytes.count {
+            guard let batch = BatchHeader(at: start, of: bytes, readFrom: range.bytes.lowerBound),
+                batch.sequence == range.segment,
+                (BatchHeader.byteCount...bytes.count - start).contains(batch.batchByteCount)
+            else { return nil }
+            let (seed, end) = (batch.checksumSeed, start + batch.batchByteCount)
             var next = start + BatchHeader.byteCount
-            while let head = RecordHead(at: next, of: bytes, limit: end, seed: seed) {
+            for _ in 0..<batch.recordCount {
+                guard let head = RecordHead(at: next, of: bytes, limit: end, seed: seed) else {
+                    return nil
+                }
                 next += RecordHead.byteCount + head.bodyByteCount
                 let body = next - head.bodyByteCount..<next
-                guard head.group == group, head.term == term, (first...last).contains(head.index),
-                    crc32c(bytes.span.extracting(body), continuing: seed) == head.bodyChecksum
+                guard head.group == group, head.term == term, (first...last).contains(head.index)
                 else { continue }
+                guard crc32c(bytes.span.extracting(body), continuing: seed) == head.bodyChecksum
+                else { return nil }
                 switch try? StoredRecord(head, body: body, of: bytes) {
                 case .logged(.entry(_, let entry), _)?, .carried(_, let entry)?:
                     found[entry.index - first] = entry

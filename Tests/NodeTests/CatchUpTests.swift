@@ -141,8 +141,15 @@ import Testing
         #expect(rig.leader(of: 1) == applied)
     }
 
+    @Test("of one group goes on while another fills the window") func fairWindow() {
+        var window = CatchUpWindow(limit: 1000, leastByteCount: 100)
+        window.add(byteCount: 2000, through: LogIndex(9), of: GroupID(1))
+        window.add(byteCount: 50, through: LogIndex(9), of: GroupID(2))
+        #expect(window.isClosed(for: GroupID(1)) && !window.isClosed(for: GroupID(2)))
+    }
+
     @Test("pauses while the follower can't apply") func window() throws {
-        let rig = try cluster { $0.inlineWork = 20_000 }
+        let rig = try cluster { ($0.inlineWork, $0.raft.maxInflightByteCount) = (20_000, 16 << 10) }
         rig.link()
         _ = rig.run([["EVAL", Self.longScript, "1", "{b}n"]], on: rig.connect(0))
         write(kilobytes: 200, to: rig)

@@ -121,7 +121,7 @@ extension Replicas {
             let index = shardIndexes[group]
             let isBehind = index.map { shards[$0].appliedIndex < shards[$0].raft.commitIndex }
             let applied = isBehind == true ? index.map { shards[$0].appliedIndex } : nil
-            catchUpWindow.release(through: applied, of: group, limit: limit)
+            catchUpWindow.release(through: applied, of: group)
         }
     }
 

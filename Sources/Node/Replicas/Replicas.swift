@@ -96,7 +96,7 @@ struct Replicas: ~Copyable {
 
     // Lagging followers.
     var logReader = LogReader()
-    var catchUpWindow = CatchUpWindow()
+    var catchUpWindow: CatchUpWindow
     var lastRetentionAt = Instant.zero
 
     // Splits.
@@ -134,6 +134,9 @@ struct Replicas: ~Copyable {
         self.bootID = bootID
         startedAt = now.boot
         diskWatch = DiskWatch(now: now.boot)
+        catchUpWindow = CatchUpWindow(
+            limit: services.settings.limits.entryCacheByteCount,
+            leastByteCount: 2 * services.settings.raft.maxStoredInflightByteCount)
         journal = recovery.journal
         for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
         for line in recovery.report.lines { services.outbox.log(.info, line) }
@@ -317,7 +320,7 @@ struct Replicas: ~Copyable {
         catchUpWindow.add(
             byteCount: shards[index].heldByteCount - before,
             through: shards[index].raft.commitIndex,
-            of: message.group, limit: services.settings.limits.entryCacheByteCount)
+            of: message.group)
     }
 
     private mutating func keep(payload: Span<UInt8>, of group: GroupID) -> SharedBytes {

@@ -126,6 +126,7 @@ package struct SimulationPlan: Sendable {
         raft.leaseMilliseconds = raft.electionMilliseconds * 9 / 10
         raft.maxMessageByteCount = generator.choice(of: [1, 400, 4_000, 1 << 20])
         raft.maxInflightMessageCount = generator.choice(of: [1, 4, 64, 256])
+        if seed % 3 == 0 { raft.maxInflightByteCount = 32 << 10 }
         raft.snapshotRetryMilliseconds = generator.choice(of: [500, 2_000])
         raft.fault = bug?.raftFault
         segmentByteCount = generator.choice(of: [16, 32, 128]) << 10

@@ -85,7 +85,7 @@ final class World {
     private var stormEventCount = 0
     /// More events than this in a virtual second are a storm; some thousands are usual. A loop that writes snapshots in the
     /// smallest slices has many more.
-    private var stormLimit: Int { 100_000 + 20_000 * plan.nodeCount * plan.loopCount }
+    private var stormLimit: Int { 100_000 + 40_000 * plan.nodeCount * plan.loopCount }
     /// See ``LoopSettings/takesShortWay``.
     var takesShortWay = true
 
