@@ -68,7 +68,6 @@ package struct Marks: Equatable, Sendable {
     /// Snapshot files that were found damaged on their way to a follower, and taken again.
     package var damagedSnapshots = 0
     package var entriesReadBack = 0
-    package var outdatedLogReads = 0
     package var damagedLogReads = 0
     /// Acknowledged entries that were looked for on disk after a restart.
     package var acknowledgementsKept = 0
@@ -111,7 +110,6 @@ package struct Marks: Equatable, Sendable {
             ("rotten bytes", rottenBytes), ("misdirected writes", misdirectedWrites),
             ("lost writes", lostWrites), ("damaged snapshots", damagedSnapshots),
             ("entries read from the WAL", entriesReadBack),
-            ("reads of recycled segments", outdatedLogReads),
             ("reads of damaged segments", damagedLogReads),
             ("acknowledgements kept", acknowledgementsKept), ("large clusters", largeClusters),
             ("lines of waiting clients", lines), ("several nodes damaged", severalDamaged),
@@ -148,7 +146,6 @@ package struct Marks: Equatable, Sendable {
         stateDifferences += statistics.stateDifferences
         damagedSnapshots += statistics.damagedSnapshots
         entriesReadBack += statistics.entriesReadBack
-        outdatedLogReads += statistics.outdatedLogReads
         damagedLogReads += statistics.damagedLogReads
     }
 
@@ -203,7 +200,6 @@ package struct Marks: Equatable, Sendable {
         left.lostWrites += right.lostWrites
         left.damagedSnapshots += right.damagedSnapshots
         left.entriesReadBack += right.entriesReadBack
-        left.outdatedLogReads += right.outdatedLogReads
         left.damagedLogReads += right.damagedLogReads
         left.acknowledgementsKept += right.acknowledgementsKept
         left.largeClusters += right.largeClusters
