@@ -37,7 +37,7 @@ extension RaftGroup {
         into effects: inout [RaftEffect]
     ) {
         guard role == .leader, let position = followerPosition(replica),
-            followers[position].state == .replicate
+            followers[position].state != .snapshot
         else { return }
         var rest = entries[...]
         while let first = rest.first, first.index == followers[position].next,
@@ -51,12 +51,18 @@ extension RaftGroup {
                 part.append(rest.removeFirst())
             }
             effects.append(append(part, after: previousTerm, to: position, now: now))
+            guard followers[position].state == .replicate else {
+                return followers[position].probeRound = reads.latest
+            }
             followers[position].sent(through: first.index + (part.count - 1), byteCount: byteCount)
         }
         sendAppend(to: position, now: now, into: &effects)
     }
 
-    /// The follower's next entry is no longer in memory. A probe needs only terms.
+    /// The follower's next entry is no longer in memory.
+    ///
+    /// After a rejection, the probe must carry entries. An empty one would overtake a congested link as a datagram, and each
+    /// acceptance would add another window to the congestion.
     @inline(never)
     mutating func sendEvicted(
         to position: Int, isProbe: Bool, now: Moment, into effects: inout [RaftEffect]
@@ -65,14 +71,11 @@ extension RaftGroup {
         guard let previousTerm = stored.term(at: next.previous) else {
             return requestSnapshot(position, now: now, into: &effects)
         }
-        if followers[position].state == .probe {
-            followers[position].probeRound = reads.latest
-        } else if !isProbe {
-            guard followers[position].inflightByteCount < settings.maxStoredInflightByteCount else {
-                return
-            }
-            return effects.append(.needsEntries(for: followers[position].member, from: next))
+        if followers[position].state == .probe { followers[position].probeRound = reads.latest }
+        if isProbe {
+            effects.append(append([], after: previousTerm, to: position, now: now))
+        } else if followers[position].inflightByteCount < settings.maxStoredInflightByteCount {
+            effects.append(.needsEntries(for: followers[position].member, from: next))
         }
-        effects.append(append([], after: previousTerm, to: position, now: now))
     }
 }

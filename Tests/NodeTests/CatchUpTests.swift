@@ -97,6 +97,21 @@ import Testing
         #expect(rig.retainedByteCount(0) == 0)
     }
 
+    @Test("reports no corruption when a segment is recycled during a read") func recycled() throws {
+        let rig = try cluster(snapshotAfter: 8192)
+        write(kilobytes: 600, to: rig)
+        rig.holdsLogReads = true
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 300)
+        let retained = rig.retainedByteCount(0)
+        rig.delivers = { from, to, _ in from != 2 && to != 2 }
+        rig.advance(milliseconds: 11_000)
+        #expect(retained > 0 && rig.retainedByteCount(0) == 0)
+        rig.holdsLogReads = false
+        expectCatchUp(rig, snapshots: 1)
+        #expect(rig.counters(0).damagedLogReads == 0)
+    }
+
     @Test("follows a single slow snapshot under steady writes") func afterSnapshot() throws {
         let rig = try cluster(snapshotAfter: 8192) { $0.limits.snapshotTransferByteCount = 10_000 }
         rig.advance(milliseconds: 11_000)

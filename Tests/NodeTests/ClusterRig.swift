@@ -61,6 +61,8 @@ final class ClusterRig {
     var deliversStatusBetweenLoops = true
     /// Whether worker threads take until ``finishJobs()``.
     var holdsJobs = false
+    /// Whether reads of the WAL, and the snapshot requests behind them, are left undone.
+    var holdsLogReads = false
     /// Changes what is read from a WAL. With `nil`, followers that are behind the entry cache need snapshots.
     var readsLog: ([UInt8]) -> [UInt8]? = { $0 }
     private(set) var jobCount = 0
@@ -439,6 +441,7 @@ final class ClusterRig {
             complete(machines[node].waiting[loop].removeFirst(), on: node, loop)
         }
         while !machines[node].waitingSnapshots[loop].isEmpty {
+            if holdsLogReads, case .readLog = machines[node].waitingSnapshots[loop][0] { break }
             isQuiet = false
             let request = machines[node].waitingSnapshots[loop].removeFirst()
             let folder = machines[node].folders[loop]

@@ -58,9 +58,8 @@ package struct LoopStatistics: Equatable, Sendable {
     package var splits = 0
     /// Files of snapshots that were found damaged when they were to be sent.
     package var damagedSnapshots = 0
-    /// Entries read from the WAL for followers, and reads that met a released or a corrupt segment.
+    /// Entries read from the WAL for followers, and reads that met a corrupt segment.
     package var entriesReadBack = 0
-    package var outdatedLogReads = 0
     package var damagedLogReads = 0
     package var truncations = 0
     package var elections = 0

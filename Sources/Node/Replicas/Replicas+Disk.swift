@@ -166,7 +166,7 @@ extension Replicas {
             shards[index].raft.send(
                 stored: entries, to: need.follower, now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
-        case .outdated: services.statistics.outdatedLogReads += 1
+        case .outdated: break
         case .damaged(let page):
             services.statistics.damagedLogReads += 1
             shards[index].raft.storedEntriesLost(through: page.last)
