@@ -105,7 +105,10 @@ private struct Search {
         self.stepLimit = stepLimit
         let judged = model.withImpliedTimesAndReplies(history)
         let order = history.indices
-            .filter { !history[$0].isRefused }
+            .filter {
+                !history[$0].isRefused
+                    && !model.isUndoneAddition(judged[$0], in: history, settledAt: settledAt)
+            }
             .filter { history[$0].isKnown || !history[$0].operation.isRead }
             .sorted { left, right in
                 judged[left].invoked == judged[right].invoked

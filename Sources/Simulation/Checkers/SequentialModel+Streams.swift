@@ -100,6 +100,20 @@ extension SequentialModel {
         return history
     }
 
+    /// Whether an `XADD` that nobody has seen is also missing from a full read after it could last take effect. Leaving such
+    /// attempts out saves trying all their orders.
+    func isUndoneAddition(_ entry: HistoryEntry, in history: [HistoryEntry], settledAt: UInt64)
+        -> Bool
+    {
+        guard case .stream(.add(let key, _)) = entry.operation, !entry.isKnown,
+            entry.invoked < settledAt
+        else { return false }
+        return history.contains { later in
+            guard case .stream(.range(key, _)) = later.operation else { return false }
+            return later.isKnown && later.invoked > settledAt
+        }
+    }
+
     private func shownID(of value: [UInt8], in history: [HistoryEntry]) -> EntryID? {
         for entry in history {
             if let shown = entry.reply?.shownEntries.first(where: { $0.value == value }) {
