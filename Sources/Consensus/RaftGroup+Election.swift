@@ -24,7 +24,9 @@ extension RaftGroup {
     /// a hung disk it skips all of them, as its own vote couldn't become durable; with a full disk, or
     /// halted, only a few.
     mutating func leavesElectionToOthers() -> Bool {
-        guard hindrance != .none || hasBacklog, !isSoleVoter else { return false }
+        // Once is enough to come second. All replicas may have a backlog, and clients are refused if no leader comes soon.
+        let yieldsOnce = hasBacklog && postponedElectionCount == 0
+        guard hindrance != .none || yieldsOnce, !isSoleVoter else { return false }
         if hindrance != .stalled, postponedElectionCount >= settings.postponedElectionLimit {
             return false
         }
