@@ -25,7 +25,7 @@ INSTRUCTIONS = {
     "SET": 3100,
     "GET": 2150,
     "INCR": 3300,
-    "HSET": 3750,
+    "HSET": 3750,  # runs of one program range from 3689 to 3787
     "XADD": 6720,
     "MULTI": 4985,
     "EVALSHA": 18780,
