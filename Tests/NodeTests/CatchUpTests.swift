@@ -156,7 +156,7 @@ import Testing
         #expect(rig.leader(of: 1) == applied)
     }
 
-    @Test("of one group goes on while another fills the window") func fairWindow() {
+    @Test("applies backpressure per group, so a stalled one starves no other") func fairWindow() {
         var window = CatchUpWindow(limit: 1000, leastByteCount: 100)
         window.add(byteCount: 2000, through: LogIndex(9), of: GroupID(1))
         window.add(byteCount: 50, through: LogIndex(9), of: GroupID(2))
