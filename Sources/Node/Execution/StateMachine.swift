@@ -154,6 +154,9 @@ final class StateMachine {
     /// Whether ``load()`` has something to do.
     var isLoading: Bool { unread?.reader != nil }
 
+    /// How much of its snapshot the shard has loaded; `nil` unless it has one to load.
+    var loadedByteCount: Int? { unread?.offset }
+
     /// Reads some more of the snapshot.
     ///
     /// - Throws: ``DecodingFailure`` when it can't be read.
