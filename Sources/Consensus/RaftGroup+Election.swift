@@ -219,7 +219,8 @@ extension RaftGroup {
 
     /// The leader asks this replica to take over (dissertation §3.10).
     mutating func receiveTimeoutNow(now: Moment, into effects: inout [RaftEffect]) {
-        guard role != .leader, configuration.hasVote(replica), !isAmnesiac, hindrance != .stalled
+        guard role != .leader, configuration.hasVote(replica), !isAmnesiac, hindrance != .stalled,
+            !isLoading
         else { return }
         startElection(isTransfer: true, now: now, into: &effects)
     }

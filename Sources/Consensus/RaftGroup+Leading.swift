@@ -52,7 +52,8 @@ extension RaftGroup {
         while sendable(position, isProbe: isProbe && isFirst) {
             isFirst = false
             let next = followers[position].next
-            guard let previousTerm = log.term(at: next.previous) else {
+            guard let previousTerm = log.term(at: next.previous), !log.unloaded.contains(next)
+            else {
                 return sendEvicted(to: position, isProbe: isProbe, now: now, into: &effects)
             }
             var entries: [LogEntry] = []

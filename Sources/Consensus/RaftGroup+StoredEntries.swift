@@ -1,9 +1,39 @@
 import Primitives
 
-/// Replication of entries that are only on the leader's disk.
+/// Entries that are only on disk: evicted from memory, or not loaded since the start.
 extension RaftGroup {
     /// A follower that lacks an earlier entry needs a snapshot.
     package var firstAvailableIndex: LogIndex { stored.boundaryIndex?.next ?? log.firstIndex }
+
+    /// Recovered entries that may lack their payloads. ``RaftEffect/needsEntries(for:from:)`` may ask for them.
+    package var unloadedIndexes: Range<LogIndex> { @inline(__always) get { log.unloaded } }
+
+    /// Completes the first ``unloadedIndexes``, as far as they are committed: a leader has counted the others without payloads.
+    ///
+    /// - Returns: By how many bytes the log in memory has grown.
+    package mutating func load(_ entries: [LogEntry]) -> Int {
+        var growth = 0
+        for entry in entries
+        where entry.index == log.unloaded.lowerBound && entry.index <= commitIndex {
+            growth += entry.byteCount - log.byteCount(at: entry.index)
+            log.load(entry.payload)
+        }
+        return growth
+    }
+
+    /// The entries from `first` on with `payloads`, leaving out those that are no longer ``unloadedIndexes``.
+    package func unloadedEntries(from first: LogIndex, payloads: [SharedBytes]) -> [LogEntry] {
+        payloads.enumerated().compactMap { offset, payload in
+            guard log.unloaded.contains(first + offset), var entry = log.entry(at: first + offset)
+            else { return nil }
+            entry.payload = payload
+            return entry
+        }
+    }
+
+    private func availableTerm(at index: LogIndex) -> Term? {
+        log.term(at: index) ?? stored.term(at: index)
+    }
 
     /// Drops applied and durable entries from memory, the oldest first. ``RaftEffect/needsEntries(for:from:)`` may ask for them.
     ///
@@ -41,7 +71,7 @@ extension RaftGroup {
         else { return }
         var rest = entries[...]
         while let first = rest.first, first.index == followers[position].next,
-            let previousTerm = stored.term(at: first.index.previous)
+            let previousTerm = availableTerm(at: first.index.previous)
         {
             var part = [rest.removeFirst()]
             var byteCount = first.byteCount
@@ -59,7 +89,7 @@ extension RaftGroup {
         sendAppend(to: position, now: now, into: &effects)
     }
 
-    /// The follower's next entry is no longer in memory.
+    /// The follower's next entry is not in memory.
     ///
     /// After a rejection, the probe must carry entries. An empty one would overtake a congested link as a datagram, and each
     /// acceptance would add another window to the congestion.
@@ -68,7 +98,7 @@ extension RaftGroup {
         to position: Int, isProbe: Bool, now: Moment, into effects: inout [RaftEffect]
     ) {
         let next = followers[position].next
-        guard let previousTerm = stored.term(at: next.previous) else {
+        guard let previousTerm = availableTerm(at: next.previous) else {
             return requestSnapshot(position, now: now, into: &effects)
         }
         if followers[position].state == .probe { followers[position].probeRound = reads.latest }

@@ -17,19 +17,23 @@ package struct RaftGroup: Sendable {
         package var initialConfiguration: Configuration
         /// They follow directly on the snapshot.
         package var entries: [LogEntry]
+        /// So many of the first ones are ``RaftGroup/unloadedIndexes``. Configurations must have their payloads.
+        package var unloadedCount: Int
         package var clock: PersistedClock?
         /// The replica may have lost entries that it acknowledged.
         package var isAmnesiac: Bool
 
         package init(
             hardState: HardState, snapshot: SnapshotMetadata?,
-            initialConfiguration: Configuration, entries: [LogEntry], clock: PersistedClock?,
+            initialConfiguration: Configuration, entries: [LogEntry], unloadedCount: Int = 0,
+            clock: PersistedClock?,
             isAmnesiac: Bool
         ) {
             self.hardState = hardState
             self.snapshot = snapshot
             self.initialConfiguration = initialConfiguration
             self.entries = entries
+            self.unloadedCount = unloadedCount
             self.clock = clock
             self.isAmnesiac = isAmnesiac
         }
@@ -101,6 +105,8 @@ package struct RaftGroup: Sendable {
     package var hindrance = Hindrance.none
     /// Whether the host has much to load or apply, for which this replica's clients would wait if it led. It then campaigns late.
     package var hasBacklog = false
+    /// Whether that backlog is on disk and takes so long that the replica also declines leadership transfers.
+    package var isLoading = false
     /// How many more bytes the host may keep in memory, as it says; the largest number: it has no limit. A
     /// follower applies what it gets all the same: the leader must refuse writes before.
     package var memoryLeft = Int.max
@@ -134,7 +140,8 @@ package struct RaftGroup: Sendable {
         vote = recovered.hardState.term == term ? recovered.hardState.vote : nil
         let log = RaftLog(
             boundaryIndex: snapshot?.index ?? .zero, term: snapshot?.term ?? .zero,
-            stamp: snapshot?.stamp ?? 0, entries: recovered.entries)
+            stamp: snapshot?.stamp ?? 0, entries: recovered.entries,
+            unloadedCount: recovered.unloadedCount)
         self.log = log
         precondition(
             log.lastTerm <= term, "last entry of term \(log.lastTerm), hard state of \(term)")

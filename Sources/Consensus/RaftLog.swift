@@ -8,13 +8,22 @@ struct RaftLog: Sendable {
     private(set) var boundaryIndex: LogIndex
     private var boundaryTerm: Term
     private var boundaryStamp: Int64
+    private var recoveredCount: Int
     private var entries: Deque<LogEntry>
+    /// Recovered entries whose payloads may still be on disk only. They can be neither sent nor applied. It only shrinks, and an
+    /// empty range is at 0.
+    private(set) var unloaded = LogIndex.zero..<LogIndex.zero
 
-    init(boundaryIndex: LogIndex, term: Term, stamp: Int64, entries: [LogEntry]) {
+    init(
+        boundaryIndex: LogIndex, term: Term, stamp: Int64, entries: [LogEntry],
+        unloadedCount: Int = 0
+    ) {
+        if unloadedCount > 0 { unloaded = boundaryIndex.next..<boundaryIndex.next + unloadedCount }
         self.boundaryIndex = boundaryIndex
         boundaryTerm = term
         boundaryStamp = stamp
         self.entries = Deque(entries)
+        recoveredCount = entries.count
         for (offset, entry) in entries.enumerated() {
             precondition(
                 entry.index == boundaryIndex + (offset + 1),
@@ -60,6 +69,18 @@ struct RaftLog: Sendable {
     mutating func truncate(after index: LogIndex) {
         precondition(index >= boundaryIndex, "truncation after \(index) before \(boundaryIndex)")
         entries.removeLast(max(0, lastIndex - index))
+        narrowUnloaded(from: firstIndex)
+    }
+
+    /// Gives the first ``unloaded`` entry its payload.
+    mutating func load(_ payload: SharedBytes) {
+        entries[unloaded.lowerBound - firstIndex].payload = payload
+        narrowUnloaded(from: unloaded.lowerBound.next)
+    }
+
+    private mutating func narrowUnloaded(from first: LogIndex) {
+        unloaded = unloaded.clamped(to: first..<lastIndex.next)
+        if unloaded.isEmpty { unloaded = .zero ..< .zero }
     }
 
     /// Drops the entries up to and with `index` from memory.
@@ -71,6 +92,11 @@ struct RaftLog: Sendable {
         boundaryIndex = index
         boundaryTerm = entry.term
         boundaryStamp = entry.stamp
+        narrowUnloaded(from: firstIndex)
+        // A recovered log may have had far more entries than the cache ever will.
+        if recoveredCount > 16 * entries.count {
+            (entries, recoveredCount) = (Deque(Array(entries)), 0)
+        }
     }
 
     /// Replaces everything by a snapshot's last entry.
@@ -79,6 +105,7 @@ struct RaftLog: Sendable {
         boundaryIndex = snapshot.index
         boundaryTerm = snapshot.term
         boundaryStamp = snapshot.stamp
+        narrowUnloaded(from: firstIndex)
     }
 
     /// The entries from `index` on, up to `byteCount` bytes of them, but at least one if there is one.
@@ -87,7 +114,10 @@ struct RaftLog: Sendable {
         precondition(start >= 0, "entries from \(index), held from \(firstIndex)")
         var byteCount = 0
         var end = start
-        while end < entries.count {
+        precondition(!unloaded.contains(index), "entry \(index) is not loaded")
+        let available =
+            index < unloaded.lowerBound ? unloaded.lowerBound - firstIndex : entries.count
+        while end < available {
             byteCount += entries[end].byteCount
             if byteCount > limit, end > start { break }
             end += 1

@@ -25,24 +25,28 @@ extension Journal {
     }
 
     /// Whether the segments take more room than live entries account for.
-    private var isOverBudget: Bool { older.count > allowedOlderCount }
+    private var isOverBudget: Bool {
+        older.count > allowedOlderCount(factor: JournalLimits.liveFactor)
+    }
 
-    private var allowedOlderCount: Int {
+    private func allowedOlderCount(factor: Int) -> Int {
         let live = groups.reduce(0) { $0 + $1.1.log.byteCount }
         return JournalLimits.slackSegmentCount
-            + live * JournalLimits.liveFactor / settings.segmentByteCount
+            + live * factor / settings.segmentByteCount
     }
 
     /// At most how many bytes ``carriedEntries(to:)`` takes once the present segment is an older one.
     var carriedByteCountLimit: Int {
-        older.count + (active == nil ? 0 : 1) > allowedOlderCount ? settings.carriedByteCount : 0
+        older.count + (active == nil ? 0 : 1) > allowedOlderCount(factor: 1)
+            ? settings.carriedByteCount : 0
     }
 
     /// Live entries of the oldest segments, to be written into the next one, so that those get free.
     ///
     /// Called when a segment is begun that has room for `byteCount` more bytes.
     mutating func carriedEntries(to target: UInt64, byteCount: Int) -> [StoredRecord] {
-        guard isOverBudget else { return [] }
+        // Copying is far cheaper than a snapshot, so it begins earlier.
+        guard older.count > allowedOlderCount(factor: 1) else { return [] }
         var records: [StoredRecord] = []
         var budget = min(settings.carriedByteCount, byteCount)
         for file in older {

@@ -24,13 +24,15 @@ extension Journal {
     ///   - settings: For the journal from now on; the files may have been written with others.
     ///   - mustHaveHead: Whether a head has been written for certain, so that its absence is a loss. A
     ///     host that writes ``JournalHead/beginning`` before it uses a journal says so.
+    ///   - deferral: Which payloads stay on disk; with `nil`, none.
     ///   - bootID: Which boot of the machine this is.
     ///   - seed: For the ids of segments; another one at each start.
     ///   - now: The present.
     /// - Returns: The journal, and what it holds.
     /// - Throws: ``JournalError`` when files were mixed up or are too new, or can't be read for the moment.
     package static func recover<Disk: JournalDisk>(
-        from disk: Disk, settings: JournalSettings, mustHaveHead: Bool = false, bootID: UInt64,
+        from disk: Disk, settings: JournalSettings, mustHaveHead: Bool = false,
+        deferral: PayloadDeferral? = nil, bootID: UInt64,
         seed: UInt64, now: Moment
     ) throws(JournalError) -> Recovery {
         let names: [JournalFile]
@@ -44,7 +46,8 @@ extension Journal {
             let failureCount = segments.failures.count
             let findings = Result { () throws(JournalError) in
                 try read(
-                    names, on: disk, &segments, settings: settings, mustHaveHead: mustHaveHead)
+                    names, on: disk, &segments, settings: settings, mustHaveHead: mustHaveHead,
+                    deferral: deferral)
             }
             // A segment that turns out to be unreadable counts as such from the start: what was found
             // without knowing that, be it an error, is dropped.
@@ -60,7 +63,7 @@ extension Journal {
 
     private static func read<Disk: JournalDisk>(
         _ names: [JournalFile], on disk: Disk, _ segments: inout SegmentFiles<Disk>,
-        settings: JournalSettings, mustHaveHead: Bool
+        settings: JournalSettings, mustHaveHead: Bool, deferral: PayloadDeferral?
     ) throws(JournalError) -> Findings {
         let survey = try SegmentSurvey(names, in: &segments)
         var headLoss: Quarantine?
@@ -75,7 +78,7 @@ extension Journal {
             chain.lost.append(headLoss)
             chain.damages.append(headLoss)
         }
-        var replay = Replay(settings: settings, gap: chain.gap)
+        var replay = Replay(settings: settings, gap: chain.gap, deferral: deferral)
         for link in chain.links {
             do {
                 try segments.load(link.sequence)
@@ -139,7 +142,7 @@ private struct Findings {
         for (group, found) in replay.groups {
             var state = found.state
             if mayHaveForgotten { state.isAmnesiac = true }
-            var slots = Array(found.log.slots)
+            var slots = found.log.slots
             if let reason = reasonToQuarantine(group, found) {
                 if found.mayBeAnother || !chain.lost.isEmpty {
                     state = GroupState(
@@ -151,12 +154,21 @@ private struct Findings {
             if let quarantine = state.quarantine {
                 report.quarantined.append(.init(group: group, quarantine: quarantine))
             }
-            recovered.append(RecoveredGroup(group, state, entries: slots.map(\.entry)))
+            let deferred = DeferredPayloads(
+                first: found.log.base.next,
+                locations: slots.prefix(found.log.deferredCount).lazy.map(\.payload))
+            recovered.append(
+                RecoveredGroup(group, state, entries: slots.map(\.entry), deferred: deferred))
             report.entryCount += slots.count
             var log = LiveLog(heldByteCount: settings.heldByteCount)
             var pages = PageIndex(settings)
             for slot in slots {
-                log.append(slot.entry, segment: slot.batch.segment)
+                if deferred.indexes.contains(slot.entry.index) {
+                    log.locate(
+                        slot.entry, byteCount: slot.recordByteCount, segment: slot.batch.segment)
+                } else {
+                    log.append(slot.entry, segment: slot.batch.segment)
+                }
                 pages.append(slot.entry, in: slot.batch)
             }
             live[group] = Journal.LiveGroup(state: state, log: log, pages: pages)
@@ -225,11 +237,13 @@ private struct Findings {
 }
 
 extension RecoveredGroup {
-    fileprivate init(_ group: GroupID, _ state: GroupState, entries: [LogEntry]) {
+    fileprivate init(
+        _ group: GroupID, _ state: GroupState, entries: [LogEntry], deferred: DeferredPayloads
+    ) {
         self.init(
             group: group, replica: state.replica,
             initialConfiguration: state.initialConfiguration, hardState: state.hardState,
-            snapshot: state.snapshot, entries: entries, clock: state.clock,
+            snapshot: state.snapshot, entries: entries, deferred: deferred, clock: state.clock,
             isAmnesiac: state.isAmnesiac, quarantine: state.quarantine)
     }
 }
@@ -245,6 +259,8 @@ package struct RecoveredGroup: Equatable, Sendable {
     package let snapshot: SnapshotMetadata?
     /// Without gaps, from the one after the snapshot on.
     package let entries: [LogEntry]
+    /// The first of ``entries``, which may lack their payloads.
+    package let deferred: DeferredPayloads
     package let clock: PersistedClock?
     /// Whether the replica may have lost what it promised, and has not caught up since (docs/decisions/0004).
     package let isAmnesiac: Bool

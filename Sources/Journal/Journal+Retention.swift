@@ -2,7 +2,7 @@ package import Primitives
 
 /// What lagging followers still need of logs that snapshots have compacted.
 package struct LogRetention: Sendable {
-    /// The first entry that is needed, by group.
+    /// The first entry that is needed, by group; 0 for as many as there are.
     package var firstIndexes = SortedMap<GroupID, LogIndex>()
     /// The limit for segments that are kept for no other reason.
     package var byteCount = 0

@@ -188,6 +188,13 @@ package struct Journal: Sendable {
         noteRecorded(.snapshot(group, index))
     }
 
+    /// Has a finished snapshot file removed that will never be recorded.
+    package mutating func removeSnapshot(_ group: GroupID, _ index: LogIndex) {
+        abandonSnapshot(group, index)
+        supersededFiles.append(.snapshot(group, index))
+        mayReclaim = true
+    }
+
     /// Called when a snapshot's record is being written.
     mutating func noteRecorded(_ file: JournalFile) {
         unrecordedFiles.removeAll { $0 == file }

@@ -6,8 +6,8 @@ package protocol JournalDisk {
     func read(_ file: JournalFile) throws(DiskFailure) -> [UInt8]
     /// Replaces the contents of `bytes` by a whole file; the memory may be reused.
     func read(_ file: JournalFile, into bytes: inout [UInt8]) throws(DiskFailure)
-    /// A whole file in pieces of `byteCount`, which can be freed one by one.
-    func pieces(of file: JournalFile, byteCount: Int) throws(DiskFailure) -> [[UInt8]]
+    /// Passes a whole file to `body`, in chunks of `byteCount`.
+    func scan(_ file: JournalFile, byteCount: Int, _ body: ([UInt8]) -> Void) throws(DiskFailure)
     /// The first bytes of a file: at most `byteCount` of them, perhaps fewer.
     func beginning(
         of file: JournalFile, byteCount: Int
@@ -35,10 +35,12 @@ extension JournalDisk {
         bytes = try read(file)
     }
 
-    package func pieces(of file: JournalFile, byteCount: Int) throws(DiskFailure) -> [[UInt8]] {
+    package func scan(_ file: JournalFile, byteCount: Int, _ body: ([UInt8]) -> Void)
+        throws(DiskFailure)
+    {
         let bytes = try read(file)
-        return stride(from: 0, to: bytes.count, by: byteCount).map {
-            Array(bytes[$0...].prefix(byteCount))
+        for start in stride(from: 0, to: bytes.count, by: byteCount) {
+            body(Array(bytes[start...].prefix(byteCount)))
         }
     }
 

@@ -47,7 +47,7 @@ enum JournalLimits {
     static let slackSegmentCount = 4
     /// A segment that gets free is kept for later when there are fewer files than this: to make one anew is to write it twice.
     static let keptSegmentCount = slackSegmentCount + 2
-    /// Bytes on disk for each live byte before old segments are cleared.
+    /// Bytes on disk for each live byte before snapshots are taken to clear old segments.
     static let liveFactor = 2
     /// How often unsynced writes are synced in periodic mode.
     static let syncIntervalMilliseconds = 1000

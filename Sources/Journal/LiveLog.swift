@@ -55,8 +55,8 @@ struct LiveLog: Sendable {
         }
     }
 
-    mutating func append(_ entry: LogEntry, segment: UInt64) {
-        let size = StoredRecord.byteCount(of: entry)
+    /// Appends without keeping a copy, so the entry is never copied forward. No copy of an earlier one may be held.
+    mutating func locate(_ entry: LogEntry, byteCount size: Int, segment: UInt64) {
         byteCount += size
         if let last = runs.indices.last, runs[last].segment == segment,
             runs[last].term == entry.term
@@ -69,6 +69,11 @@ struct LiveLog: Sendable {
                     first: entry.index, last: entry.index, term: entry.term, segment: segment,
                     byteCount: size))
         }
+    }
+
+    mutating func append(_ entry: LogEntry, segment: UInt64) {
+        let size = StoredRecord.byteCount(of: entry)
+        locate(entry, byteCount: size, segment: segment)
         held.append(entry)
         heldByteCount += size
         while heldByteCount > limit, let oldest = held.popFirst() {

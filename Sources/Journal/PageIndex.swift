@@ -13,9 +13,9 @@ struct PageIndex: Sendable {
 
     func page(holding index: LogIndex) -> LogPage? { position(of: index).map { pages[$0] } }
 
-    /// Whether the log can be read from `index` on, and that takes `segment`.
+    /// Whether the log can be read from `index` on (0: from wherever it begins), and that takes `segment`.
     func needs(_ segment: UInt64, from index: LogIndex) -> Bool {
-        guard let start = position(of: index) else { return false }
+        guard let start = index == .zero ? 0 : position(of: index) else { return false }
         return pages[start...].contains { $0.range.segment <= segment }
     }
 

@@ -29,6 +29,7 @@ struct Replay {
     }
 
     let settings: JournalSettings
+    private let deferral: PayloadDeferral?
     /// Why the segment before the first one is missing. It may simply have been removed.
     let gap: Quarantine?
     var groups = SortedMap<GroupID, Group>()
@@ -54,7 +55,9 @@ struct Replay {
     /// - Parameters:
     ///   - settings: Of the journal.
     ///   - gap: Why the segment before the first one is missing.
-    init(settings: JournalSettings, gap: Quarantine?) {
+    ///   - deferral: Which payloads stay on disk.
+    init(settings: JournalSettings, gap: Quarantine?, deferral: PayloadDeferral?) {
+        self.deferral = deferral
         self.settings = settings
         self.gap = gap
     }
@@ -235,13 +238,15 @@ struct Replay {
                 throw Contradiction("a copied entry of a group that is not here")
             }
             guard groups[valueAt: place].isSound else { return }
-            try groups[valueAt: place].log.put(entry, in: header.range)
-        case .logged(let logged, let keepsLog): try apply(logged, keepsLog: keepsLog, header)
+            try groups[valueAt: place].log.put(
+                entry, in: header.range, recordEnd: record.body.upperBound)
+        case .logged(let logged, let keepsLog):
+            try apply(logged, keepsLog: keepsLog, header, end: record.body.upperBound)
         }
     }
 
     private mutating func apply(
-        _ record: JournalRecord, keepsLog: Bool, _ header: BatchHeader
+        _ record: JournalRecord, keepsLog: Bool, _ header: BatchHeader, end: Int
     ) throws(Contradiction) {
         guard let group = record.group else {
             if record == .lostGroupsSettled { lostGroups = false }
@@ -272,7 +277,10 @@ struct Replay {
         let change = try groups[valueAt: place].state.apply(
             record, keepsLog: keepsLog, moment: header.moment, bootID: header.bootID,
             fault: settings.fault)
-        groups[valueAt: place].log.apply(change, in: header.range)
+        groups[valueAt: place].log.apply(change, in: header.range, recordEnd: end)
+        if let deferral, deferral.appliesTo(group) {
+            groups[valueAt: place].log.deferPayloads(beyond: settings.heldByteCount, deferral)
+        }
     }
 
     /// Where the group is. If a record names one that is not here, it was created in the damaged part.

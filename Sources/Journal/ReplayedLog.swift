@@ -9,6 +9,27 @@ struct ReplayedLog: Sendable {
     struct Slot: Sendable {
         var entry: LogEntry
         var batch: SegmentRange
+        var payload: DeferredPayloads.Location
+
+        /// The payload is the last part of the record that ends at `recordEnd`.
+        init(_ entry: LogEntry, in batch: SegmentRange, recordEnd: Int) {
+            (self.entry, self.batch) = (entry, batch)
+            payload = DeferredPayloads.Location(
+                segment: batch.segment, offset: recordEnd - entry.payload.count,
+                byteCount: UInt32(entry.payload.count), checksum: crc32c(entry.payload.span))
+        }
+
+        var recordByteCount: Int {
+            StoredRecord.byteCount(of: entry) - entry.payload.count + Int(payload.byteCount)
+        }
+
+        func holdsSameEntry(as other: Slot) -> Bool {
+            (entry.term, entry.kind, entry.stamp, payload.byteCount, payload.checksum)
+                == (
+                    other.entry.term, other.entry.kind, other.entry.stamp, other.payload.byteCount,
+                    other.payload.checksum
+                )
+        }
     }
 
     /// The place before the first one of the log.
@@ -16,6 +37,10 @@ struct ReplayedLog: Sendable {
     private(set) var last: LogIndex
     /// By index. Places that are empty have none, so that a long log that is gone takes no memory.
     private(set) var slots: Deque<Slot> = []
+    /// So many of the first slots may lack their payloads.
+    private(set) var deferredCount = 0
+    /// The size of the others.
+    private var loadedByteCount = 0
 
     /// An unknown log that holds the entries after `base` up to `last`.
     init(base: LogIndex, last: LogIndex) {
@@ -23,41 +48,65 @@ struct ReplayedLog: Sendable {
         self.last = max(base, last)
     }
 
-    mutating func apply(_ change: GroupState.LogChange, in batch: SegmentRange) {
+    mutating func apply(_ change: GroupState.LogChange, in batch: SegmentRange, recordEnd: Int) {
         switch change {
         case .none: break
         case .append(let entry):
             cut(after: entry.index.previous)
-            slots.append(Slot(entry: entry, batch: batch))
+            slots.append(Slot(entry, in: batch, recordEnd: recordEnd))
+            loadedByteCount += StoredRecord.byteCount(of: entry)
             last = entry.index
         case .cut(let last): cut(after: last)
         case .compact(let through):
-            while let first = slots.first, first.entry.index <= through { slots.removeFirst() }
+            while let first = slots.first, first.entry.index <= through {
+                slots.removeFirst()
+                if deferredCount > 0 {
+                    deferredCount -= 1
+                } else {
+                    loadedByteCount -= first.recordByteCount
+                }
+            }
             base = through
             last = max(last, through)
         case .replace(let index):
-            slots.removeAll()
-            base = index
-            last = index
+            self = ReplayedLog(base: index, last: index)
         }
     }
 
     /// Puts an entry that was copied forward into its place.
-    mutating func put(_ entry: LogEntry, in batch: SegmentRange) throws(Contradiction) {
+    mutating func put(_ entry: LogEntry, in batch: SegmentRange, recordEnd: Int)
+        throws(Contradiction)
+    {
         guard entry.index > base, entry.index <= last else {
             throw Contradiction("copied entry \(entry.index) in a log of \(base.next)…\(last)")
         }
-        let place = position(of: entry.index)
+        let (place, slot) = (
+            position(of: entry.index), Slot(entry, in: batch, recordEnd: recordEnd)
+        )
         guard place < slots.count, slots[place].entry.index == entry.index else {
-            slots.insert(Slot(entry: entry, batch: batch), at: place)
+            slots.insert(slot, at: place)
+            if place < deferredCount {
+                deferredCount += 1
+            } else {
+                loadedByteCount += slot.recordByteCount
+            }
             return
         }
-        guard slots[place].entry == entry else {
+        guard slots[place].holdsSameEntry(as: slot) else {
             throw Contradiction(
                 "copied entry \(entry.index) of term \(entry.term), the log has one of term "
                     + "\(slots[place].entry.term)")
         }
-        slots[place].batch = batch
+        (slots[place].batch, slots[place].payload) = (batch, slot.payload)
+    }
+
+    /// Drops the oldest payloads from memory, until the records of the others take no more than `limit`.
+    mutating func deferPayloads(beyond limit: Int, _ deferral: PayloadDeferral) {
+        while loadedByteCount > limit {
+            loadedByteCount -= slots[deferredCount].recordByteCount
+            deferral.strip(&slots[deferredCount].entry)
+            deferredCount += 1
+        }
     }
 
     /// The first range of entries that no segment held.
@@ -72,7 +121,14 @@ struct ReplayedLog: Sendable {
     }
 
     private mutating func cut(after index: LogIndex) {
-        while let slot = slots.last, slot.entry.index > index { slots.removeLast() }
+        while let slot = slots.last, slot.entry.index > index {
+            slots.removeLast()
+            if deferredCount > slots.count {
+                deferredCount -= 1
+            } else {
+                loadedByteCount -= slot.recordByteCount
+            }
+        }
         last = min(last, index)
     }
 

@@ -19,6 +19,8 @@ package enum SnapshotRequest: Equatable, Sendable {
     case read(GroupID, LogIndex, offset: Int, byteCount: Int)
     /// Reads a ``LogPage``. It never fails: an unreadable segment counts as missing.
     case readLog(SegmentRange)
+    /// Reads parts of a file that one of the node's own replicas is rebuilt from, and joins them.
+    case load(JournalFile, ranges: [Range<Int>])
 }
 
 /// How a ``SnapshotRequest`` ended.

@@ -100,15 +100,15 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
         }
     }
 
-    package func pieces(of file: JournalFile, byteCount: Int) throws(DiskFailure) -> [[UInt8]] {
+    package func scan(_ file: JournalFile, byteCount: Int, _ body: ([UInt8]) -> Void)
+        throws(DiskFailure)
+    {
         do throws(SystemError) {
             let opened = try File(path(of: file), O_RDONLY)
             let total = try opened.byteCount()
-            var pieces: [[UInt8]] = []
             for offset in stride(from: 0, to: total, by: byteCount) {
-                pieces.append(try opened.read(min(byteCount, total - offset), at: offset))
+                body(try opened.read(min(byteCount, total - offset), at: offset))
             }
-            return pieces
         } catch {
             throw DiskFailure(error)
         }

@@ -179,7 +179,8 @@ struct LoopThread: Sendable {
         do throws(JournalError) {
             recovery = try Journal.recover(
                 from: journal, settings: settings.journal,
-                mustHaveHead: context.folder.identity != nil, bootID: context.bootID,
+                mustHaveHead: context.folder.identity != nil, deferral: .ofShards,
+                bootID: context.bootID,
                 seed: SystemRandom.number(), now: now)
         } catch {
             switch error {

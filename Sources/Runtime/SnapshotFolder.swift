@@ -37,6 +37,8 @@ package final class SnapshotFolder: @unchecked Sendable {
     private static let unsyncedByteCount = 1 << 20
     /// Files that are kept open to be read on, or to be written on.
     private static let openLimit = 4
+    /// To read across a gap of this size is cheaper than another system call.
+    private static let gapByteCount = 4096
 
     private let path: String
     private let reserve: SnapshotReserveFile
@@ -108,6 +110,7 @@ package final class SnapshotFolder: @unchecked Sendable {
         case .read(let group, let index, let offset, let byteCount):
             return .bytes(try bytes(of: group, index, offset: offset, byteCount: byteCount))
         case .readLog(let range): return .bytes(bytes(at: range))
+        case .load(let file, let ranges): return .bytes(try bytes(of: file, at: ranges))
         }
         return .done
     }
@@ -133,7 +136,7 @@ package final class SnapshotFolder: @unchecked Sendable {
             .finish(let group, let index):
             close(group, index)
             _ = try? FileSystem.remove(path(of: .partialSnapshot(group, index)))
-        case .discard, .reserve, .giveReserve, .read, .readLog: break
+        case .discard, .reserve, .giveReserve, .read, .readLog, .load: break
         }
     }
 
@@ -198,6 +201,38 @@ package final class SnapshotFolder: @unchecked Sendable {
     }
 
     // MARK: Reading
+
+    private func bytes(of name: JournalFile, at ranges: [Range<Int>]) throws(SystemError)
+        -> [UInt8]?
+    {
+        let file: File
+        do throws(SystemError) {
+            file = try File(path(of: name), O_RDONLY)
+        } catch {
+            guard error.code == ENOENT else { throw error }
+            return nil
+        }
+        if ranges.count == 1 { return try file.read(ranges[0].count, at: ranges[0].lowerBound) }
+        var joined: [UInt8] = []
+        joined.reserveCapacity(ranges.reduce(0) { $0 + $1.count })
+        var rest = ranges[...]
+        while let start = rest.first?.lowerBound {
+            var end = start
+            let near = rest.prefix { range in
+                guard (0...Self.gapByteCount).contains(range.lowerBound - end),
+                    end - start < Self.partByteCount
+                else { return false }
+                end = range.upperBound
+                return true
+            }
+            let bytes = try file.read(end - start, at: start)
+            for range in near {
+                joined += bytes.dropFirst(range.lowerBound - start).prefix(range.count)
+            }
+            rest = rest.dropFirst(near.count)
+        }
+        return joined
+    }
 
     private func bytes(at range: SegmentRange) -> [UInt8]? {
         try? shortage.waiting { () throws(SystemError) in

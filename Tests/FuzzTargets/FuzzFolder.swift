@@ -47,6 +47,11 @@ struct FuzzFolder: JournalDisk {
         case .discard(let group, let index): contents[.partialSnapshot(group, index)] = nil
         case .reserve(let byteCount): return .reserved(byteCount: byteCount)
         case .giveReserve: return .reserved(byteCount: 0)
+        case .load(let file, let ranges):
+            return .bytes(
+                contents[file].map { bytes in
+                    ranges.flatMap { bytes[$0.clamped(to: bytes.indices)] }
+                })
         case .readLog: return .bytes(nil)
         case .read(let group, let index, let offset, let byteCount):
             return .bytes(

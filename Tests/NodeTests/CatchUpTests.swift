@@ -77,6 +77,19 @@ import Testing
         expectCatchUp(rig, snapshots: 0)
     }
 
+    @Test("survives snapshots and a new leader") func retainedByFollower() throws {
+        let rig = try cluster(snapshotAfter: 8192)
+        expectCatchUp(rig, snapshots: 0)
+        write(kilobytes: 200, to: rig)
+        rig.delivers = { from, to, _ in from != 2 && to != 2 }
+        rig.tell(1, .absentNodes([ClusterRig.nodeID(2)]))
+        write(kilobytes: 120, to: rig)
+        rig.lead(1)
+        rig.advance(milliseconds: 500)
+        #expect(rig.retainedByteCount(1) > 0)
+        expectCatchUp(rig, snapshots: 0)
+    }
+
     @Test("retains a bounded log for an absent follower") func bounded() throws {
         let rig = try cluster(snapshotAfter: 8192)
         rig.advance(milliseconds: 11_000)

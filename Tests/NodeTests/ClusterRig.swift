@@ -63,6 +63,9 @@ final class ClusterRig {
     var holdsJobs = false
     /// Whether reads of the WAL, and the snapshot requests behind them, are left undone.
     var holdsLogReads = false
+    /// The same for what replicas read to rebuild their own state.
+    var holdsLoads = false
+    var loads: (JournalFile, [UInt8]) -> [UInt8] = { $1 }
     /// Changes what is read from a WAL. With `nil`, followers that are behind the entry cache need snapshots.
     var readsLog: ([UInt8]) -> [UInt8]? = { $0 }
     private(set) var jobCount = 0
@@ -118,7 +121,8 @@ final class ClusterRig {
             adjust(node, &settings)
             plainDatabaseZero = settings.plainDatabaseZero
             let recovery = try Journal.recover(
-                from: folder, settings: journal, bootID: 1, seed: startCount, now: now)
+                from: folder, settings: journal, deferral: .ofShards, bootID: 1, seed: startCount,
+                now: now)
             machines[node].boxes.append(
                 Box(
                     try LoopCore(
@@ -286,6 +290,13 @@ final class ClusterRig {
     /// What a node has said in its log.
     func log(_ node: Int) -> [String] { machines[node].log }
 
+    /// The node's data and entries, with what is yet to be freed.
+    func memory(_ node: Int) -> (data: Int, entries: Int) {
+        var report = LoopReport()
+        core(node).core.replicas.add(to: &report)
+        return (report.memoryByteCount, report.entryByteCount)
+    }
+
     func retainedByteCount(_ node: Int) -> Int {
         core(node).core.replicas.journal.retainedByteCount
     }
@@ -441,6 +452,7 @@ final class ClusterRig {
             complete(machines[node].waiting[loop].removeFirst(), on: node, loop)
         }
         while !machines[node].waitingSnapshots[loop].isEmpty {
+            if holdsLoads, case .load = machines[node].waitingSnapshots[loop][0] { break }
             if holdsLogReads, case .readLog = machines[node].waitingSnapshots[loop][0] { break }
             isQuiet = false
             let request = machines[node].waitingSnapshots[loop].removeFirst()
@@ -450,6 +462,9 @@ final class ClusterRig {
                 ? folder.carryOutWhenFull(request) : folder.carryOut(request)
             if case .readLog = request, case .bytes(let bytes?) = outcome {
                 outcome = .bytes(readsLog(bytes))
+            }
+            if case .load(let file, _) = request, case .bytes(let bytes?) = outcome {
+                outcome = .bytes(loads(file, bytes))
             }
             box.core.snapshotCompleted(outcome, now: now)
         }

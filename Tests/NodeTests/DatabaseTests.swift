@@ -137,9 +137,10 @@ import Testing
             bytes += writer.end()
             let other = StateMachine(kind: .shard)
             other.compactLimits = CompactLimits(fieldCount: 5 - limit)
-            try other.recover([bytes], index: LogIndex(5))
-            other.makeReady(hashSecret: 7, slots: ServedSlots())
-            while other.isLoading { try other.load() }
+            let reader = SnapshotFileReader(
+                kind: .shard, index: LogIndex(5), hashSecret: 7, compactLimits: other.compactLimits)
+            try reader.read(bytes[...])
+            other.install(reader)
             #expect(areCompact(other) == [limit == 2, limit == 2])
             #expect(other.stateHash() == machine.stateHash())
         }

@@ -44,6 +44,11 @@ final class MemoryFolder: JournalDisk {
             reservedByteCount = byteCount
             return .reserved(byteCount: byteCount)
         case .giveReserve: return .reserved(byteCount: reservedByteCount)
+        case .load(let file, let ranges):
+            return .bytes(
+                contents[file].map { bytes in
+                    ranges.flatMap { bytes[$0.clamped(to: bytes.indices)] }
+                })
         case .readLog(let range):
             return .bytes(contents[.segment(range.segment)].map { Array($0[range.bytes]) })
         case .read(let group, let index, let offset, let byteCount):
@@ -102,7 +107,8 @@ final class LoopRig {
             settings.durability = durability
             adjust(&settings)
             let recovery = try Journal.recover(
-                from: folder, settings: settings.journal, bootID: 1, seed: 3, now: now)
+                from: folder, settings: settings.journal, deferral: .ofShards, bootID: 1, seed: 3,
+                now: now)
             cores.append(
                 LoopRigCore(
                     try LoopCore(
@@ -450,7 +456,7 @@ extension MemoryFolder {
                 givenByteCount += byteCount
             }
             return .reserved(byteCount: reservedByteCount)
-        case .finish, .discard, .read, .readLog: needed = 0
+        case .finish, .discard, .read, .readLog, .load: needed = 0
         }
         guard needed <= reservedByteCount else {
             return .full(code: 28, operation: "write a snapshot")

@@ -2,9 +2,9 @@ import Consensus
 import Journal
 import Primitives
 
-/// Decides how much compacted log the leaders of an event loop keep.
+/// Decides how much compacted log the replicas of an event loop keep.
 ///
-/// For an absent follower that is about the size of a snapshot, beyond which a full copy is cheaper. One that is catching up
+/// For an absent follower the whole log may reach the size of a snapshot, beyond which a full copy is cheaper. One that is catching up
 /// gets more, because a second copy would only leave it as far behind again.
 struct RetentionPlan {
     static let intervalMilliseconds = 100
@@ -22,20 +22,20 @@ struct RetentionPlan {
     /// - Parameters:
     ///   - raft: A leader.
     ///   - snapshot: Its latest.
-    ///   - transfers: The snapshots that are being sent.
+    ///   - sender: The snapshots that are being sent.
     mutating func add(
         _ raft: borrowing RaftGroup, snapshot: StoredSnapshot?,
-        transfers: [SnapshotTransfers.Outgoing]
+        sender: SnapshotSender
     ) {
-        let group = raft.group
+        let (group, available) = (raft.group, raft.firstAvailableIndex)
         for follower in raft.progress {
-            let transfer = transfers.first { $0.group == group && $0.member == follower.member }
             let next =
-                transfer?.snapshot.metadata.index.next
-                ?? (follower.state == .replicate
-                    ? follower.match.next : follower.next)
-            guard next >= raft.firstAvailableIndex else { continue }
-            firstIndexes[group] = min(next, firstIndexes[group] ?? next)
+                sender.progress(of: group, to: follower.member)?.index.next
+                ?? (follower.state == .replicate ? follower.match.next : follower.next)
+            guard next >= available else { continue }
+            // Without an answer in this term, its log may end anywhere.
+            let first = follower.state == .probe && follower.match == .zero ? .zero : next
+            firstIndexes[group] = min(first, firstIndexes[group] ?? first)
             if next < raft.firstIndex, follower.hindrance != .halted,
                 now.milliseconds(since: follower.lastHeard) < Self.absenceMilliseconds
             {
@@ -45,12 +45,22 @@ struct RetentionPlan {
         if firstIndexes[group] != nil { snapshotByteCount += snapshot?.byteCount ?? 0 }
     }
 
-    func retention(_ settings: JournalSettings) -> LogRetention {
+    /// A follower, while another member is down: it may be the leader when that one returns.
+    mutating func addStandby(_ group: GroupID, snapshot: StoredSnapshot?) {
+        firstIndexes[group] = .zero
+        snapshotByteCount += snapshot?.byteCount ?? 0
+    }
+
+    func retention(in journal: borrowing Journal) -> LogRetention {
         var retention = LogRetention()
         retention.firstIndexes = firstIndexes
+        let least = Self.leastSegmentCount * journal.settings.segmentByteCount
+        var live = 0
+        for group in firstIndexes.keys { live += journal.logByteCount(of: group) }
         retention.byteCount =
-            max(snapshotByteCount, Self.leastSegmentCount * settings.segmentByteCount)
-            * (isCatchingUp ? Self.factorWhileCatchingUp : 1)
+            isCatchingUp
+            ? max(least, snapshotByteCount) * Self.factorWhileCatchingUp
+            : max(least, snapshotByteCount - live)
         return retention
     }
 }

@@ -98,18 +98,8 @@ final class StateMachine {
     var mayHaveGarbage = true
     /// While the entry is being applied that splits the shard.
     var heir: Heir?
-    /// The shard's snapshot as recovery found it, until ``keyspace`` is built from it.
-    private var unread: UnreadSnapshot?
-
-    /// A snapshot file that is being turned into a state, part by part.
-    private struct UnreadSnapshot {
-        var index: LogIndex
-        /// The next one is last. The keys reuse the memory of those that are loaded.
-        var pieces: [[UInt8]]
-        var offset = 0
-        /// Made when the hash secret is known.
-        var reader: SnapshotFileReader?
-    }
+    /// Whether the state is empty until a snapshot is loaded from disk.
+    private(set) var isLoading = false
 
     init(kind: Kind) {
         self.kind = kind
@@ -121,55 +111,24 @@ final class StateMachine {
 
     // MARK: Starting
 
-    /// Takes a snapshot file that is known to be complete and undamaged.
-    func recover(_ pieces: [[UInt8]], index: LogIndex) throws(DecodingFailure) {
-        unread = UnreadSnapshot(index: index, pieces: pieces.reversed())
-        guard kind == .directory else { return }
-        unread?.reader = SnapshotFileReader(kind: kind, index: index, hashSecret: 0)
-        while isLoading { try load() }
+    /// Drops the state, to be replaced by ``install(_:)``.
+    func awaitSnapshot() {
+        clear()
+        (isLoading, isReady) = (true, false)
     }
 
-    /// Makes the shard's keyspace, now that the cluster's hash secret is known. If there is a snapshot,
-    /// ``load()`` reads it from then on.
+    /// Makes the shard's keyspace, now that the cluster's hash secret is known, unless a snapshot brings it.
     ///
     /// - Parameters:
     ///   - hashSecret: The directory's.
-    ///   - slots: The slots that the shard served when it was created; not used if there is a snapshot, which
-    ///     holds the later ones.
+    ///   - slots: The slots that the shard served when it was created.
     func makeReady(hashSecret: UInt64, slots: ServedSlots) {
-        if let unread {
-            guard unread.reader == nil else { return }
-            self.unread?.reader = SnapshotFileReader(
-                kind: kind, index: unread.index, hashSecret: hashSecret,
-                compactLimits: compactLimits)
-        } else {
-            keyspace = Keyspace(hashSecret: hashSecret)
-            keyspace.compactLimits = compactLimits
-            for database in numberedDatabases { database.empty(hashSecret: hashSecret) }
-            self.slots = slots
-            isReady = true
-        }
-    }
-
-    /// Whether ``load()`` has something to do.
-    var isLoading: Bool { unread?.reader != nil }
-
-    /// How much of its snapshot the shard has loaded; `nil` unless it has one to load.
-    var loadedByteCount: Int? { unread?.offset }
-
-    /// Reads some more of the snapshot.
-    ///
-    /// - Throws: ``DecodingFailure`` when it can't be read.
-    func load() throws(DecodingFailure) {
-        guard let reader = unread?.reader else { return }
-        let piece = unread?.pieces.popLast() ?? []
-        try reader.read(piece[...])
-        unread?.offset += piece.count
-        guard let unread, unread.pieces.isEmpty else { return }
-        guard reader.isComplete else {
-            throw DecodingFailure(what: "end of a snapshot", offset: unread.offset)
-        }
-        install(reader)
+        guard !isLoading else { return }
+        keyspace = Keyspace(hashSecret: hashSecret)
+        keyspace.compactLimits = compactLimits
+        for database in numberedDatabases { database.empty(hashSecret: hashSecret) }
+        self.slots = slots
+        isReady = true
     }
 
     /// Replaces the state by what `reader` has read.
@@ -178,14 +137,18 @@ final class StateMachine {
         reader.finish(into: self)
         budget = EntryBudget()
         mayHaveGarbage = true
-        unread = nil
-        isReady = true
+        (isLoading, isReady) = (false, true)
     }
 
     /// Drops the whole state; the memory is freed later, in slices.
     func retire() {
+        clear()
+        local?.memory = ShardMemory()
+        (isLoading, isReady) = (false, true)
+    }
+
+    private func clear() {
         dropHeir()
-        unread = nil
         directory = DirectoryState()
         slots = ServedSlots()
         waiters = WaiterQueue()
@@ -193,13 +156,11 @@ final class StateMachine {
         level = ApplyLevel.first
         requestInParts = RequestInParts()
         scripts = ScriptStore()
-        local?.memory = ShardMemory()
         budget = EntryBudget()
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }
         mayHaveGarbage = true
-        isReady = true
     }
 
     func stateHash() -> UInt64 {

@@ -409,19 +409,27 @@ struct Forwarding: ~Copyable {
     ) -> [UnansweredRequests.Record] {
         let group = clients[session].channels[channel].group
         var refused: [Int] = []
+        var isBlocked = false
         var since = now.boot
         var first = now.boot
         for record in clients[session].requests.indices
         where clients[session].requests[record].group == group
             && isUnanswered(record, of: session, services)
         {
-            // This request is still open: the others must not be done before it.
             guard case .refused(let time) = clients[session].requests[record].state else {
-                return []
+                isBlocked = true
+                continue
             }
             since = min(since, time)
             first = min(first, clients[session].requests[record].firstRefusedAt ?? time)
             refused.append(record)
+        }
+        // None may be done before a request that is still open, and that is no wait for a leader.
+        guard !isBlocked else {
+            for record in refused {
+                clients[session].requests.set(.refused(since: now.boot), at: record)
+            }
+            return []
         }
         refused = passToChildren(
             refused, of: session, from: clients[session].channels[channel].target, services)

@@ -562,8 +562,8 @@ extension LoopCore {
             now: now)
         if replicas.hasEvents { takeReplicaEvents(now: now) }
         guard case .wait(let reason) = disposition else { return true }
-        // The client's own earlier requests, and a worker, may take as long as they like.
-        if reason == .turn || reason == .busy(record.group) {
+        // The client's own earlier requests, a worker and the leader's backlog may take as long as they like.
+        if reason == .turn || reason == .busy(record.group) || reason == .backlog(record.group) {
             forwarding.noteWaitForOwn(of: index, record.group, now: now)
         }
         return false

@@ -321,7 +321,7 @@ extension LoopCore {
             compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")),
             busyMilliseconds: number("lua-time-limit"))
         replicas.adopt(administration.parameters.compactLimits)
-        replicas.transfers.moveByteCount = number("cluster-move-rate")
+        replicas.snapshots.sender.moveByteCount = number("cluster-move-rate")
         replicas.splitLimits = SplitLimits(
             byteCount: number("cluster-split-size"), requestRate: number("cluster-split-requests"))
         replicas.adopt(

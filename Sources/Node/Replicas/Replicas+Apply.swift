@@ -110,6 +110,7 @@ extension Replicas {
         !shards[index].isRetired && shards[index].machine?.isReady == true && !hasFailed
             && (!shards[index].isResting || isPartlyApplied(index))
             && shards[index].appliedIndex.next != shards[index].haltIndex
+            && shards[index].appliedIndex.next != shards[index].raft.unloadedIndexes.lowerBound
             && (shards[index].appliedIndex.next != shards[index].splitIndex || maySplit(index))
     }
 

@@ -1,3 +1,5 @@
+import Consensus
+import Journal
 import Keyspace
 import Primitives
 
@@ -8,6 +10,7 @@ extension Replicas {
         defer { changedShards.removeAll(keepingCapacity: true) }
         guard !isBackgroundTurnDue, !isStopping else { return }
         if mayHaveBackgroundWork {
+            startLoad(using: &services)
             mayHaveBackgroundWork = hasBackgroundWork
             guard mayHaveBackgroundWork else { return }
         } else {
@@ -20,12 +23,13 @@ extension Replicas {
     }
 
     private var hasBackgroundWork: Bool {
-        canContinueSnapshot || shards.indices.contains { hasBackgroundWork(of: $0) }
+        canContinueSnapshot || snapshots.loader.decodableGroup != nil
+            || shards.indices.contains { hasBackgroundWork(of: $0) }
     }
 
     func hasBackgroundWork(of index: ShardIndex) -> Bool {
         guard let machine = shards[index].machine else { return false }
-        return machine.isLoading || machine.hasGarbage || shards[index].check.digest != nil
+        return machine.hasGarbage || shards[index].check.digest != nil
     }
 
     /// Does a slice of each kind of work.
@@ -38,24 +42,112 @@ extension Replicas {
         if let index = shards.indices.first(where: { shards[$0].machine?.hasGarbage == true }) {
             shards[index].ownedMachine.freeSome(limit: freedAtOnceCount)
         }
-        if let index = shards.indices.first(where: { shards[$0].machine?.isLoading == true }) {
-            load(index, using: &services)
+        continueLoad(using: &services)
+    }
+
+    // MARK: Loading
+
+    /// Begins to load a snapshot, once the cluster's hash secret is known and the state that it replaces is freed.
+    private mutating func startLoad(using services: inout LoopServices) {
+        let next = snapshots.loader.next { group in
+            services.cluster.directory.shards[group.family] != nil
+                && shardIndexes[group].map { shards[$0].ownedMachine.hasGarbage } == false
+        }
+        guard let next else { return }
+        snapshots.loader.start(
+            next, hashSecret: services.cluster.directory.hashSecret, compactLimits: compactLimits,
+            into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
+    }
+
+    private mutating func continueLoad(using services: inout LoopServices) {
+        guard let group = snapshots.loader.decodableGroup, let index = shardIndexes[group] else {
+            return
+        }
+        defer { handleSnapshotEffects(using: &services) }
+        do throws(DecodingFailure) {
+            guard let reader = try snapshots.loader.decodeChunk(into: &snapshotEffects) else {
+                return
+            }
+            shards[index].ownedMachine.install(reader)
+            shards[index].ownedMachine.setSnapshotTime(shards[index].appliedStamp)
+            indexSlots(by: services.cluster)
+        } catch {
+            failLoad(
+                of: .snapshot(group, shards[index].appliedIndex), "no readable \(error.what)",
+                using: &services)
         }
     }
 
-    /// Loads the next part of the snapshot that the shard had when the node started.
-    private mutating func load(_ index: ShardIndex, using services: inout LoopServices) {
-        do throws(DecodingFailure) {
-            try shards[index].ownedMachine.load()
-            shards[index].ownedMachine.setSnapshotTime(shards[index].appliedStamp)
-            if shards[index].isReady { indexSlots(by: services.cluster) }
-        } catch {
-            hasFailed = true
-            services.outbox.add(
-                .stop(
-                    .unusable(
-                        "the snapshot of group \(shards[index].group) can't be read: \(error.what) at byte \(error.offset)"
-                    )))
+    @inline(never)
+    mutating func loadLogs(using services: inout LoopServices) {
+        for index in logLoader.shards where !isStopping {
+            logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
+            if let read = logLoader.readAhead(
+                of: index, applied: shards[index].appliedIndex,
+                committed: shards[index].raft.commitIndex)
+            {
+                request(read, .payloads, using: &services)
+            }
+        }
+    }
+
+    mutating func payloadsRead(_ bytes: [UInt8]?, now: Moment, using services: inout LoopServices) {
+        let read = logLoader.finishRead()
+        let (index, first) = (read.shard, read.payloads.first)
+        guard let payloads = bytes.flatMap(read.payloads.payloads) else {
+            // Otherwise the segment may have been released during the read.
+            if shards[index].raft.unloadedIndexes.contains(first) {
+                failLoad(of: read.payloads.file, "it has changed since the start", using: &services)
+            }
+            return
+        }
+        let entries = shards[index].raft.unloadedEntries(from: first, payloads: payloads)
+        if let follower = read.follower {
+            services.statistics.entriesReadBack += entries.count
+            shards[index].raft.send(stored: entries, to: follower, now: now, into: &raftEffects)
+        } else {
+            shards[index].heldByteCount += shards[index].raft.load(entries)
+        }
+        handleRaftEffects(of: index, now: now, using: &services)
+    }
+
+    /// The next start verifies the file again, and quarantines the replica only if the corruption persists.
+    private mutating func failLoad(
+        of file: JournalFile, _ reason: String, using services: inout LoopServices
+    ) {
+        hasFailed = true
+        services.outbox.add(.stop(.diskFailure("\(file) can't be loaded: \(reason)")))
+    }
+
+    /// The size of the snapshot and the log that are not part of the state yet.
+    func unloadedByteCount(of index: ShardIndex) -> Int {
+        let snapshot = snapshots.loader.progress(of: shards[index].group)
+        return (snapshot?.byteCount ?? 0) + logLoader.unloadedByteCount(of: index)
+    }
+
+    /// Keeps leadership away from a replica whose clients would wait for it to load or apply.
+    mutating func noteBacklog(of index: ShardIndex, now: Moment, using services: inout LoopServices)
+    {
+        let limit = services.settings.limits.entryCacheByteCount
+        let isLoading =
+            (logLoader.isActive || !shards[index].isReady)
+            && unloadedByteCount(of: index) > limit / 4
+        shards[index].raft.isLoading = isLoading
+        shards[index].raft.hasBacklog =
+            isLoading || shards[index].machine?.isLoading == true
+            || shards[index].appliedIndex < shards[index].raft.commitIndex
+                && shards[index].heldByteCount > limit
+        guard isLoading else { return }
+        if !shards[index].isLeader {
+            if shards[index].raft.leader != nil { shards[index].hasFollowedWhileLoading = true }
+        } else if shards[index].hasFollowedWhileLoading,
+            let successor = shards[index].raft.successor(now: now)
+        {
+            // It had the longest log, so no other replica could win.
+            shards[index].hasFollowedWhileLoading = false
+            _ = shards[index].raft.transferLeadership(
+                to: successor.replica, now: now, into: &raftEffects)
         }
     }
 }

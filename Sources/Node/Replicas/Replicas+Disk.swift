@@ -17,7 +17,7 @@ extension Replicas {
         else { return }
         noteRoomLeft(now: now, using: &services)
         for index in shards.indices {
-            if shards[index].snapshotState == .recorded { shards[index].snapshotState = .none }
+            shards[index].isSnapshotRecordOpen = false
             guard shards[index].hasRecordsToFlush else { continue }
             shards[index].hasRecordsToFlush = false
             unsettled.append(
@@ -132,7 +132,7 @@ extension Replicas {
     }
 
     /// Tells the Raft groups what the journal has released, and the journal what their followers still need.
-    mutating func retainLogs(now: Moment) {
+    mutating func retainLogs(now: Moment, absentNodes: [NodeID]) {
         guard now.boot.milliseconds(since: lastRetentionAt) >= RetentionPlan.intervalMilliseconds,
             !isStopping
         else { return }
@@ -142,12 +142,17 @@ extension Replicas {
             let first =
                 journal.firstStoredIndex(of: shards[index].group) ?? shards[index].raft.firstIndex
             shards[index].raft.storedEntriesLost(through: first.previous)
-            guard shards[index].isLeader else { continue }
-            plan.add(
-                shards[index].raft, snapshot: shards[index].storedSnapshot,
-                transfers: transfers.outgoing)
+            if shards[index].isLeader {
+                plan.add(
+                    shards[index].raft, snapshot: shards[index].storedSnapshot,
+                    sender: snapshots.sender)
+            } else if absentNodes.contains(where: { node in
+                shards[index].raft.configuration.voters.contains { $0.node == node }
+            }) {
+                plan.addStandby(shards[index].group, snapshot: shards[index].storedSnapshot)
+            }
         }
-        journal.retain(plan.retention(journal.settings), into: &diskRequests)
+        journal.retain(plan.retention(in: journal), into: &diskRequests)
     }
 
     mutating func beginLogReads(using services: inout LoopServices) {

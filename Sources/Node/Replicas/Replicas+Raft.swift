@@ -27,18 +27,12 @@ extension Replicas {
             shards[parent].raft.recall(committedThrough: snapshot.index)
         } else if let snapshot = recovered.snapshot {
             let file = JournalFile.snapshot(recovered.group, snapshot.index)
-            let pieces: [[UInt8]]
+            var directoryBytes: [UInt8] = []
             do {
-                pieces = try disk.pieces(
-                    of: file,
-                    byteCount: max(
-                        SnapshotFile.headerByteCount, services.settings.snapshotChunkByteCount))
-                guard !SnapshotFile.isNewer(pieces.first ?? []) else {
-                    throw LoopStartFailure.newerSnapshot(recovered.group, file.name)
-                }
-                stored = StoredSnapshot(
-                    metadata: snapshot, byteCount: pieces.reduce(0) { $0 + $1.count },
-                    checksum: try SnapshotFile.check(pieces, expecting: snapshot.index))
+                stored = try SnapshotFile.verify(
+                    snapshot, of: recovered.group, on: disk,
+                    chunkByteCount: services.settings.snapshotChunkByteCount)
+                if machine.kind == .directory { directoryBytes = try disk.read(file) }
             } catch let refusal as LoopStartFailure {
                 throw refusal
             } catch {
@@ -50,11 +44,19 @@ extension Replicas {
                 return recover(
                     retired: recovered.group, recovered.replica, quarantine, using: &services)
             }
-            // A file that is undamaged, and still can't be read, is kept as it is: the node doesn't start.
-            do throws(DecodingFailure) {
-                try machine.recover(pieces, index: snapshot.index)
-            } catch {
-                throw .unreadableSnapshot(recovered.group, "\(file.name): \(error)")
+            if machine.kind == .directory {
+                let reader = SnapshotFileReader(
+                    kind: .directory, index: snapshot.index, hashSecret: 0)
+                // A file that is undamaged, and still can't be read, is kept as it is: the node doesn't start.
+                do throws(DecodingFailure) {
+                    try reader.read(directoryBytes[...])
+                } catch {
+                    throw .unreadableSnapshot(recovered.group, "\(file.name): \(error)")
+                }
+                machine.install(reader)
+            } else if let stored {
+                machine.awaitSnapshot()
+                snapshots.loader.add(stored, of: recovered.group)
             }
         }
         let isAmnesiac = recovered.isAmnesiac && services.settings.fault != .periodicWithoutAmnesia
@@ -63,7 +65,9 @@ extension Replicas {
             recovered: RaftGroup.Recovered(
                 hardState: recovered.hardState, snapshot: recovered.snapshot,
                 initialConfiguration: recovered.initialConfiguration, entries: recovered.entries,
-                clock: recovered.clock, isAmnesiac: isAmnesiac),
+                unloadedCount: recovered.deferred.indexes.upperBound
+                    - recovered.deferred.indexes.lowerBound, clock: recovered.clock,
+                isAmnesiac: isAmnesiac),
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         let stamp =
@@ -77,6 +81,7 @@ extension Replicas {
                     ?? recovered.initialConfiguration), now: now)
         let last = shards.lastIndex
         shards[last].countHeldBytes()
+        logLoader.add(recovered.deferred, of: last)
         shards[last].storedSnapshot = stored
         shards[last].recoveredIndex = raft.lastIndex
         (shards[last].parent, shards[last].slotsSince) = (parent, shards[last].appliedIndex)
@@ -424,6 +429,11 @@ extension Replicas {
         case .readsDropped: dropRoundReads(of: index, now: now, using: &services)
         case .needsSnapshot(let member):
             startTransfer(of: index, to: member, now: now, using: &services)
+        case .needsEntries(let member, let first) where first >= shards[index].raft.firstIndex:
+            logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
+            if !isStopping, let read = logLoader.read(index, from: first, for: member.replica) {
+                request(read, .payloads, using: &services)
+            }
         case .needsEntries(let member, let first):
             let last = max(first, shards[index].raft.firstIndex.previous)
             logReader.add(

@@ -86,10 +86,8 @@ extension Replicas {
     /// A learner gets a snapshot, or else the whole log.
     private func copiedPercent(of status: GroupStatus) -> Int {
         guard let learner = status.configuration.learners.first else { return 0 }
-        if let sent = transfers.outgoing.first(where: {
-            $0.group == status.group && $0.member == learner
-        }) {
-            return 100 * sent.acknowledgedByteCount / max(1, sent.snapshot.byteCount)
+        if let sent = snapshots.sender.progress(of: status.group, to: learner) {
+            return 100 * sent.doneByteCount / max(1, sent.byteCount)
         }
         let match = status.followers.first { $0.member == learner }?.matchIndex ?? .zero
         return Int(100 * Double(match.rawValue) / Double(max(1, status.lastIndex.rawValue)))
@@ -130,10 +128,10 @@ extension Replicas {
         report.diskLatency = diskLatency
         report.segmentCount = journal.fileCount
         report.hindrance = hindrance
-        report.reservedByteCount = max(0, reserve.byteCount)
-        report.wantedReserveByteCount = reserve.wantedByteCount
-        report.takingSnapshotCount = taking == nil ? 0 : 1
-        report.outgoingSnapshotCount = transfers.outgoing.count
+        report.reservedByteCount = snapshots.reserve.byteCount ?? 0
+        report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
+        report.takingSnapshotCount = snapshots.writer.group == nil ? 0 : 1
+        report.outgoingSnapshotCount = snapshots.sender.targets.count
     }
 
     private func addLed(_ shard: ShardIndex, _ state: StateSummary, to report: inout LoopReport) {

@@ -50,7 +50,8 @@ extension Replicas {
         using services: inout LoopServices
     ) {
         let group = shards[index].group
-        endTransfers(of: group, index, using: &services)
+        snapshots.remove(group, into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
         abandonLoan(of: index, using: &services)
         dropPartlyApplied(of: index, using: &services)
         unsettled.removeAll { $0.shard == index }
@@ -83,24 +84,6 @@ extension Replicas {
         journal.append(.quarantined(group, quarantine))
         if quarantine == .movedAway {
             services.outbox.post(.replicaDropped(group, shards[index].replica), to: .home)
-        }
-    }
-
-    private mutating func endTransfers(
-        of group: GroupID, _ index: ShardIndex, using services: inout LoopServices
-    ) {
-        if let taking, taking.group == group {
-            if taking.isWritten {
-                self.taking = nil
-                journal.abandonSnapshot(group, taking.metadata.index)
-            } else {
-                abandonSnapshot(of: index, using: &services)
-            }
-        }
-        transfers.outgoing.removeAll { $0.group == group }
-        transfers.waiting.removeAll { $0.group == group }
-        if let incoming = transfers.removeIncoming(of: group) {
-            abandon(incoming, using: &services)
         }
     }
 

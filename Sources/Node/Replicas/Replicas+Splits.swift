@@ -17,11 +17,12 @@ extension Replicas {
 
     /// Does the next step of the splits that the directory has planned, or that a log has.
     mutating func continueSplits(now: Moment, using services: inout LoopServices) {
-        if let group = taking?.group, let index = shardIndexes[group],
+        if let group = snapshots.writer.group, let index = shardIndexes[group],
             shards[index].appliedIndex.next == shards[index].splitIndex,
             shards[index].raft.commitIndex >= shards[index].splitIndex
         {
-            hurrySnapshot(using: &services)
+            snapshots.writer.drain(into: &snapshotEffects)
+            handleSnapshotEffects(using: &services)
         }
         for index in aboutToSplit {
             (shards[index].isAboutToSplit, shards[index].viewTurn) = (false, 0)
@@ -92,7 +93,7 @@ extension Replicas {
     @inline(never)
     func maySplit(_ index: ShardIndex) -> Bool {
         !shards[index].ownedMachine.isSnapshotUnderWay
-            && !transfers.incoming.contains { $0.group == shards[index].group && $0.isWhole }
+            && !snapshots.receiver.isSyncing(shards[index].group)
     }
 
     /// Applies the entry, as far as `budget` allows.
@@ -126,9 +127,8 @@ extension Replicas {
             shards[index].halfRates = HalfRates()
             // Its last snapshot has the child's keys too.
             (shards[index].mustRenewSnapshot, shards[index].hasNews) = (true, true)
-            if let incoming = transfers.removeIncoming(of: shards[index].group) {
-                abandon(incoming, using: &services)
-            }
+            snapshots.receiver.abandon(shards[index].group, into: &snapshotEffects)
+            handleSnapshotEffects(using: &services)
             indexSlots(by: services.cluster)
         }
         findSplit(after: entry.index, of: index)

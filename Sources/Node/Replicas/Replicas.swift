@@ -87,14 +87,12 @@ struct Replicas: ~Copyable {
 
     // Snapshots.
 
-    var taking: SnapshotTaking?
-    /// For each request for a snapshot file that is not complete, what it is for.
-    var snapshotPurposes = Deque<SnapshotPurpose>()
-    var transfers = SnapshotTransfers()
+    var snapshots: SnapshotManager
+    var snapshotEffects: [SnapshotEffect] = []
     var copies = SnapshotCopies()
-    var reserve = SnapshotReserve()
 
-    // Lagging followers.
+    // Lagging replicas.
+    var logLoader: LogLoader
     var logReader = LogReader()
     var catchUpWindow: CatchUpWindow
     var lastRetentionAt = Instant.zero
@@ -138,6 +136,8 @@ struct Replicas: ~Copyable {
             limit: services.settings.limits.entryCacheByteCount,
             leastByteCount: 2 * services.settings.raft.maxStoredInflightByteCount)
         journal = recovery.journal
+        snapshots = SnapshotManager(services.settings)
+        logLoader = LogLoader(cacheByteCount: services.settings.limits.entryCacheByteCount)
         for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
         for line in recovery.report.lines { services.outbox.log(.info, line) }
         for line in recovery.report.damageLines { services.outbox.log(.error, line) }
@@ -162,15 +162,12 @@ struct Replicas: ~Copyable {
     /// Lets time pass for the Raft groups, and answers what has waited too long for them.
     mutating func tick(now: Moment, using services: inout LoopServices) {
         for index in shards.indices where !shards[index].isRetired {
-            shards[index].raft.hasBacklog =
-                shards[index].machine?.isLoading == true
-                || shards[index].appliedIndex < shards[index].raft.commitIndex
-                    && shards[index].heldByteCount > services.settings.limits.entryCacheByteCount
+            noteBacklog(of: index, now: now, using: &services)
             shards[index].raft.tick(now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
         }
         trimCache(using: &services)
-        retainLogs(now: now)
+        retainLogs(now: now, absentNodes: services.cluster.absentNodes)
         makeRoom(now: now, using: &services)
         sendUses(now: now, using: &services)
         shareScriptHeadroom(now: now, using: &services)
@@ -232,6 +229,7 @@ struct Replicas: ~Copyable {
 
     mutating func endTurn(using services: inout LoopServices) {
         memory.isJustCounted = false
+        if logLoader.isActive { loadLogs(using: &services) }
         emitDiskRequests(using: &services)
         postBackgroundTurn(using: &services)
     }

@@ -80,14 +80,6 @@ struct Proposal: Sendable {
     func isEntry(_ entry: LogEntry) -> Bool { index == entry.index && term == entry.term }
 }
 
-/// How far a replica's own snapshot is.
-enum SnapshotState: Sendable {
-    case none
-    case beingWritten
-    /// Its record is in the journal's open batch.
-    case recorded
-}
-
 /// A read that waits for a round of heartbeats to confirm this node's leadership.
 struct RoundRead: Sendable {
     var round: UInt64
@@ -188,7 +180,10 @@ struct Shard: ~Copyable {
     var heldByteCount = 0
     /// Set when the log lost entries other than by ``RaftGroup/evictEntries(through:byteCount:)``.
     var mustCountHeldBytes = false
-    var snapshotState = SnapshotState.none
+    /// Whether the record of its own last snapshot is in the journal's open batch.
+    var isSnapshotRecordOpen = false
+    /// Whether another replica has led while this one was loading. So this is no restart of the whole group.
+    var hasFollowedWhileLoading = false
     /// The last snapshot, own or received.
     var storedSnapshot: StoredSnapshot?
     /// Whether the file of the last snapshot was found damaged, and there is no other one yet.
@@ -289,15 +284,18 @@ struct Shard: ~Copyable {
 
     /// Ends the loan: with the state that comes back, or with an empty one if that isn't awaited.
     mutating func endLoan(with machine: StateMachine) {
-        for reader in loan?.abandonedReaders ?? [] { reader.abandon(to: machine) }
+        let readers = loan?.abandonedReaders ?? []
         (self.machine, loan, viewTurn) = (machine, nil, 0)
         local.attach(machine)
+        for reader in readers { abandon(reader) }
     }
 
     /// Has a partly received snapshot freed, in slices.
     func abandon(_ reader: SnapshotFileReader) {
         if let machine {
+            let before = machine.garbageByteCount
             reader.abandon(to: machine)
+            local.memory.replacedByteCount += machine.garbageByteCount - before
         } else {
             loan?.abandonedReaders.append(reader)
         }

@@ -1,86 +1,29 @@
+import Consensus
 import Journal
 import Primitives
-import Consensus
 
-/// A snapshot of a replica that this loop is taking.
-struct SnapshotTaking: Sendable {
-    var group: GroupID
-    var metadata: SnapshotMetadata
-    var writer = SnapshotFileWriter()
-    /// Blocks on their way to the disk.
-    var pendingBlockCount = 0
-    /// Whether the file has all its blocks and is only to become durable.
-    var isWritten = false
-    /// Whether it is given up, as when the disk had no room for it: the walk goes on to its end, and nothing is written.
-    var isRefused = false
-}
-
-/// A snapshot file that the journal has a record of.
-struct StoredSnapshot: Sendable {
-    var metadata: SnapshotMetadata
-    var byteCount: Int
-    /// See ``SnapshotFileReader/checksum``.
-    var checksum: UInt32
-}
-
-/// What a request for a snapshot file was for.
-enum SnapshotPurpose: Sendable {
-    case none
-    /// To reserve disk space.
-    case reserve
-    /// To begin a file.
-    case begin(GroupID, LogIndex)
-    /// A block of the snapshot that is being taken.
-    case ownBlock(GroupID, LogIndex)
-    case ownFile(GroupID, LogIndex)
-    /// A chunk from a leader; with it, `byteCount` bytes are on disk.
-    case receivedChunk(GroupID, LogIndex, byteCount: Int)
-    case receivedFile(GroupID, LogIndex)
-    /// A chunk for a follower.
-    case sentChunk(GroupID, LogIndex, Member, offset: Int)
-    /// A part for a client that copies the snapshot.
-    case copiedPart(GroupID, LogIndex, offset: Int, ReplyTicket)
-    /// The oldest read of the ``LogReader``.
-    case logPage
-}
-
-extension SnapshotPurpose {
-    /// The file that the request adds to; `nil` when it adds to none.
-    var writtenFile: (group: GroupID, index: LogIndex)? {
-        switch self {
-        case .begin(let group, let index), .ownBlock(let group, let index),
-            .ownFile(let group, let index), .receivedChunk(let group, let index, _),
-            .receivedFile(let group, let index):
-            (group, index)
-        case .none, .reserve, .sentChunk, .copiedPart, .logPage: nil
-        }
-    }
-}
-
+/// When replicas take snapshots, and what the ``SnapshotManager`` needs of the WAL and the disk.
 extension Replicas {
     // MARK: Beginning
 
     /// Begins a snapshot of a shard whose log has grown too long, or keeps old segments in use, or
     /// that a follower waits for, or whose last one is damaged. There is one at a time.
     mutating func snapshotLongLogs(now: Moment, using services: inout LoopServices) {
-        guard taking == nil, !isStopping, now.boot >= diskWatch.snapshotRetryAt else { return }
+        guard snapshots.writer.group == nil, !isStopping, now.boot >= diskWatch.snapshotRetryAt
+        else { return }
         let pinning = journal.groupsToSnapshot
         var longest: (index: ShardIndex, byteCount: Int)?
         for index in shards.indices where !shards[index].isRetired {
             let group = shards[index].group
             let isWanted =
                 shards[index].mustRenewSnapshot
-                || transfers.waiting.contains { $0.group == group }
+                || snapshots.sender.awaitsSnapshot(of: group)
                 || copies.wantSnapshot(of: group, at: shards[index].appliedIndex)
-            // A newer snapshot would replace the file that is being sent.
-            let isBeingSent = transfers.outgoing.contains { $0.group == group }
-            let limit =
-                max(
-                    services.settings.limits.snapshotLogByteCount,
-                    shards[index].storedSnapshot?.byteCount ?? 0) * (isBeingSent ? 4 : 1)
             let byteCount =
                 journal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
-            guard isWanted || pinning.contains(group) || byteCount > limit, maySnapshot(index),
+            guard
+                isWanted || pinning.contains(group)
+                    || isLogTooLong(byteCount, of: index, using: services), maySnapshot(index),
                 !isNeededByChild(index, using: services),
                 !isReceivingLongRequest(index, now: now.boot)
             else { continue }
@@ -88,6 +31,24 @@ extension Replicas {
             if weight > longest?.byteCount ?? -1 { longest = (index, weight) }
         }
         if let longest { beginSnapshot(of: longest.index, using: &services) }
+    }
+
+    private func isLogTooLong(
+        _ byteCount: Int, of index: ShardIndex, using services: borrowing LoopServices
+    ) -> Bool {
+        let least = services.settings.limits.snapshotLogByteCount
+        guard byteCount > least else { return false }
+        let stored = shards[index].storedSnapshot?.byteCount ?? 0
+        // A newer snapshot would replace the file that is being sent.
+        if snapshots.sender.isSending(shards[index].group) {
+            return byteCount / 4 > max(least, stored)
+        }
+        // One in the middle of a replay would compact little.
+        return shards[index].raft.unloadedIndexes.isEmpty
+            && byteCount
+                > SnapshotWriter.logLimit(
+                    snapshotByteCount: stored,
+                    memoryByteCount: shards[index].summary.memoryByteCount)
     }
 
     /// A snapshot copies the parts of a long request in one turn, so it waits for the request's end. But not when the parts stop
@@ -103,11 +64,11 @@ extension Replicas {
     private func maySnapshot(_ index: ShardIndex) -> Bool {
         let (group, applied) = (shards[index].group, shards[index].appliedIndex)
         // A file that is on its way to be removed must be gone before another one gets its name.
-        return shards[index].snapshotState == .none && shards[index].isReady
+        return !shards[index].isSnapshotRecordOpen && shards[index].isReady
             && shards[index].check.digest == nil && !isPartlyApplied(index)
 
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
-            && !transfers.incoming.contains { $0.group == group }
+            && snapshots.receiver.progress(of: group) == nil
             && !isBeingRemoved(group, applied)
             && !(shards[index].isLeader && isSplitting(index))
     }
@@ -119,137 +80,46 @@ extension Replicas {
             configuration: shards[index].appliedConfiguration,
             stamp: services.settings.fault == .snapshotWithoutClock ? 0 : shards[index].appliedStamp
         )
-        journal.expectSnapshot(group, metadata.index)
-        request(.begin(group, metadata.index), .begin(group, metadata.index), using: &services)
-        shards[index].snapshotState = .beingWritten
-        taking = SnapshotTaking(group: group, metadata: metadata)
-        let level = shards[index].ownedMachine.applyLevel
-        let fault = services.settings.fault
-        let first = shards[index].ownedMachine.beginSnapshot(
-            missesChangedKeys: fault == .snapshotMissesChangedKey,
-            missesParts: fault == .snapshotMissesParts)
-        guard var bytes = taking?.writer.header(index: metadata.index, level: level) else { return }
-        bytes += taking?.writer.block(first) ?? []
-        append(bytes, using: &services)
+        snapshots.writer.begin(
+            metadata, of: group, shards[index].ownedMachine, into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
     }
 
     // MARK: Writing
 
     /// Whether ``continueSnapshot(using:)`` has something to do.
     var canContinueSnapshot: Bool {
-        guard let taking else { return false }
-        if let index = shardIndexes[taking.group], shards[index].loan != nil { return false }
-        return !taking.isWritten && !isStopping
-            && (taking.pendingBlockCount < pendingBlockLimit || taking.isRefused)
+        guard let group = snapshots.writer.group, let index = shardIndexes[group] else {
+            return false
+        }
+        return shards[index].loan == nil && !isStopping && snapshots.writer.canContinue
     }
 
-    /// Writes the next slice of the snapshot that is being taken.
     mutating func continueSnapshot(using services: inout LoopServices) {
-        guard canContinueSnapshot, let group = taking?.group, let index = shardIndexes[group],
-            let snapshotIndex = taking?.metadata.index
-        else { return }
-        let machine = shards[index].ownedMachine
-        let isComplete = machine.continueSnapshot(
-            byteBudget: services.settings.snapshotSliceByteCount)
-        if machine.hasWalkOverflowed { hurrySnapshot(using: &services) }
-        let output = machine.snapshotOutputByteCount
-        guard isComplete || output >= services.settings.snapshotChunkByteCount else { return }
-        var bytes: [UInt8] = []
-        for block in machine.takeSnapshotBlocks() {
-            guard block.count > services.settings.partByteCount, taking?.isRefused == false else {
-                bytes += taking?.writer.block(block) ?? []
-                continue
-            }
-            taking?.writer.appendHeader(of: block, to: &bytes)
-            append(bytes, using: &services)
-            append(block, using: &services)
-            bytes = []
-        }
-        if isComplete { bytes += taking?.writer.end() ?? [] }
-        if taking?.isRefused == true {
-            if isComplete { dropTaking(of: index) }
-            return
-        }
-        if !bytes.isEmpty { append(bytes, using: &services) }
-        guard isComplete else { return }
-        taking?.isWritten = true
-        request(.finish(group, snapshotIndex), .ownFile(group, snapshotIndex), using: &services)
-    }
-
-    private mutating func append(_ bytes: [UInt8], using services: inout LoopServices) {
-        guard let group = taking?.group, let index = taking?.metadata.index else { return }
-        taking?.pendingBlockCount += 1
-        request(.append(group, index, bytes: bytes), .ownBlock(group, index), using: &services)
-    }
-
-    /// Gives up the snapshot of a shard whose state is replaced.
-    mutating func abandonSnapshot(of index: ShardIndex, using services: inout LoopServices) {
-        let group = shards[index].group
-        guard let taking, taking.group == group, !taking.isWritten else { return }
-        dropTaking(of: index)
-        if taking.isRefused { return }
-        journal.abandonSnapshot(group, taking.metadata.index)
-        request(.discard(group, taking.metadata.index), .none, using: &services)
-    }
-
-    /// Gives up the snapshot that is being taken. Its walk must still end, which goes faster without the disk.
-    mutating func hurrySnapshot(using services: inout LoopServices) {
-        guard let taking, !taking.isWritten, !taking.isRefused else { return }
-        self.taking?.isRefused = true
-        journal.abandonSnapshot(taking.group, taking.metadata.index)
-        request(.discard(taking.group, taking.metadata.index), .none, using: &services)
-    }
-
-    private mutating func dropTaking(of index: ShardIndex) {
-        taking = nil
-        shards[index].snapshotState = .none
-    }
-
-    /// The disk had no room for a snapshot: another one is begun later, when there may be.
-    private mutating func snapshotRefused(
-        _ group: GroupID, _ snapshotIndex: LogIndex, now: Moment, using services: inout LoopServices
-    ) {
-        diskWatch.snapshotRetryAt = now.boot.advanced(milliseconds: snapshotRetryMilliseconds)
-        forgetReserveSize()
-        dropCopies(using: &services)
-        // Later requests for the same file were not done either.
-        for position in snapshotPurposes.indices
-        where snapshotPurposes[position].writtenFile?.group == group
-            && snapshotPurposes[position].writtenFile?.index == snapshotIndex
-        {
-            snapshotPurposes[position] = .none
-        }
-        if let taking, taking.group == group, taking.metadata.index == snapshotIndex,
-            !taking.isRefused,
+        guard canContinueSnapshot, let group = snapshots.writer.group,
             let index = shardIndexes[group]
-        {
-            journal.abandonSnapshot(group, snapshotIndex)
-            self.taking?.isRefused = true
-            // The walk must be finished, or the next one would treat what this one has passed as written.
-            if taking.isWritten { dropTaking(of: index) }
-        }
-        refuseIncoming(of: group, snapshotIndex, using: &services)
+        else { return }
+        snapshots.writer.writeSlice(of: shards[index].ownedMachine, into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
     }
 
     /// The snapshot's file is durable.
     private mutating func snapshotTaken(
         _ group: GroupID, _ snapshotIndex: LogIndex, now: Moment, using services: inout LoopServices
     ) {
-        guard let done = taking, done.group == group, done.metadata.index == snapshotIndex,
-            let index = shardIndexes[group]
+        guard let index = shardIndexes[group],
+            let done = snapshots.writer.finish(group, snapshotIndex)
         else { return }
-        taking = nil
-        forgetReserveSize()
+        snapshots.reserve.forgetSize()
         diskWatch.isSnapshotRefused = false
         services.statistics.snapshotsTaken += 1
         shards[index].local.savedChangeCount = shards[index].local.changeCountAtSnapshot
-        shards[index].snapshotState = .recorded
+        shards[index].isSnapshotRecordOpen = true
         journal.append(.snapshot(group, done.metadata))
-        store(
-            StoredSnapshot(
-                metadata: done.metadata, byteCount: done.writer.byteCount,
-                checksum: done.writer.checksum), of: index)
-        startWaitingTransfers(of: index, now: now, using: &services)
+        store(done, of: index)
+        for member in snapshots.sender.takeWaiting(of: group) where shards[index].isLeader {
+            startTransfer(of: index, to: member, isFresh: true, now: now, using: &services)
+        }
     }
 
     /// Takes note of a file that is durable, unless there is one of a later state.
@@ -264,10 +134,54 @@ extension Replicas {
 
     // MARK: Files
 
+    /// Keeps as much room as the next snapshot of every replica may take. Each replaces its predecessor before the next one begins.
+    mutating func keepSnapshotReserve(now: Moment, using services: inout LoopServices) {
+        let isWriting = snapshots.writer.group != nil || !snapshots.receiver.groups.isEmpty
+        guard journal.isOpen, !isStopping,
+            snapshots.reserve.isDue(isWriting: isWriting, now: now.boot)
+        else { return }
+        var (largest, growth, written) = (0, 0, snapshots.writer.writtenByteCount)
+        for index in shards.indices where !shards[index].isRetired {
+            let stored = shards[index].storedSnapshot?.byteCount ?? 0
+            largest = max(largest, stored)
+            written += min(
+                stored, snapshots.receiver.progress(of: shards[index].group)?.doneByteCount ?? 0)
+            guard shards[index].isReady else { continue }
+            growth += max(0, shards[index].summary.keyspaceByteCount + framingByteCount - stored)
+        }
+        snapshots.reserve.keep(
+            largest + growth + journal.settings.reserveByteCount,
+            written: isWriting ? written : nil, now: now.boot, into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
+    }
+
+    mutating func giveReserve(byteCount: Int, using services: inout LoopServices) {
+        snapshots.reserve.give(byteCount: byteCount, into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
+    }
+
+    mutating func handleSnapshotEffects(using services: inout LoopServices) {
+        guard !snapshotEffects.isEmpty else { return }
+        for effect in exchange(&snapshotEffects, with: []) {
+            switch effect {
+            case .file(let operation, let purpose): request(operation, purpose, using: &services)
+            case .begin(let group, let index):
+                journal.expectSnapshot(group, index)
+                request(.begin(group, index), .begin(group, index), using: &services)
+            case .abandon(let group, let index): journal.abandonSnapshot(group, index)
+            case .send(let frame, let node):
+                services.outbox.send(
+                    PeerFrame(type: .snapshotChunk, body: frame.encode()), to: node, over: .bulk)
+            case .free(let reader, let group):
+                if let index = shardIndexes[group] { shards[index].abandon(reader) }
+            }
+        }
+    }
+
     mutating func request(
         _ request: SnapshotRequest, _ purpose: SnapshotPurpose, using services: inout LoopServices
     ) {
-        snapshotPurposes.append(purpose)
+        snapshots.beginRequest(purpose)
         services.outbox.add(.snapshot(request))
     }
 
@@ -284,7 +198,9 @@ extension Replicas {
         _ outcome: SnapshotOutcome, now: Moment, using services: inout LoopServices
     ) {
         if hasFailed { return }
-        let purpose = snapshotPurposes.removeFirst()
+        defer { handleSnapshotEffects(using: &services) }
+        let purpose = snapshots.finishRequest()
+        var bytes: [UInt8]?
         switch outcome {
         case .failed(let code, let operation):
             return failDisk(code: code, operation: operation, using: &services)
@@ -296,32 +212,41 @@ extension Replicas {
             }
             journal.giveBackSpares(into: &diskRequests)
             if let file = purpose.writtenFile {
-                snapshotRefused(file.group, file.index, now: now, using: &services)
+                diskWatch.snapshotRetryAt = now.boot.advanced(
+                    milliseconds: snapshotRetryMilliseconds)
+                dropCopies(using: &services)
+                snapshots.refused(file.group, file.index, into: &snapshotEffects)
             }
             return
-        case .done, .bytes, .reserved: break
+        case .reserved(let byteCount):
+            if snapshots.reserve.changed(to: byteCount, now: now.boot) {
+                journal.giveBackSpares(into: &diskRequests)
+            }
+        case .bytes(let read): bytes = read
+        case .done: break
         }
         switch purpose {
-        case .none, .begin: break
-        case .logPage:
-            guard case .bytes(let bytes) = outcome else { return }
-            logPageRead(bytes, now: now, using: &services)
-        case .reserve:
-            if case .reserved(let byteCount) = outcome { reserveKept(byteCount, now: now) }
-        case .ownBlock(let group, let index):
-            if taking?.group == group, taking?.metadata.index == index {
-                taking?.pendingBlockCount -= 1
-            }
+        case .none, .begin, .reserve: break
+        case .logPage: logPageRead(bytes, now: now, using: &services)
+        case .payloads: payloadsRead(bytes, now: now, using: &services)
+        case .loadedChunk(let number, let byteCount):
+            snapshots.loader.chunkRead(bytes, expecting: byteCount, of: number)
+            mayHaveBackgroundWork = true
+        case .ownBlock(let group, let index): snapshots.writer.blockWritten(group, index)
         case .ownFile(let group, let index): snapshotTaken(group, index, now: now, using: &services)
         case .receivedChunk(let group, let index, let byteCount):
-            chunkWritten(of: group, index, byteCount: byteCount, using: &services)
+            snapshots.receiver.chunkWritten(
+                of: group, index, byteCount: byteCount, into: &snapshotEffects)
         case .receivedFile(let group, let index): received(group, index, now: now, using: &services)
         case .sentChunk(let group, let index, let member, let offset):
-            guard case .bytes(let bytes) = outcome else { return }
-            chunkRead(
-                of: group, index, to: member, offset: offset, bytes, now: now, using: &services)
+            do throws(DecodingFailure) {
+                try snapshots.sender.chunkRead(
+                    bytes, at: offset, of: index, for: .init(group: group, member: member),
+                    into: &snapshotEffects)
+            } catch {
+                renewSnapshot(of: group, index, because: error, now: now, using: &services)
+            }
         case .copiedPart(let group, let index, let offset, let ticket):
-            guard case .bytes(let bytes) = outcome else { return }
             partRead(
                 of: group, index, offset: offset, bytes, for: ticket, now: now, using: &services)
         }
@@ -330,8 +255,8 @@ extension Replicas {
 
 /// How long until another snapshot is begun, or taken in, when the disk had no room for one.
 private let snapshotRetryMilliseconds = 1000
-/// Blocks of a snapshot that may be on their way to the disk at a time.
-private let pendingBlockLimit = 8
+/// The size of a snapshot without its keys and values; for the directory, of the whole snapshot.
+private let framingByteCount = 16 << 10
 
 /// So much ``CommandReport/work`` takes about as long to replay as one byte of a log.
 private let workOfLogByte = 16

@@ -1,4 +1,5 @@
 package import Commands
+import Journal
 import Keyspace
 package import Primitives
 import Topology
@@ -235,29 +236,36 @@ final class SnapshotFileReader {
 }
 
 extension SnapshotFile {
-    /// Checks a whole file.
+    /// Checks the file that the WAL has a record of.
     ///
-    /// - Returns: Its last checksum, which covers all of it.
-    /// - Throws: ``DecodingFailure`` when it is not that snapshot, or damaged.
-    static func check(
-        _ pieces: [[UInt8]], expecting index: LogIndex
-    ) throws(DecodingFailure) -> UInt32 {
-        var blocks = SnapshotBlocks(index: index)
+    /// - Throws: ``DecodingFailure`` or `DiskFailure` when it is damaged, ``LoopStartFailure`` when a later release wrote it.
+    static func verify(
+        _ metadata: SnapshotMetadata, of group: GroupID, on disk: some JournalDisk,
+        chunkByteCount: Int
+    ) throws -> StoredSnapshot {
+        let file = JournalFile.snapshot(group, metadata.index)
+        var blocks = SnapshotBlocks(index: metadata.index)
         var (byteCount, end) = (0, 0)
-        for piece in pieces {
-            blocks.append(piece[...])
-            byteCount += piece.count
+        var failure: (any Error)?
+        try disk.scan(file, byteCount: max(headerByteCount, chunkByteCount)) { chunk in
+            if byteCount == 0, isNewer(chunk) {
+                failure = LoopStartFailure.newerSnapshot(group, file.name)
+            }
+            byteCount += chunk.count
+            guard failure == nil else { return }
+            blocks.append(chunk[...])
             let start = byteCount - blocks.pending.count
-            do {
+            do throws(DecodingFailure) {
                 while let block = try blocks.next() { end = start + block.upperBound }
             } catch {
-                throw DecodingFailure(what: error.what, offset: start + error.offset)
+                failure = DecodingFailure(what: error.what, offset: start + error.offset)
             }
         }
+        if let failure { throw failure }
         guard blocks.isComplete, end == byteCount else {
             throw DecodingFailure(what: "end of a snapshot", offset: end)
         }
-        return blocks.checksum
+        return StoredSnapshot(metadata: metadata, byteCount: byteCount, checksum: blocks.checksum)
     }
 
     /// Whether a later version of Martlet wrote the file: it is not damaged, and must not be replaced. The

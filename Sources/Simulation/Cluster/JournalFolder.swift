@@ -57,6 +57,7 @@ extension DiskOperation {
             self = .read(
                 name: JournalFile.snapshot(group, index).name, offset: offset,
                 byteCount: byteCount)
+        case .load(let file, let ranges): self = .load(name: file.name, ranges: ranges)
         case .readLog(let range):
             self = .read(
                 name: JournalFile.segment(range.segment).name, offset: range.bytes.lowerBound,
@@ -69,7 +70,7 @@ extension DiskOperation {
         switch self {
         case .create(let name, _):
             if case .partialSnapshot? = JournalFile(name: name) { true } else { false }
-        case .append, .publish, .discard, .reserve, .giveReserve, .read: true
+        case .append, .publish, .discard, .reserve, .giveReserve, .read, .load: true
         case .rename, .write, .sync, .trim, .replace, .remove: false
         }
     }

@@ -48,7 +48,8 @@ extension World {
             let folder = JournalFolder(disk: nodes[node].disks[loop])
             let settings = loopSettings(node, nodeID, loop)
             let recovery = try Journal.recover(
-                from: folder, settings: settings.journal, bootID: nodes[node].clock.bootID,
+                from: folder, settings: settings.journal, deferral: .ofShards,
+                bootID: nodes[node].clock.bootID,
                 seed: random.next(), now: moment)
             if recovery.report.cut != nil { marks.tornTails += 1 }
             marks.amnesiacStarts += recovery.groups.count(where: \.isAmnesiac)

@@ -460,6 +460,13 @@ final class World {
         case .failed: return .failed(code: 5, operation: "fsync")
         case .reserved(let byteCount): return .reserved(byteCount: byteCount)
         case .done:
+            if case .load(let name, let ranges) = operation {
+                // A real journal has a thread of its own, which can overtake the read.
+                guard !disk.isAboutToVanish(name), let bytes = disk.read(name) else {
+                    return .bytes(nil)
+                }
+                return .bytes(ranges.flatMap { bytes[$0.clamped(to: bytes.indices)] })
+            }
             guard case .read(let name, let offset, let byteCount) = operation else { return .done }
             return .bytes(
                 disk.read(name).map { Array($0.dropFirst(offset).prefix(byteCount)) })

@@ -21,6 +21,7 @@ package enum DiskOperation: Equatable, Sendable {
     case giveReserve(byteCount: Int)
     /// Reads a part of a file.
     case read(name: String, offset: Int, byteCount: Int)
+    case load(name: String, ranges: [Range<Int>])
     /// Removes a file, if it is there; a power cut may bring it back until the directory is next synced.
     case remove(name: String)
     /// Removes a file that was being appended to, if it is there.
@@ -31,7 +32,7 @@ package enum DiskOperation: Equatable, Sendable {
         switch self {
         case .create, .rename, .sync, .trim, .replace, .publish: true
         case .write(_, _, _, let isSynced): isSynced
-        case .remove, .discard, .append, .reserve, .giveReserve, .read: false
+        case .remove, .discard, .append, .reserve, .giveReserve, .read, .load: false
         }
     }
 
@@ -39,7 +40,7 @@ package enum DiskOperation: Equatable, Sendable {
     package var takesRoom: Bool {
         switch self {
         case .create, .append, .replace: true
-        case .rename, .write, .sync, .trim, .publish, .reserve, .giveReserve, .read, .remove,
+        case .rename, .write, .sync, .trim, .publish, .reserve, .giveReserve, .read, .load, .remove,
             .discard:
             false
         }
@@ -61,6 +62,7 @@ package enum DiskOperation: Equatable, Sendable {
         case .giveReserve(let byteCount): "give \(byteCount) of the reserve"
         case .read(let name, let offset, let byteCount):
             "read \(byteCount) bytes at \(offset) of \(name)"
+        case .load(let name, _): "load \(byteCount) bytes of \(name)"
         case .remove(let name): "remove \(name)"
         case .discard(let name): "discard \(name)"
         }
@@ -70,6 +72,7 @@ package enum DiskOperation: Equatable, Sendable {
         switch self {
         case .write(_, _, let bytes, _), .replace(_, let bytes), .append(_, let bytes): bytes.count
         case .create(_, let byteCount), .read(_, _, let byteCount): byteCount
+        case .load(_, let ranges): ranges.reduce(0) { $0 + $1.count }
         case .rename, .sync, .trim, .remove, .discard, .publish, .reserve, .giveReserve: 0
         }
     }

@@ -188,7 +188,7 @@ package struct VirtualDisk: Sendable {
             let byteCount = generator.below(bytes.count + 1)
             append(Array(bytes[..<byteCount]), to: name)
         case .create, .rename, .replace, .sync, .trim, .remove, .discard, .publish, .reserve,
-            .giveReserve, .read:
+            .giveReserve, .read, .load:
             if generator.chance(percent: 50) { perform(queue[0], now) }
         }
     }
@@ -230,7 +230,7 @@ package struct VirtualDisk: Sendable {
             guard isFull, byteCount <= reservedByteCount else { break }
             reservedByteCount -= byteCount
             givenByteCount += byteCount
-        case .read: break
+        case .read, .load: break
         case .remove(let name), .discard(let name):
             if index(of: name) != nil { update(name) { $0.isRemoved = true } }
         }
@@ -249,7 +249,7 @@ package struct VirtualDisk: Sendable {
         case .rename(let from, let to), .publish(let from, let to):
             confirmed.forget(from)
             confirmed.forget(to)
-        case .sync, .trim, .append, .read, .reserve, .giveReserve: break
+        case .sync, .trim, .append, .read, .load, .reserve, .giveReserve: break
         }
     }
 
