@@ -25,6 +25,8 @@ extension Keyspace {
         precondition(!walk.isActive && !isWhole && heir.keyCount == 0, "a split at the wrong time")
         precondition(heir.hashSecret == hashSecret, "a split into a keyspace of another cluster")
         dropPartlyRestored()
+        // The cursor holds addresses of entries. No key is removed during a split, so no new pass starts.
+        defragmenter = Defragmenter()
         (heir.era, heir.snapshotTime, heir.halfLife) = (era, snapshotTime, halfLife)
         var cursor = SplitCursor(first: first, slot: Int(first.rawValue))
         swap(&cursor.deadlines, &expiries)

@@ -57,6 +57,7 @@ package struct Keyspace: ~Copyable {
     var detached: [EntryTable] = []
     private var detachedByteCount = 0
     private var graveyard = Graveyard()
+    var defragmenter = Defragmenter()
     /// Keys that may have a sorted set with stale rows (``MemberIndex``).
     var unsweptKeys: [[UInt8]] = []
     /// Memory for the next large string; else empty.
@@ -101,6 +102,7 @@ package struct Keyspace: ~Copyable {
             kept: kept)
         if let undo { undo.value.didFlush(removed) } else { release(removed) }
         expiries.removeAll()
+        defragmenter = Defragmenter()
         keyCount = 0
         leaseCount = 0
         kept = (0, 0)
@@ -294,6 +296,7 @@ package struct Keyspace: ~Copyable {
         willChange(entry, .removal)
         tables[table].remove(entry, hash: hash, secret: hashSecret)
         expiries.remove(entry)
+        defragmenter.noteRemoval(keyCount: keyCount)
         count(entry, by: -1)
         byteCount -= Self.accountedByteCount(entry)
         release(entry)
@@ -338,6 +341,18 @@ package struct Keyspace: ~Copyable {
         if graveyard.isEmpty { sweep(limit: limit / 4 + 1) } else { graveyard.free(limit: limit) }
     }
 
+    /// Whether ``defragment(limit:)`` has work to do.
+    package var isDefragmenting: Bool { defragmenter.isActive }
+
+    /// Moves about `limit` keys to new addresses (see ``Defragmenter``), and returns how many. Invalidates every ``Place``.
+    @discardableResult
+    package mutating func defragment(limit: Int) -> Int {
+        precondition(undo == nil, "defragmentation during an undo recording")
+        generation += 1
+        return defragmenter.step(
+            tables: &tables, expiries: &expiries, secret: hashSecret, limit: limit)
+    }
+
     /// Takes over what `other` holds, and its secret. What was here goes the way of ``removeAll()``, and
     /// a snapshot under way ends.
     package mutating func replaceContents(with other: inout Keyspace) {
@@ -347,6 +362,7 @@ package struct Keyspace: ~Copyable {
         }
         buryDetached()
         walk = SnapshotWalk()
+        defragmenter = Defragmenter()
         swap(&tables, &other.tables)
         swap(&expiries, &other.expiries)
         hashSecret = other.hashSecret

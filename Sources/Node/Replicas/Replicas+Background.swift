@@ -25,6 +25,11 @@ extension Replicas {
     private var hasBackgroundWork: Bool {
         canContinueSnapshot || snapshots.loader.decodableGroup != nil
             || shards.indices.contains { hasBackgroundWork(of: $0) }
+            || defragmentingShard != nil
+    }
+
+    private var defragmentingShard: ShardIndex? {
+        shards.indices.first { shards[$0].machine?.isDefragmenting == true }
     }
 
     func hasBackgroundWork(of index: ShardIndex) -> Bool {
@@ -41,6 +46,8 @@ extension Replicas {
         continueStateCheck(using: &services)
         if let index = shards.indices.first(where: { shards[$0].machine?.hasGarbage == true }) {
             shards[index].ownedMachine.freeSome(limit: freedAtOnceCount)
+        } else if let index = defragmentingShard {
+            shards[index].ownedMachine.defragment(limit: freedAtOnceCount)
         }
         continueLoad(using: &services)
     }
