@@ -286,6 +286,8 @@ package struct GroupStatus: Equatable, Sendable {
     package var lastTerm = Term.zero
     /// Whether a worker thread has the replica's state; not told to other nodes.
     package var isBusy = false
+    /// The snapshot that the replica is receiving or loading; not told to other nodes.
+    package var snapshotProgress: CatchUpProgress?
 
     package init(
         group: GroupID, replica: ReplicaID, term: Term, leader: Member?, isLeader: Bool,

@@ -22,6 +22,7 @@ struct LoopContext: Sendable {
     let host = HostFacts.current()
     let trimmer = HeapTrimmer()
     let workers = WorkerPool()
+    let recoveryMeter = RecoveryMeter()
     let clients = ConnectionPlaces()
     /// Connections to the peer listener that haven't proven the secret yet.
     let unprovenLinks = ConnectionPlaces()

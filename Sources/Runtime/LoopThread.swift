@@ -82,6 +82,7 @@ struct LoopThread: Sendable {
                 receive: { shellReference.shell?.home?.received(packet: $0, from: $1) })
             let core = try makeHome(opened, now: now)
             nodeID = core.nodeID
+            context.recoveryMeter.identify(core.nodeID, cluster: core.clusterID)
             home = consume core
             listeners = opened
         }
@@ -124,6 +125,7 @@ struct LoopThread: Sendable {
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
+        settings.sharesProgress = true
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,
@@ -175,10 +177,11 @@ struct LoopThread: Sendable {
         settings.processByteLimit = min(
             AvailableMemory.current().byteCount, Heap.addressSpaceLimit / 2)
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }
+        let disk = MeteredDisk(folder: journal, meter: context.recoveryMeter)
         let recovery: Journal.Recovery
         do throws(JournalError) {
             recovery = try Journal.recover(
-                from: journal, settings: settings.journal,
+                from: disk, settings: settings.journal,
                 mustHaveHead: context.folder.identity != nil, deferral: .ofShards,
                 bootID: context.bootID,
                 seed: SystemRandom.number(), now: now)
@@ -194,7 +197,7 @@ struct LoopThread: Sendable {
         }
         do throws(LoopStartFailure) {
             return try LoopCore(
-                settings: settings, recovery: recovery, disk: journal,
+                settings: settings, recovery: recovery, disk: disk,
                 crashes: context.crashRecorder?.marks ?? [], bootID: context.bootID,
                 seed: SystemRandom.number(), now: now)
         } catch {

@@ -26,10 +26,14 @@ package final class NodeRuntime: Sendable {
 
     /// Opens the data folder and the listeners, recovers the journals and starts the loops.
     ///
-    /// - Parameter configuration: Of the node.
+    /// - Parameters:
+    ///   - configuration: Of the node.
+    ///   - whileRecovering: Called on this thread every 0.4 s while the journals are read; never in a faster start.
     /// - Returns: The node, which serves until ``run()`` returns.
     /// - Throws: ``StartError``; everything that was opened is closed again.
-    package static func start(_ configuration: NodeConfiguration) throws(StartError)
+    package static func start(
+        _ configuration: NodeConfiguration, whileRecovering: (RecoveryStatus) -> Void = { _ in }
+    ) throws(StartError)
         -> NodeRuntime
     {
         SignalWatcher.ignoreBrokenPipes()
@@ -70,7 +74,9 @@ package final class NodeRuntime: Sendable {
             processID: SystemRandom.number(), crashRecorder: crashRecorder(configuration, folder),
             descriptorCount: try allowDescriptors(configuration, loopCount: folder.journalCount),
             shortage: DescriptorShortage(log: configuration.log))
-        return try start(context)
+        return try start(context) {
+            if let status = context.recoveryMeter.sample(folder) { whileRecovering(status) }
+        }
     }
 
     /// Works out the limit of memory if none is given, and logs it.
@@ -125,19 +131,22 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    private static func start(_ context: LoopContext) throws(StartError) -> NodeRuntime {
+    private static func start(
+        _ context: LoopContext, whileWaiting: () -> Void
+    ) throws(StartError) -> NodeRuntime {
         let startup = Startup(loopCount: context.loopCount)
         var threads: [WorkerThread] = []
         do throws(StartError) {
             // Loop 0 knows the node's id, which the others need.
             threads.append(try thread(0, nodeID: nil, context, startup))
-            let first = try startup.awaitReport(loop: 0)
+            let first = try startup.awaitReport(loop: 0, whileWaiting: whileWaiting)
             for index in 1..<max(context.loopCount, 1) {
                 threads.append(try thread(index, nodeID: first.nodeID, context, startup))
             }
             var mailboxes: [Mailbox<ShellMail>] = []
             for index in 0..<context.loopCount {
-                mailboxes.append(try startup.awaitReport(loop: index).mailbox)
+                mailboxes.append(
+                    try startup.awaitReport(loop: index, whileWaiting: whileWaiting).mailbox)
             }
             guard let listeners = first.listeners else {
                 preconditionFailure("loop 0 has opened no listeners")

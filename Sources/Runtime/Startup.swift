@@ -13,7 +13,10 @@ final class Startup: @unchecked Sendable {
         let listeners: BoundAddresses?
     }
 
+    private static let callMilliseconds = 400
+
     private let lock = Lock()
+    private var nextCallAt = SystemClock.now().boot.advanced(milliseconds: Startup.callMilliseconds)
     private var reports: [Result<Ready, StartError>?]
     private var isDecided = false
     private var mailboxes: [Mailbox<ShellMail>]?
@@ -27,14 +30,23 @@ final class Startup: @unchecked Sendable {
         }
     }
 
-    func awaitReport(loop: Int) throws(StartError) -> Ready {
-        let result: Result<Ready, StartError> = lock.withLock {
-            while true {
-                if let report = reports[loop] { return report }
-                lock.wait()
+    /// Waits for a loop's report, and calls `whileWaiting` periodically until then.
+    func awaitReport(loop: Int, whileWaiting: () -> Void) throws(StartError) -> Ready {
+        while true {
+            let report: Result<Ready, StartError>? = lock.withLock {
+                while reports[loop] == nil {
+                    let now = SystemClock.now().boot
+                    guard now < nextCallAt else {
+                        nextCallAt = now.advanced(milliseconds: Self.callMilliseconds)
+                        break
+                    }
+                    lock.wait(milliseconds: nextCallAt.milliseconds(since: now) + 1)
+                }
+                return reports[loop]
             }
+            if let report { return try report.get() }
+            whileWaiting()
         }
-        return try result.get()
     }
 
     /// With every loop's mailbox: go on. With none: give up.

@@ -296,7 +296,7 @@ import Topology
             warnings().count == 3 && warnings()[0].hasSuffix("uses 80 % of the limit [memory-full]")
         )
         #expect(
-            world.status(0)?.warnings[0].text.contains("large writes, which are refused") == true)
+            world.status(0)?.warnings[0].text.contains("writes that did not fit") == true)
         use(93)
         #expect(
             warnings().count == 3 && warnings()[0].hasSuffix("uses 93 % of the limit [memory-low]"))

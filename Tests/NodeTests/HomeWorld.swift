@@ -47,6 +47,8 @@ final class HomeWorld {
         var acknowledges = true
         /// How many entries of each shard's log the loops have yet to apply.
         var unappliedCount: UInt64 = 0
+        /// What the loops report of each replica's snapshot.
+        var snapshotProgress: CatchUpProgress?
         /// What the loops say of the machine's disk.
         var hindrance = Hindrance.none
         /// Whether its process stands still for 150 of every 170 ms.
@@ -449,6 +451,7 @@ final class HomeWorld {
                     configuration: group.configuration,
                     isSettled: group.settlesAt <= millisecond,
                     hindrance: machines[index].hindrance, followers: isLeader ? followers : []))
+            reports[reports.count - 1].snapshotProgress = machines[index].snapshotProgress
         }
         act(index) { $0.received(.groupStatus(reports), from: .loop(0), now: $1, into: &$2) }
     }

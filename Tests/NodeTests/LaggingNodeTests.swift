@@ -28,4 +28,14 @@ import Testing
         #expect(world.leaderCounts[2] >= 5 && world.status(0)?.warnings.isEmpty == true)
     }
 
+    @Test("still lags while it loads a snapshot that covers the whole log") func loading() throws {
+        let world = try restartedWorld(seed: 0)
+        world.adjust(2) {
+            $0.unappliedCount = 0
+            $0.snapshotProgress = CatchUpProgress(.loadingSnapshots, done: 1, total: 2)
+        }
+        world.run(milliseconds: 12_000)
+        #expect(world.leaderCounts[2] == 0 && world.status(2)?.behind.isEmpty == false)
+        #expect(world.status(2)?.nodes.compactMap(\.progress?.percent) == [50])
+    }
 }

@@ -249,7 +249,9 @@ def moves(_nodes, browser, _disk):
         console = Console(browser, nodes.nodes[0])
         wait_until(lambda: [row[:3] for row in rows(console, "moves") if row[-1].strip() != "0 %"] == [["1", "node-3", "node-4"]], 20,
                    lambda: f"the move is shown: {console.page.inner_text('body')}")
-        assert "done in about" in console.page.inner_text("#problems") and console.health == WELL
+        console.wait(lambda: "done in about" in console.problems, "the estimate")
+        console.wait(lambda: "node-4" in console.page.inner_text("#progress"), "the receiver's phase")
+        assert console.health == WELL
         assert not console.faults, console.faults
         console.page.close()
 

@@ -247,8 +247,11 @@ def rate():
         begin = time.monotonic()
 
         def percent():
-            return max([copy["percent"] for copy in topology(nodes).get("moving", {}).get("copies", [])], default=0)
-        wait_until(lambda: 20 < percent() < 100, 30, "a fifth has come")
+            moving = topology(nodes).get("moving", {})
+            copied = max([copy["percent"] for copy in moving.get("copies", [])], default=0)
+            assert copied or not moving.get("measured"), moving
+            return copied
+        wait_until(lambda: 20 < percent() < 100 and topology(nodes)["moving"]["measured"], 30, "a fifth has come")
         assert percent() / 100 * 12 < time.monotonic() - begin + 1
         status = run(nodes, "status")
         assert "MOVING" in status and "done in about" in status and "node-3 is leaving the cluster" in status, status

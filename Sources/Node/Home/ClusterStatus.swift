@@ -93,6 +93,8 @@ package struct ClusterStatus: Equatable, Sendable {
         /// What is still to be copied of both, and about how long that takes.
         package var byteCount: Int
         package var seconds: Int
+        /// Whether ``seconds`` comes from measured progress; otherwise it assumes `cluster.move-rate`.
+        package var isMeasured: Bool
         /// Why none is on its way.
         package var delay: String?
     }
@@ -140,6 +142,8 @@ package struct ClusterStatus: Equatable, Sendable {
         /// Why it keeps its copies though it is lost, or gets none.
         package var obstacle: String?
         package var isSelf: Bool
+        /// `nil` unless it reports that it is catching up.
+        package var progress: CatchUpProgress?
     }
 
     package struct ReplicaStatus: Equatable, Sendable {

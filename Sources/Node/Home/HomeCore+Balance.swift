@@ -136,10 +136,12 @@ extension HomeCore {
         for part in loopMemories.values { memory.add(part) }
         memories[nodeID] = (memory, now)
         let isLagging = !behindStatuses(now: now).isEmpty
-        laggingNodes.note(nodeID, isLagging: isLagging, now: now)
+        let progress = sampleCatchUp(now: now)
+        laggingNodes.note(nodeID, isLagging: isLagging, progress: progress, now: now)
         laggingNodes.expire(now: now)
         let condition = HomeMessage.condition(
-            delays, isSlow: isSlow, memory: memory, isLagging: isLagging)
+            delays, isSlow: isSlow, memory: memory, isLagging: isLagging,
+            progress: settings.sharesProgress ? progress : nil)
         for link in links { send(condition, to: link.node, into: &effects) }
         // `label` reads this core, so the comparison can't mutate it in place.
         var compared = slowNodes

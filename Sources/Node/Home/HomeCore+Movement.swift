@@ -13,11 +13,18 @@ extension HomeCore {
         var receiving = SortedMap<NodeID, Double>()
         var sending = SortedMap<NodeID, Double>()
         var byteCount = 0
-        let rate = Double(growthSettings.moveByteCount)
-        let rests =
-            moves.map { ($0.shard, $0.to, $0.byteCount / 100 * (100 - $0.percent)) }
-            + plan.moves.map { ($0.shard, $0.to, $0.byteCount) }
-        for (shard, node, rest) in rests {
+        let rates = moves.map { moveRates.bytesPerSecond(of: $0, now: now) }
+        let measured = rates.compactMap { $0 }
+        let isMeasured =
+            !measured.isEmpty && zip(moves, rates).allSatisfy { $0.percent == 100 || $1 != nil }
+        let usualRate =
+            isMeasured
+            ? measured.reduce(0, +) / Double(measured.count) : Double(growthSettings.moveByteCount)
+        var rests: [(GroupID, NodeID, Int, Double)] = zip(moves, rates).map { move, rate in
+            (move.shard, move.to, move.byteCount / 100 * (100 - move.percent), rate ?? usualRate)
+        }
+        rests += plan.moves.map { ($0.shard, $0.to, $0.byteCount, usualRate) }
+        for (shard, node, rest, rate) in rests {
             let seconds = Self.leastMoveSeconds + Double(rest) / rate
             if receiving[node] == nil { receiving[node] = Double(secondsUntilFit(node)) }
             receiving[node, default: 0] += seconds
@@ -32,7 +39,7 @@ extension HomeCore {
         return ClusterStatus.Movement(
             moves: moves, waitingCount: plan.moves.count, byteCount: byteCount,
             seconds: Int(((receiving.values + sending.values).max() ?? 0).rounded(.up)),
-            delay: delay)
+            isMeasured: isMeasured, delay: delay)
     }
 
     private func moveStatuses(of shard: ShardRecord) -> [ClusterStatus.MoveStatus] {

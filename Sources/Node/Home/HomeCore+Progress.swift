@@ -35,7 +35,9 @@ extension HomeCore {
         }
         // A long command holds up all replicas alike: one that had caught up stays so while its log does.
         let isOnlyBusy = own.isBusy && progress.currentAt != nil
-        if (isOnlyBusy ? own.commitIndex : own.appliedIndex) >= progress.goal {
+        // The applied index is that of the snapshot even before it is loaded.
+        let isLoading = own.snapshotProgress?.phase == .loadingSnapshots
+        if !isLoading, (isOnlyBusy ? own.commitIndex : own.appliedIndex) >= progress.goal {
             progress.currentAt = progress.beganAt
             progress.goal = report.status.lastIndex
             progress.beganAt = report.at
@@ -53,6 +55,47 @@ extension HomeCore {
         progresses[child.group] = ReplicaProgress(
             replica: child.replica, term: child.term, goal: child.appliedIndex, beganAt: currentAt,
             currentAt: currentAt)
+    }
+
+    /// Measures this node's catch-up; called once a second.
+    mutating func sampleCatchUp(now: Instant) -> CatchUpProgress? {
+        let work = catchUpWork(now: now)
+        return catchUp.sample(work, now: now)
+    }
+
+    /// The latest sample of a node's catch-up; `nil` if it has caught up, or doesn't report any.
+    func catchUpProgress(of node: NodeID, now: Instant) -> CatchUpProgress? {
+        guard let progress = laggingNodes.progress(of: node), healthByGossip(of: node) == .alive,
+            node != nodeID || !catchUpWork(now: now).isEmpty
+        else { return nil }
+        return progress
+    }
+
+    /// Unlike ``behindStatuses(now:)``, this includes learners, and replicas that have had no leader since the start.
+    private func catchUpWork(now: Instant) -> [CatchUpTracker.Work] {
+        if clusterID != nil, ownReports.isEmpty {
+            return [.init(group: .directory, progress: CatchUpProgress(.waiting), isActive: false)]
+        }
+        return ownReports.compactMap { group, own in
+            let status = own.status
+            if let snapshot = status.snapshotProgress {
+                return .init(group: group, progress: snapshot, isActive: snapshot.done > 0)
+            }
+            guard status.hindrance != .halted else { return nil }
+            let leader = leaderReports[group].flatMap { isFresh($0, now) ? $0.status : nil }
+            if let progress = progresses[group], progress.replica == status.replica,
+                let currentAt = progress.currentAt,
+                leader == nil || now.milliseconds(since: currentAt) < settings.behindMilliseconds
+            {
+                return nil
+            }
+            let last = max(status.commitIndex, leader?.lastIndex ?? status.lastIndex)
+            let entries = CatchUpProgress(
+                .applyingLog, done: Int(clamping: status.appliedIndex.rawValue),
+                total: Int(clamping: last.rawValue))
+            return .init(
+                group: group, progress: entries, isActive: status.appliedIndex < status.commitIndex)
+        }
     }
 
     /// This node's replicas that lack what their leaders have had for a while. One that has no vote yet is still

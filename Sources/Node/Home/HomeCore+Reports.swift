@@ -79,6 +79,7 @@ extension HomeCore {
             growth.loads.add(
                 requestCount: status.requestCount - known.requestCount, of: status.group)
         }
+        moveRates.record(status, now: now)
         leaderReports[status.group] = LeaderReport(status: status, leader: node, at: now)
     }
 

@@ -53,9 +53,11 @@ extension HomeCore {
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
         all += slowNodes.warnings(label: { shownName($0) }).map { ClusterWarning(.nodeSlow, $0) }
-        all += laggingNodes.persistent.map {
-            ClusterWarning(
-                .nodeCatchingUp, "node \(shownName($0)) has not caught up with its shards' leaders")
+        all += laggingNodes.persistent.map { node in
+            let detail = laggingNodes.progress(of: node).map { ": \($0.text)" } ?? ""
+            return ClusterWarning(
+                .nodeCatchingUp,
+                "node \(shownName(node)) has not caught up with its shards' leaders\(detail)")
         }
         all += memoryWarnings(now: now.boot)
         all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
@@ -115,8 +117,8 @@ extension HomeCore {
             return uses.filter(\.use.isRefusing).map { node, use in
                 ClusterWarning(
                     .memoryFull,
-                    "node \(shownName(node)), or a node that shares its shards, lacks memory for large writes, which are "
-                        + "refused: data uses \(use.percent) % of the limit")
+                    "node \(shownName(node)) has refused writes that did not fit in its memory, or in that of another "
+                        + "replica's node: its data uses \(use.percent) % of the limit")
             }
         }
         return uses.filter(\.use.isScarce).map { node, use in
@@ -196,7 +198,8 @@ extension HomeCore {
                 labels: directory.nodes[id]?.labels ?? NodeLabels(),
                 secondsUntilLost: secondsUntilLost(id, growthSettings),
                 obstacle: directory.departures[id] == nil
-                    ? plan.obstacles[id].map { sentence(of: $0) } : nil, isSelf: id == nodeID)
+                    ? plan.obstacles[id].map { sentence(of: $0) } : nil, isSelf: id == nodeID,
+                progress: catchUpProgress(of: id, now: now))
         }
     }
 

@@ -54,6 +54,8 @@ package struct HomeCore: ~Copyable {
     var loopMemories = SortedMap<Int, MemoryUse>()
     var memories = SortedMap<NodeID, (use: MemoryUse, at: Instant)>()
     var laggingNodes = LaggingNodes()
+    var catchUp = CatchUpTracker()
+    var moveRates = MoveRates()
     /// What each loop of this node did in the last second.
     var loopActivities: [LoopActivity]
     /// What the nodes said last, and when.
@@ -293,8 +295,8 @@ package struct HomeCore: ~Copyable {
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
         case .question(let number): send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
-        case .condition(let delays, let isSlow, let memory, let isLagging):
-            laggingNodes.note(node, isLagging: isLagging, now: now.boot)
+        case .condition(let delays, let isSlow, let memory, let isLagging, let progress):
+            laggingNodes.note(node, isLagging: isLagging, progress: progress, now: now.boot)
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
             memories[node] = memory.map { (use: $0, at: now.boot) }
         case .activity(let activity): note(activity, of: node, now: now.boot)

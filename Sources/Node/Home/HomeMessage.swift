@@ -27,7 +27,9 @@ package enum HomeMessage: Equatable, Sendable {
     case answer(UInt64)
     /// How long other nodes take to answer the sender and, at the end, how long its own disk takes; whether it finds itself
     /// slow; and what its data takes in memory, `nil` from earlier versions.
-    case condition([NodeDelay], isSlow: Bool, memory: MemoryUse?, isLagging: Bool = false)
+    case condition(
+        [NodeDelay], isSlow: Bool, memory: MemoryUse?, isLagging: Bool = false,
+        progress: CatchUpProgress? = nil)
     /// What the sender does for clients.
     case activity(NodeActivity)
     /// An operator has given up these nodes: shards without a leader go on without them.
@@ -110,7 +112,7 @@ package enum HomeMessage: Equatable, Sendable {
         case .answer(let number):
             bytes.append(Kind.answer.rawValue)
             bytes.append(littleEndian: number)
-        case .condition(let delays, let isSlow, let memory, let isLagging):
+        case .condition(let delays, let isSlow, let memory, let isLagging, let progress):
             bytes.append(Kind.condition.rawValue)
             bytes.append(isSlow ? 1 : 0)
             bytes.append(memory?.isScarce == true ? 1 : 0)
@@ -123,7 +125,10 @@ package enum HomeMessage: Equatable, Sendable {
             if let memory, level >= ApplyLevel.eviction {
                 bytes.append(littleEndian: UInt64(clamping: memory.obtainableByteCount))
             }
-            if isLagging, level >= ApplyLevel.longCommands { bytes.append(1) }
+            if isLagging || progress != nil, level >= ApplyLevel.longCommands {
+                bytes.append((isLagging ? 1 : 0) | (progress != nil ? 2 : 0))
+                progress?.encode(into: &bytes)
+            }
         case .activity(let activity):
             bytes.append(Kind.activity.rawValue)
             activity.encode(for: level, into: &bytes)
@@ -210,7 +215,9 @@ package enum HomeMessage: Equatable, Sendable {
                 memory?.obtainableByteCount = try reader.readQuantity("obtainable memory")
             }
             let lag = reader.isAtEnd ? 0 : try reader.read(UInt8.self, "lag")
-            self = .condition(delays, isSlow: isSlow, memory: memory, isLagging: lag != 0)
+            self = .condition(
+                delays, isSlow: isSlow, memory: memory, isLagging: lag & 1 != 0,
+                progress: lag & 2 == 0 ? nil : try CatchUpProgress(reading: &reader))
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
         case .loopPorts:
             var ports: [UInt16] = []

@@ -8,14 +8,18 @@ struct LaggingNodes: Sendable {
     private static let warningMilliseconds = 5_000
 
     private var reports = SortedMap<NodeID, (since: Instant, at: Instant)>()
+    /// Also of nodes that are only building new replicas, and so don't count as lagging.
+    private var progresses = SortedMap<NodeID, (progress: CatchUpProgress, at: Instant)>()
 
-    mutating func note(_ node: NodeID, isLagging: Bool, now: Instant) {
+    mutating func note(_ node: NodeID, isLagging: Bool, progress: CatchUpProgress?, now: Instant) {
+        progresses[node] = progress.map { ($0, now) }
         let since = reports[node]?.since ?? now
         reports[node] = isLagging ? (since, now) : nil
     }
 
     /// Forgets nodes that have gone silent.
     mutating func expire(now: Instant) {
+        progresses.removeAll { now.milliseconds(since: $1.at) >= Self.staleMilliseconds }
         reports.removeAll { _, report in
             now.milliseconds(since: report.at) >= Self.staleMilliseconds
         }
@@ -23,10 +27,13 @@ struct LaggingNodes: Sendable {
 
     func contains(_ node: NodeID) -> Bool { reports[node] != nil }
 
+    func progress(of node: NodeID) -> CatchUpProgress? { progresses[node]?.progress }
+
     /// Those that an operator should know of.
     var persistent: [NodeID] {
         reports.compactMap { node, report in
-            report.at.milliseconds(since: report.since) >= Self.warningMilliseconds ? node : nil
+            report.at.milliseconds(since: report.since) >= Self.warningMilliseconds
+                || progress(of: node)?.phase == .receivingSnapshot ? node : nil
         }
     }
 }

@@ -17,11 +17,14 @@ package enum MetricsText {
         page.metric("build_info", "gauge", "Always 1; labeled with the version.") {
             $0.sample(1, [("version", version)])
         }
-        addCommands(report, to: &page)
-        addConsensus(report, to: &page)
-        addClients(report, to: &page)
-        addStorage(report, to: &page)
-        addEviction(report, to: &page)
+        // Before the event loops run, their values are unknown rather than zero.
+        if !parts.isEmpty {
+            addCommands(report, to: &page)
+            addConsensus(report, to: &page)
+            addClients(report, to: &page)
+            addStorage(report, to: &page)
+            addEviction(report, to: &page)
+        }
         add(node, to: &page)
         return page.text
     }

@@ -10,6 +10,8 @@ package struct NodeMeasures: Sendable {
     package var folder: FolderMeasures?
     /// See ``Credentials/certificateDayCount(now:)``.
     package var certificateDayCount: Int?
+    /// `nil` unless the node is starting or catching up.
+    package var progress: CatchUpProgress?
 
     package init(
         name: String, isReady: Bool, peers: [(state: ClusterStatus.Health, count: Int)],
@@ -86,7 +88,23 @@ extension MetricsText {
                 "tls_certificate_days", days,
                 "Whole days until the node's certificate expires; 0 from its last day on.")
         }
+        addCatchUp(node.progress, to: &page)
         add(node.process, to: &page)
+    }
+
+    private static func addCatchUp(_ progress: CatchUpProgress?, to page: inout MetricsPage) {
+        page.metric("catch_up_phase", "gauge", "1 for the current phase of startup or catch-up.") {
+            for phase in CatchUpProgress.Phase.allCases {
+                $0.sample(phase == progress?.phase ? 1 : 0, [("phase", phase.name)])
+            }
+        }
+        guard let progress else { return }
+        page.gauge("catch_up_percent", progress.percent, "Completed part of the current phase.")
+        if let seconds = progress.seconds {
+            page.gauge(
+                "catch_up_remaining_seconds", seconds,
+                "Time left in the current phase at the measured rate.")
+        }
     }
 
     /// By the names that Prometheus' libraries give them ("Writing client libraries", standard metrics).

@@ -80,7 +80,19 @@ extension Replicas {
         status.requestCount = state.requestCount
         status.isBusy = shards[index].loan != nil
         status.copiedPercent = copiedPercent(of: status)
+        status.snapshotProgress = snapshotProgress(of: index)
         return status
+    }
+
+    private func snapshotProgress(of index: ShardIndex) -> CatchUpProgress? {
+        let group = shards[index].group
+        if let received = snapshots.receiver.progress(of: group) {
+            return CatchUpProgress(
+                .receivingSnapshot, done: received.doneByteCount, total: received.byteCount)
+        }
+        return snapshots.loader.progress(of: group).map {
+            CatchUpProgress(.loadingSnapshots, done: $0.doneByteCount, total: $0.byteCount)
+        }
     }
 
     /// A learner gets a snapshot, or else the whole log.

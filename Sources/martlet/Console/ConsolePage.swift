@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-2u03mq8JmnVjB+Ta0rSjFYGEcfzEz/ieEQORW/J/8Nw='; style-src 'sha256-tBkOffa6p5O5L3LWYmrfA0iIcLT+IahYmYTQ/eML7to='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-NZTV7qgKN/xHlQXVj97UNB65H6So6adMwbjnZZQW4Zs='; style-src 'sha256-42QRhi4SxYRskvl6WXDk+rhIdkAz5NvmOKSh2riPS7M='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -47,6 +47,7 @@ code { font: 13px/1.5 ui-monospace, monospace; overflow-wrap: anywhere; }
 .warning { color: var(--warning); }
 .critical { color: var(--critical); }
 main { display: grid; gap: 12px; margin-top: 14px; grid-template-columns: repeat(2, minmax(0, 1fr)); }
+main[hidden] { display: none; }
 section { background: var(--card); border: 1px solid var(--line); border-radius: 6px; padding: 12px 14px; }
 .full { grid-column: 1 / -1; }
 .stack { display: grid; gap: 12px; align-content: start; }
@@ -88,6 +89,7 @@ progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--
   <section id="requests"></section>
   <section id="writes"></section>
   <section id="nodes" class="full"></section>
+  <section id="progress" class="full" hidden></section>
   <section id="moves" class="full" hidden></section>
   <section id="shards"></section>
   <div class="stack">
@@ -188,6 +190,7 @@ function showHealth() {
   const worst = problems[0]?.severity;
   const [text, color] = silentSince
     ? ["This node is unreachable", "critical"]
+    : topology.starting ? ["This node is starting", "warning"]
     : worst === "critical" ? ["Critical: clients are affected", "critical"]
     : worst === "warning" ? ["Degraded: clients are still served", "warning"]
     : ["Healthy", "good"];
@@ -196,7 +199,7 @@ function showHealth() {
   title.className = color;
   document.title = `${text} – ${topology.cluster.name}`;
   const { name, replicas } = topology.cluster;
-  document.getElementById("cluster").textContent =
+  document.getElementById("cluster").textContent = topology.starting ? `Cluster ${name}, node ${nodeName(topology.node)}.` :
     `Cluster ${name}: ${count(topology.nodes.length, "node")}, ${count(topology.shards.length, "shard")}, ` +
     `${count(replicas, "replica")} each. Reported by ${nodeName(topology.node)}` +
     (silentSince ? `, at ${clock(silentSince)}.` : ".");
@@ -274,6 +277,16 @@ function memory({ memory }) {
   const share = Math.min(memory.used, memory.limit - (memory.obtainable ?? 0)) / memory.limit;
   return make("span", share >= 1 ? "critical" : share >= 0.9 ? "warning" : "",
               `${size(memory.used)} of ${size(memory.limit)}`);
+}
+
+function showProgress() {
+  const nodes = topology.nodes.filter(node => node.progress).map(node => [nodeName(node.id), node.progress]);
+  document.getElementById("progress").hidden = !nodes.length;
+  show("progress", nodes, () => [
+    make("h2", "", "Catching up"),
+    table([["Node", "name"], ["Phase", ""], ["Progress", ""]],
+          nodes.map(([name, { text, percent }]) => [name, text, Object.assign(make("progress"), { max: 100, value: percent })])),
+  ]);
 }
 
 function showMoves() {
@@ -463,8 +476,11 @@ async function refresh() {
     console.warn(error);
   }
   if (topology) showHealth();
-  if (topology && recent) {
+  if (topology?.starting) {
+    document.getElementById("main").hidden = true;
+  } else if (topology && recent) {
     showNodes();
+    showProgress();
     showMoves();
     showShards();
     showBusyKeys();

@@ -11,13 +11,13 @@ import Settings
 struct LocalCluster {
     let folder: String
     private(set) var state: LocalState
-    private let lock: FolderLock
+    private let lock: FolderLock?
 
     static let readySeconds: Double = 30
     private static let stopSeconds: Double = 15
 
-    /// Opens the cluster of `folder`, which must exist; one command at a time holds it.
-    init(existing folder: String) throws {
+    /// Opens the cluster of `folder`, which must exist; one command at a time holds it, unless it only reads.
+    init(existing folder: String, isReadOnly: Bool = false) throws {
         let path = Self.absolute(folder)
         guard let data = FileManager.default.contents(atPath: path + "/local.json") else {
             throw CommandFailure(
@@ -26,7 +26,7 @@ struct LocalCluster {
                     + "martlet local start --dir \(folder)")
         }
         self.folder = path
-        lock = try FolderLock(path + "/local.lock")
+        lock = isReadOnly ? nil : try FolderLock(path + "/local.lock")
         do {
             state = try JSONDecoder().decode(LocalState.self, from: data)
         } catch {
@@ -85,6 +85,20 @@ struct LocalCluster {
                     plainPort: state.plainPort(node.number),
                     adminPort: state.adminPort(node.number), dir: nodeFolder(node.number))
             })
+    }
+
+    /// ``report``, with the progress of the nodes that are starting or catching up.
+    func reportWithProgress() -> LocalReport {
+        var report = report
+        for index in report.nodes.indices where report.nodes[index].state == .running {
+            report.nodes[index].progress = progress(of: report.nodes[index].number)
+        }
+        return report
+    }
+
+    private func progress(of number: Int) -> StatusReport.Progress? {
+        let client = adminClient(number)
+        return (try? waitFor { try await client.reportEvenIfStarting() })?.ownProgress
     }
 
     /// Starts every node that doesn't run and waits until all are ready.
@@ -265,7 +279,8 @@ struct LocalCluster {
 
     /// Polls the admin listeners until each answers `path` with 200, and learns the nodes' ids.
     private mutating func waitUntilReady(_ numbers: [Int], path: String) throws {
-        let deadline = ContinuousClock.now + .seconds(Self.readySeconds)
+        var deadline = ContinuousClock.now + .seconds(Self.readySeconds)
+        var percents: [Int] = []
         while true {
             var missing: [String] = []
             for number in numbers {
@@ -277,6 +292,12 @@ struct LocalCluster {
                 }
             }
             if missing.isEmpty { break }
+            if ContinuousClock.now >= deadline {
+                // Large data sets take longer, so the wait continues while nodes make progress.
+                let latest = numbers.compactMap { progress(of: $0)?.percent }.filter { $0 > 0 }
+                if latest != percents { deadline = .now + .seconds(Self.readySeconds) }
+                percents = latest
+            }
             guard ContinuousClock.now < deadline else {
                 throw CommandFailure(
                     .unavailable,
@@ -312,6 +333,8 @@ struct LocalCluster {
             guard answer.pid == process.pid else {
                 return "its admin port \(state.adminPort(number)) is taken by process \(answer.pid)"
             }
+            // A live node may still be reading its WAL, and fail at that.
+            if status == 200 { _ = try waitFor { try await client.report() } }
             return status == 200
                 ? nil : answer.missing?.joined(separator: "; ") ?? "\(path) answers \(status)"
         } catch let failure as CommandFailure {

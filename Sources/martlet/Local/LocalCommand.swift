@@ -132,7 +132,12 @@ struct LocalCommand: ParsableCommand {
     struct Status: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show the nodes' processes.")
         @OptionGroup var folder: FolderOptions
-        func run() throws { try folder.change { _ in } }
+        func run() throws {
+            try reportingFailures {
+                let cluster = try LocalCluster(existing: folder.dir, isReadOnly: true)
+                try folder.show(cluster.reportWithProgress())
+            }
+        }
     }
 
     struct Kill: ParsableCommand {

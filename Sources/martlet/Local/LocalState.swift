@@ -59,6 +59,8 @@ struct LocalReport: Codable, Equatable, Sendable {
         var plainPort: Int
         var adminPort: Int
         var dir: String
+        /// Only from `status`, and only while the node is starting or catching up.
+        var progress: StatusReport.Progress?
 
         private enum CodingKeys: String, CodingKey {
             case number
@@ -70,9 +72,10 @@ struct LocalReport: Codable, Equatable, Sendable {
             case plainPort = "plain_port"
             case adminPort = "admin_port"
             case dir
+            case progress
         }
 
-        /// Absent values are written as null, so that every node has every key.
+        /// Absent values are written as null, so that every node has every key but `progress`.
         func encode(to encoder: any Encoder) throws {
             var container = encoder.container(keyedBy: CodingKeys.self)
             try container.encode(number, forKey: .number)
@@ -84,6 +87,7 @@ struct LocalReport: Codable, Equatable, Sendable {
             try container.encode(plainPort, forKey: .plainPort)
             try container.encode(adminPort, forKey: .adminPort)
             try container.encode(dir, forKey: .dir)
+            try container.encodeIfPresent(progress, forKey: .progress)
         }
     }
 
@@ -101,6 +105,9 @@ struct LocalReport: Codable, Equatable, Sendable {
                 "127.0.0.1:\(node.peerPort)", "127.0.0.1:\(node.adminPort)", node.dir,
             ])
         }
-        return table.text
+        let progress = nodes.compactMap { node in
+            node.progress.map { "node \(node.number) is \($0.text)".escapedForTerminal }
+        }
+        return ([table.text] + progress).joined(separator: "\n")
     }
 }

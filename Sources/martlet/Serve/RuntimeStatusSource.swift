@@ -13,6 +13,8 @@ struct RuntimeStatusSource: StatusSource {
     /// When the process started.
     let startedAt: Moment
     let problems = ProblemLog()
+    /// When the event loops started: only since then can the node hear its peers.
+    private let runningSince = SystemClock.now().boot
 
     /// How long to wait for an answer. A node that has ended, or whose thread hangs, gives none.
     private static let limitMilliseconds = 5000
@@ -22,7 +24,7 @@ struct RuntimeStatusSource: StatusSource {
     func report() async throws -> StatusReport {
         let status = try await answer { reply in runtime.status { reply($0) } }
         var report = StatusReport(status)
-        let age = SystemClock.now().boot.milliseconds(since: startedAt.boot)
+        let age = SystemClock.now().boot.milliseconds(since: runningSince)
         // What is wrong during every start is shown, and not kept in the history.
         if age < Self.startMilliseconds, report.cluster.id == nil {
             report.problems = report.problems?.map { problem in
@@ -68,6 +70,7 @@ struct RuntimeStatusSource: StatusSource {
             peers: states.map { state in
                 (state, status.nodes.count { !$0.isSelf && $0.health == state })
             }, process: process, folder: folder.latest())
+        node.progress = status.nodes.first { $0.isSelf }?.progress
         var own = Credentials()
         own.certificateEnd = credentials.current.context?.expiry
         node.certificateDayCount = own.certificateDayCount(now: SystemClock.now())

@@ -116,42 +116,71 @@ private struct NodeServer {
             "martlet \(Martlet.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
         )
         for warning in credentials.current.warnings { log(.warning, warning) }
+        exitOnSignalsDuringRecovery()
+        let admin = AdminListeners(settings: settings, credentials: credentials) {
+            log(.warning, $0)
+        }
+        defer { admin.close() }
+        var progressLog = ProgressLog()
         let runtime: NodeRuntime
         do {
             var configuration = NodeConfiguration(settings, log: log)
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.foundsAlone = foundsAlone
-            runtime = try NodeRuntime.start(configuration)
+            runtime = try NodeRuntime.start(configuration) { publish($0, to: admin, &progressLog) }
         } catch {
             throw failure(ProcessStatus(error), error.description)
         }
-        let servers = try startServers(of: runtime, credentials, reload: reload)
+        let source = try attach(runtime, to: admin, credentials, reload: reload)
         let label = runtime.nodeID.label(named: settings.nodeName)
         logger.info(
             "node \(label) started: peer \(runtime.listeners.peer), admin \(settings.adminListen)")
-        let watch = Task(executorPreference: servers.source.tasks) {
-            await logReadiness(of: runtime, label, servers.source)
+        let watch = Task(executorPreference: source.tasks) { [progressLog] in
+            await logReadiness(of: runtime, label, source, progressLog)
         }
         ServiceManager.notifyReady()
         let reason = runtime.run()
         watch.cancel()
-        for server in servers.all { server.stop() }
-        servers.source.folder.end()
+        source.folder.end()
         try report(reason)
+    }
+
+    /// Recovery only reads, so there is nothing to finish. The first event loop replaces these handlers when it starts.
+    private func exitOnSignalsDuringRecovery() {
+        for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(0) } }
+    }
+
+    private func publish(
+        _ status: RecoveryStatus, to admin: AdminListeners, _ progressLog: inout ProgressLog
+    ) {
+        // A port that stays unusable ends the node after recovery.
+        try? admin.serve(
+            from: RecoveryStatusSource(status: status, settings: settings, startedAt: startedAt))
+        if let line = progressLog.line(StatusReport.Progress(status.progress), now: .now) {
+            logger.info("node \(status.nodeID.label(named: settings.nodeName)) \(line)")
+        }
     }
 
     /// Says when the node is ready, and later if it isn't for a while.
     private func logReadiness(
-        of runtime: NodeRuntime, _ label: String, _ source: RuntimeStatusSource
+        of runtime: NodeRuntime, _ label: String, _ source: RuntimeStatusSource,
+        _ progressLog: ProgressLog
     ) async {
         var log = ReadinessLog()
+        var progressLog = progressLog
         while !Task.isCancelled {
             // So that it is measured again, for the other nodes.
             _ = source.folder.latest()
             let report = try? await source.report()
             // While there is no cluster, the node itself says what it waits for.
             if let report, report.cluster.id != nil, report.stopping != true {
+                // A node that is not ready may only lack its next sample.
+                if report.ownProgress != nil || report.missing.isEmpty,
+                    let line = progressLog.line(report.ownProgress, now: .now)
+                {
+                    logger.info("node \(label) \(line)")
+                }
                 switch log.line(missing: report.missing, now: .now) {
                 case .ready:
                     let ports = runtime.listeners.loopPorts.map { "\($0)" }.joined(separator: " ")
@@ -171,49 +200,24 @@ private struct NodeServer {
         }
     }
 
-    /// Opens the listeners for operators and monitoring; a node without them would look dead, so it ends.
-    private func startServers(
-        of runtime: NodeRuntime, _ credentials: CredentialWatch,
+    /// Has the admin listeners answer from the running node. A node without them would look dead, so it ends.
+    private func attach(
+        _ runtime: NodeRuntime, to admin: AdminListeners, _ credentials: CredentialWatch,
         reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
-    ) throws -> (all: [AdminServer], source: RuntimeStatusSource) {
-        var servers: [AdminServer] = []
+    ) throws -> RuntimeStatusSource {
         do {
             try credentials.start(for: runtime, reload: reload)
             let source = RuntimeStatusSource(
                 runtime: runtime, credentials: credentials,
                 folder: try FolderMeter(path: settings.dataDirectory) { runtime.measured($0) },
-                tasks: try TaskThread(),
+                tasks: try admin.tasks(),
                 startedAt: startedAt)
-            servers.append(try start(.admin, on: settings.adminListen, source))
-            if let address = settings.metricsListen {
-                servers.append(try start(.metrics, on: address, source))
-            }
-            return (servers, source)
+            try admin.serve(from: source)
+            return source
         } catch {
             runtime.requestStop()
             _ = runtime.run()
-            for server in servers { server.stop() }
             throw failure(.unavailable, (error as? CommandFailure)?.text ?? "\(error)")
-        }
-    }
-
-    private func start(
-        _ purpose: AdminRoutes.Purpose, on address: Address, _ source: RuntimeStatusSource
-    ) throws -> AdminServer {
-        let names = ListenerNames([
-            settings.adminAddress, settings.clusterAddress, settings.plainAddress,
-            settings.peerAddress,
-        ])
-        do {
-            return try AdminServer(
-                address: address, names: names, source: source, purpose: purpose, on: source.tasks,
-                credentials: { source.credentials.current }
-            ) { [logger] in logger.warning("\($0)") }
-        } catch {
-            let reason = (error as? SystemError)?.reason ?? "\(error)"
-            throw CommandFailure(
-                .unavailable,
-                "the \(purpose.rawValue) listener can't use \(address): \(reason)")
         }
     }
 

@@ -36,7 +36,8 @@ extension StatusReport {
                         hexadecimal(UInt64($0), digitCount: 4)
                     },
                     tls: node.activity?.credentials?.tlsMode.rawValue,
-                    certificateUntil: node.activity?.credentials?.certificateEnd)
+                    certificateUntil: node.activity?.credentials?.certificateEnd,
+                    progress: node.progress.map(Progress.init))
             },
             directory: status.directory.map(Shard.init), shards: status.shards.map(Shard.init),
             quarantined: status.quarantines.isEmpty
@@ -85,7 +86,15 @@ extension StatusReport.Movement {
                     shard: $0.shard.rawValue, from: $0.from?.description, to: $0.to.description,
                     bytes: $0.byteCount, percent: $0.percent)
             }, waiting: movement.waitingCount, bytes: movement.byteCount, seconds: movement.seconds,
-            delay: movement.delay)
+            delay: movement.delay, measured: movement.isMeasured)
+    }
+}
+
+extension StatusReport.Progress {
+    init(_ progress: CatchUpProgress) {
+        self.init(
+            phase: progress.phase.name, done: progress.done, total: progress.total,
+            percent: progress.percent, seconds: progress.seconds, text: progress.text)
     }
 }
 

@@ -93,7 +93,18 @@ struct AdminClient: Sendable {
     }
 
     /// What the node knows of its cluster.
+    ///
+    /// - Throws: ``CommandFailure``, also while the node reads its WAL: no decision may rest on its report then.
     func report() async throws -> StatusReport {
+        let report = try await reportEvenIfStarting()
+        guard report.starting != true else {
+            throw CommandFailure(
+                .unavailable, "\(address) is \(report.ownProgress?.text ?? "starting")")
+        }
+        return report
+    }
+
+    func reportEvenIfStarting() async throws -> StatusReport {
         let (status, body) = try await get("/topology")
         guard status == 200 else { throw failure("/topology", status, body) }
         do {

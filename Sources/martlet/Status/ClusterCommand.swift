@@ -34,7 +34,7 @@ struct ClusterStatusCommand: ParsableCommand {
             let client = try admin.client()
             repeat {
                 do {
-                    let report = try waitFor { try await client.report() }
+                    let report = try waitFor { try await client.reportEvenIfStarting() }
                     if json {
                         try Console.printJSON(report)
                     } else {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import Glibc
 import Primitives
 
 /// `martlet health`: the health check of a container or a script, which has no other HTTP client at hand.
@@ -19,9 +20,20 @@ struct HealthCommand: ParsableCommand {
     @Flag(help: "Check liveness only.")
     var live = false
 
+    @Flag(
+        help:
+            "Check the whole cluster: no warning, every node alive, every replica caught up. Takes 2 to 5 s."
+    )
+    var cluster = false
+
+    func validate() throws {
+        if live, cluster { throw ValidationError("--live and --cluster exclude each other") }
+    }
+
     func run() throws {
         try reportingFailures {
             let client = try admin.client()
+            if cluster { return try checkCluster(client) }
             let path = live ? "/livez" : "/readyz"
             let (status, body) = try waitFor { try await client.get(path) }
             guard status != 200 else { return }
@@ -31,6 +43,25 @@ struct HealthCommand: ParsableCommand {
                 readiness.map { "not ready: " + $0.missing.joined(separator: "; ") }
                     ?? (try? JSONDecoder().decode(AdminOutcome.self, from: body))?.error
                     ?? "\(client.address) answered \(path) with status \(status)")
+        }
+    }
+
+    private func checkCluster(_ client: AdminClient) throws {
+        var report = try waitFor { try await client.report() }
+        let check = ClusterCheck(first: report)
+        let start = ContinuousClock.now
+        var milliseconds = 0
+        while true {
+            switch check.verdict(on: report, after: milliseconds) {
+            case .passed: return
+            case .failed(let reasons):
+                throw CommandFailure(
+                    .unavailable, "the cluster is not ready: " + reasons.joined(separator: "; "))
+            case .undecided:
+                usleep(250_000)
+                milliseconds = Int((ContinuousClock.now - start) / .milliseconds(1))
+                report = try waitFor { try await client.report() }
+            }
         }
     }
 }

@@ -57,9 +57,12 @@ extension StatusReport {
             }
         }
         guard let moving else { return stuck }
+        let estimate =
+            moving.measured == true
+            ? "copying done in about \(Self.span(moving.seconds))" : "no estimate"
         let what =
             "Rebalancing replicas: \(moving.copies.count) moving and \(moving.waiting) queued, "
-            + "\(sizeText(moving.bytes)) in total; done in about \(Self.span(moving.seconds))"
+            + "\(sizeText(moving.bytes)) in total; \(estimate)"
         return stuck + [
             Problem(
                 .rebalancing, severity: .note, what: what,
@@ -68,7 +71,5 @@ extension StatusReport {
     }
 
     /// A time in seconds, or in minutes from two on.
-    static func span(_ seconds: Int) -> String {
-        seconds < 120 ? "\(seconds) s" : "\((seconds + 30) / 60) min"
-    }
+    static func span(_ seconds: Int) -> String { CatchUpProgress.span(seconds) }
 }

@@ -211,11 +211,15 @@ extension StatusReport {
                     + (isLastToSpare ? ": one more node failure loses quorum" : ""),
                 advice: successor.map { "Wait: \(shownName($0)) is replacing it." }
                     ?? absenceAdvice(lost, departure)
-                    ?? "Restart it or restore connectivity. If it is permanently lost, replace it: martlet cluster "
+                    ?? "\(Self.restartAdvice) If it is permanently lost, replace it: martlet cluster "
                     + "replace \(commandName(of: lost)) \(spare.map(commandName) ?? "NEW-ID")"
             )
         }
     }
+
+    /// Peers hear nothing from a node until it has read its WAL.
+    private static let restartAdvice =
+        "Restart it or restore connectivity, unless its own status shows that it is still reading its WAL."
 
     /// What happens to the copies of a node that doesn't answer; `nil` where no other node can get them.
     private func absenceAdvice(_ lost: Node, _ departure: Departure?) -> String? {
@@ -233,7 +237,7 @@ extension StatusReport {
                 : nil
         }
         return
-            "Restart it or restore connectivity. Otherwise its replicas are rebuilt on other nodes in "
+            "\(Self.restartAdvice) Otherwise its replicas are rebuilt on other nodes in "
             + "\(Self.span(seconds)). To remove it permanently now: martlet cluster remove "
             + "\(commandName(of: lost))"
     }
@@ -352,7 +356,9 @@ extension StatusReport {
             return Problem(
                 .replicaLagging, severity: .note,
                 what: "\(node.shownName) is catching up: replication lag is \(lag) entries",
-                advice: "If the lag does not shrink, check its disk, CPU and network.")
+                advice: node.progress.map { "It is \($0.text)." }
+                    ?? "The lag grows until a snapshot is complete. If none is being sent, check its disk, CPU and network."
+            )
         }
         return damaged + late
     }

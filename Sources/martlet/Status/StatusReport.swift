@@ -64,6 +64,18 @@ struct StatusReport: Codable, Equatable, Sendable {
         var tls: String?
         /// When its certificate expires, in seconds since 1970; absent without TLS.
         var certificateUntil: Int64?
+        /// Absent unless it is starting or catching up, and before 0.3.0.
+        var progress: Progress?
+    }
+
+    /// The JSON form of ``CatchUpProgress``.
+    struct Progress: Codable, Equatable, Sendable {
+        var phase: String
+        var done: Int
+        var total: Int
+        var percent: Int
+        var seconds: Int?
+        var text: String
     }
 
     /// Bytes that a node's data takes in memory, and those that it may take; no limit is absent.
@@ -218,6 +230,8 @@ struct StatusReport: Codable, Equatable, Sendable {
         var seconds: Int
         /// Why none is on its way; absent while one is.
         var delay: String?
+        /// Whether ``seconds`` comes from measured progress rather than `cluster.move-rate`; absent before 0.3.0.
+        var measured: Bool?
     }
 
     /// The node that answered.
@@ -242,11 +256,23 @@ struct StatusReport: Codable, Equatable, Sendable {
     var problems: [Problem]?
     /// Whether the node that answers hands over what it leads, to stop then; absent when it doesn't.
     var stopping: Bool?
+    /// True while the node that answers reads its WAL, and knows only itself; else absent.
+    var starting: Bool?
+
+    var ownProgress: Progress? { nodes.first { $0.id == node }?.progress }
 
     /// Why the node isn't ready: it stops, one of its own shards can't be served by it, or it has yet to take the place of
     /// a lost node; empty when it is.
     var missing: [String] {
         if stopping == true { return ["the node is stopping"] }
+        let progress = ownProgress.map { ["this node is \($0.text)"] } ?? []
+        if starting == true { return progress }
+        // A node that only builds new replicas stays ready.
+        let reasons = obstacles
+        return behind == nil ? reasons : reasons + progress
+    }
+
+    private var obstacles: [String] {
         // Other reasons may follow.
         let remedy =
             cluster.remedy.map { ". " + ($0.hasSuffix(".") ? String($0.dropLast()) : $0) } ?? ""
@@ -335,7 +361,7 @@ struct StatusReport: Codable, Equatable, Sendable {
     }
 
     /// `the directory, shard 2, 3`.
-    private static func list(_ groups: [UInt32]) -> String {
+    static func list(_ groups: [UInt32]) -> String {
         let shards = groups.filter { $0 != 0 }.map { "\($0)" }.joined(separator: ", ")
         let noun = groups.count(where: { $0 != 0 }) == 1 ? "shard" : "shards"
         return [

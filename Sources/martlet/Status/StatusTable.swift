@@ -15,11 +15,23 @@ struct StatusTable {
     }
 
     var text: String {
+        if report.starting == true {
+            return (report.problems ?? []).flatMap(lines).map(\.escapedForTerminal)
+                .joined(separator: "\n")
+        }
         let summary: [String] =
             [header] + (report.problems ?? []).flatMap(lines) + passed
             + report.missing.map { "NOT READY: \($0)" }
-        let tables: [String] = ["", nodes] + moves + ["", shards] + busyKeys
+        let tables: [String] = [["", nodes], catchUp, moves, ["", shards], busyKeys].flatMap { $0 }
         return (summary.map(\.escapedForTerminal) + tables).joined(separator: "\n")
+    }
+
+    private var catchUp: [String] {
+        let rows = report.nodes.compactMap { node in node.progress.map { [name(node.id), $0.text] }
+        }
+        var table = TextTable(["CATCHING UP", "PROGRESS"])
+        for row in rows { table.add(row) }
+        return rows.isEmpty ? [] : ["", table.text]
     }
 
     /// The copies that are on their way.

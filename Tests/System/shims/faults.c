@@ -1,11 +1,11 @@
 /* Makes one system call of a program fail (LD_PRELOAD). What it is told stands in variables:
 
-   FAULT_CALL   access, fdatasync, fsync, getaddrinfo, pwrite or readdir
+   FAULT_CALL   access, fdatasync, fsync, getaddrinfo, pread, pwrite or readdir
    FAULT_ERROR  the number of the error. EINTR comes every other time: when the call is made again, it works.
    FAULT_PATH   a part of the path that the call concerns, or of the name that is looked up
    FAULT_WHILE  a file: without it nothing fails. If the variable is missing, it always does.
 
-   getaddrinfo doesn't fail, but hangs. It finds every name that ends in .test on this machine.
+   pread and getaddrinfo don't fail, but hang. The latter finds every name that ends in .test on this machine.
 
    What goes to the system's log is written to standard error instead. With SET_VARIABLE, the environment is changed before the
    program begins. */
@@ -54,6 +54,11 @@ int access(const char *path, int mode) { return fails("access", path) ? -1 : REA
 int fdatasync(int file) { return fails_on("fdatasync", file) ? -1 : REAL(fdatasync)(file); }
 
 int fsync(int file) { return fails_on("fsync", file) ? -1 : REAL(fsync)(file); }
+
+ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
+    while (fails_on("pread", file)) usleep(10000);
+    return REAL(pread)(file, bytes, count, offset);
+}
 
 ssize_t pwrite(int file, const void *bytes, size_t count, off_t offset) {
     return fails_on("pwrite", file) ? -1 : REAL(pwrite)(file, bytes, count, offset);

@@ -1,0 +1,64 @@
+import EventLoop
+import Glibc
+import Journal
+package import Node
+package import Primitives
+
+/// What is known of a node that is still reading its data directory.
+package struct RecoveryStatus: Sendable {
+    package let nodeID: NodeID
+    package let clusterID: ClusterID?
+    package let progress: CatchUpProgress
+}
+
+/// Counts the bytes that the event loops read before they start.
+///
+/// Sendable: all mutable state is under the lock.
+final class RecoveryMeter: @unchecked Sendable {
+    private let lock = Lock()
+    private var identity: (node: NodeID, cluster: ClusterID?)?
+    /// By path, because recovery may read a file more than once.
+    private var readByteCounts: [String: Int] = [:]
+    private var totalByteCount: Int?
+    private var estimator = CompletionEstimator()
+
+    func identify(_ node: NodeID, cluster: ClusterID?) {
+        lock.withLock { identity = (node, cluster) }
+    }
+
+    /// Records that the first `byteCount` bytes of a file have been read.
+    func record(path: String, byteCount: Int) {
+        lock.withLock { readByteCounts[path] = max(byteCount, readByteCounts[path] ?? 0) }
+    }
+
+    /// Takes a periodic sample; `nil` until the node's listeners are open and its identity is known.
+    func sample(_ folder: DataFolder) -> RecoveryStatus? {
+        let total = lock.withLock { totalByteCount } ?? Self.byteCount(of: folder)
+        let now = SystemClock.now().boot
+        return lock.withLock {
+            totalByteCount = total
+            guard let identity else { return nil }
+            let done = min(total, readByteCounts.values.reduce(0, +))
+            estimator.record(remainder: total - done, now: now)
+            return RecoveryStatus(
+                nodeID: identity.node, clusterID: identity.cluster,
+                progress: CatchUpProgress(
+                    .readingWAL, done: done, total: total, seconds: estimator.seconds(now: now)))
+        }
+    }
+
+    /// The size of all segments and snapshots. Errors are left for recovery to report.
+    private static func byteCount(of folder: DataFolder) -> Int {
+        var total = 0
+        for path in (0..<folder.journalCount).map(folder.journalPath) {
+            for name in (try? FileSystem.names(in: path)) ?? [] {
+                switch JournalFile(name: name) {
+                case .segment, .snapshot:
+                    total += (try? File(path + "/" + name, O_RDONLY).byteCount()) ?? 0
+                default: break
+                }
+            }
+        }
+        return total
+    }
+}

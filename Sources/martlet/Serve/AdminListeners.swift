@@ -1,0 +1,80 @@
+import EventLoop
+import Node
+import Primitives
+import Settings
+
+/// A node's admin and metrics listeners. They may open before its event loops run, so their source can be replaced.
+final class AdminListeners {
+    private let settings: NodeSettings
+    private let credentials: CredentialWatch
+    private let log: @Sendable (String) -> Void
+    private var source: ReplaceableSource?
+    private var taskThread: TaskThread?
+    private var servers: [AdminRoutes.Purpose: AdminServer] = [:]
+
+    init(
+        settings: NodeSettings, credentials: CredentialWatch,
+        log: @escaping @Sendable (String) -> Void
+    ) {
+        self.settings = settings
+        self.credentials = credentials
+        self.log = log
+    }
+
+    /// The thread that computes answers. It starts on first use, because the node must configure the allocator first.
+    func tasks() throws -> TaskThread {
+        let thread = try taskThread ?? TaskThread()
+        taskThread = thread
+        return thread
+    }
+
+    /// Answers from `next` from now on, and opens the listeners that are not open yet.
+    func serve(from next: some StatusSource) throws {
+        let source = self.source ?? ReplaceableSource(next)
+        self.source = source
+        source.replace(with: next)
+        try open(.admin, on: settings.adminListen, source)
+        if let address = settings.metricsListen { try open(.metrics, on: address, source) }
+    }
+
+    func close() {
+        for server in servers.values { server.stop() }
+        servers = [:]
+    }
+
+    private func open(
+        _ purpose: AdminRoutes.Purpose, on address: Address, _ source: ReplaceableSource
+    ) throws {
+        guard servers[purpose] == nil else { return }
+        let names = ListenerNames([
+            settings.adminAddress, settings.clusterAddress, settings.plainAddress,
+            settings.peerAddress,
+        ])
+        do {
+            servers[purpose] = try AdminServer(
+                address: address, names: names, source: source, purpose: purpose, on: tasks(),
+                credentials: { [credentials] in credentials.current }, log: log)
+        } catch {
+            let reason = (error as? SystemError)?.reason ?? "\(error)"
+            throw CommandFailure(
+                .unavailable, "the \(purpose.rawValue) listener can't use \(address): \(reason)")
+        }
+    }
+}
+
+/// Sendable: `source` is only accessed under the lock.
+private final class ReplaceableSource: StatusSource, @unchecked Sendable {
+    private let lock = Lock()
+    private var source: any StatusSource
+
+    init(_ source: any StatusSource) { self.source = source }
+
+    func replace(with next: any StatusSource) { lock.withLock { source = next } }
+
+    func report() async throws -> StatusReport { try await current.report() }
+    func history() async throws -> HistoryReport { try await current.history() }
+    func metrics() async throws -> String { try await current.metrics() }
+    func request(_ wish: ClusterWish) async throws -> String? { try await current.request(wish) }
+
+    private var current: any StatusSource { lock.withLock { source } }
+}
