@@ -2,6 +2,8 @@
 #
 #     docker build -f deploy/Containerfile -t martlet .      # takes some minutes
 #     (umask 077; printf 'PASSWORD=%s\nSECRET=%s\n' $(openssl rand -hex 16) $(openssl rand -hex 32) > deploy/.env)
+#     docker compose -f deploy/compose.yaml up --detach
+#     docker compose -f deploy/compose.yaml exec martlet-1 martlet cluster init      # only once, for a new cluster
 #     docker compose -f deploy/compose.yaml up --detach --wait
 #     docker compose -f deploy/compose.yaml --profile monitoring up --detach      # and Prometheus, on port 9090
 #
@@ -26,6 +28,7 @@ x-server: &server
 
 x-settings: &settings
   MARTLET_CLUSTER_NAME: compose
+  MARTLET_CLUSTER_BOOTSTRAP: manual
   MARTLET_CLUSTER_SEEDS: martlet-1:17000,martlet-2:17000,martlet-3:17000
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
   # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/capacity.md, Memory.

@@ -1,8 +1,11 @@
+#include <linux/stat.h>
 #include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/vfs.h>
+#include <unistd.h>
 #include <uv.h>
 
 /* glibc shows it under _GNU_SOURCE only, which a module can't define for other modules' headers. */
@@ -21,6 +24,15 @@ static inline void martlet_lower_thread_priority(int niceness) {
 static inline int martlet_exchange_names(const char *one, const char *other) {
     extern int renameat2(int, const char *, int, const char *, unsigned int);
     return renameat2(-100, one, -100, other, 1u << 1);
+}
+
+/* The same: a file's birth time, or 0 if it has none; returns 0 on success. uv_fs_stat may report the change time instead. */
+static inline int martlet_birth_time(const char *path, uint64_t *nanoseconds) {
+    struct statx status;
+    if (syscall(SYS_statx, -100, path, 0, STATX_BTIME, &status) != 0) return -1;
+    *nanoseconds = status.stx_mask & STATX_BTIME
+        ? (uint64_t)status.stx_btime.tv_sec * 1000000000u + status.stx_btime.tv_nsec : 0;
+    return 0;
 }
 
 /* The same: accepts a connection whose socket doesn't block and isn't inherited. */

@@ -12,4 +12,6 @@ package enum ClusterWish: Equatable, Sendable {
     case keep(NodeID)
     /// Shards that have no leader go on without these nodes, which are gone for good.
     case recover(without: [NodeID])
+    /// Seeds that wait for `martlet cluster init` bootstrap their cluster.
+    case bootstrap
 }

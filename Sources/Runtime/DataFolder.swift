@@ -10,6 +10,7 @@ import Primitives
 /// layout           "martlet-data 1" and "journals N", a line each
 /// identity         the home core's
 /// election-timeout see ``PromiseFile``
+/// copy-marker      see ``CopyMarker``
 /// crashes          what processes were applying when they died; see ``CrashRecorder``
 /// journal-0/       one for each loop
 /// journal-0.head   which segment that journal had reached
@@ -24,6 +25,7 @@ final class DataFolder: Sendable {
     let journalCount: Int
     /// What the identity file held; `nil` in a new folder.
     let identity: [UInt8]?
+    let probation: CopyProbation
     private let lock: LockFile
 
     var identityPath: String { path + "/identity" }
@@ -39,14 +41,17 @@ final class DataFolder: Sendable {
             throw .folderUnusable(path: path, error)
         }
         lock = try LockFile(folder: path)
+        let isCopy: Bool
         do throws(SystemError) {
             identity =
                 try FileSystem.exists(path + "/identity")
                 ? try FileSystem.read(path + "/identity") : nil
+            isCopy = identity == nil ? false : try CopyMarker(directory: path).isCopied()
         } catch {
             throw .folderUnusable(path: path, error)
         }
         self.journalCount = try Self.readLayout(path, journalCount: journalCount)
+        probation = CopyProbation(isCopy: isCopy, loopCount: self.journalCount)
         if identity != nil { try Self.checkJournals(path, count: self.journalCount) }
         do throws(SystemError) {
             for index in 0..<self.journalCount {

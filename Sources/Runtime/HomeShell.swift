@@ -12,6 +12,7 @@ final class HomeShell {
     private var effects: [HomeEffect] = []
     private let names: NameCache
     private var nameWatch: NameWatch
+    private var copyWatch: CopyWatch?
     private var identityDisk: DiskThread<[UInt8], DiskOutcome>?
     /// The last contents of the identity file that the core wants written.
     private var identity: [UInt8] = []
@@ -26,6 +27,7 @@ final class HomeShell {
     }
 
     func startDisk() throws(SystemError) {
+        copyWatch = try CopyWatch(shell.context, loop: shell.loop, now: SystemClock.now().boot)
         let path = shell.context.folder.identityPath
         let shortage = shell.context.shortage
         identityDisk = try DiskThread(
@@ -47,7 +49,10 @@ final class HomeShell {
             })
     }
 
-    func finish() { identityDisk?.finish() }
+    func finish() {
+        identityDisk?.finish()
+        copyWatch?.finish()
+    }
 
     // MARK: Events
 
@@ -72,6 +77,7 @@ final class HomeShell {
     }
 
     func tick(now: Moment) {
+        copyWatch?.tick(now: now.boot)
         if skippedWriteCount > 0, identityDisk?.outstandingCount == 0 {
             skippedWriteCount -= 1
             identityDisk?.submit(identity)
@@ -173,6 +179,7 @@ final class HomeShell {
         status.warnings += nameWatch.problems.map {
             ClusterWarning(.unresolvedHost, "\($0.subject): \($0.reason)")
         }
+        if let warning = copyWatch?.warning { status.warnings.append(warning) }
         reply(status)
     }
 
@@ -213,6 +220,8 @@ final class HomeShell {
         case .persistIdentity(let bytes):
             identity = bytes
             identityDisk?.submit(bytes)
+        // Datagrams would bypass the embargo on links.
+        case .post(.raftDatagram, _) where shell.context.folder.probation.isActive: break
         case .post(let message, .loop(let number)):
             if number == shell.index {
                 shell.deliver(message, from: .home, now: now)

@@ -1,3 +1,4 @@
+import Consensus
 import EventLoop
 import Node
 import Primitives
@@ -23,6 +24,7 @@ final class IncomingLink {
     private var decoder = FrameDecoder()
     /// `nil` from an earlier release.
     private var seal: LinkSeal?
+    private var embargo: CopyProbation.Embargo?
 
     init(
         shell: LoopShell, number: Int, connection: TCPConnection, place: ConnectionPlaces.Place,
@@ -126,6 +128,11 @@ final class IncomingLink {
             seal = handshake?.makeSeal()
             decoder = FrameDecoder(isSealed: seal != nil)
             handshake = nil
+            if shell.context.folder.probation.isActive {
+                embargo = CopyProbation.Embargo(
+                    electionMilliseconds: shell.context.configuration.raft.electionMilliseconds,
+                    now: SystemClock.now().boot)
+            }
             shell.admitted(self)
             secretsChanged(haveLostOne: false)
             deliver(remainder.span)
@@ -147,6 +154,7 @@ final class IncomingLink {
         } catch {
             failure = error
         }
+        if embargo?.filter(&frames, now: SystemClock.now().boot) == false { embargo = nil }
         for frame in frames { shell.received(frame, from: node) }
         if let failure {
             ended(failure.text)

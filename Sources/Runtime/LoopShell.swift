@@ -166,6 +166,7 @@ final class LoopShell {
         core.noteDescriptors(areUsedUp: context.shortage.isPresent)
         core.noteRefusalOfWrite(code: journal.refusalOfWrite, now: now)
         core.tick(now: now)
+        if core.endProbationIfCaughtUp() { context.folder.probation.loopCaughtUp() }
         if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
             context.workers.grow(core.settings, context)
         }

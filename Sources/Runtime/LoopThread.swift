@@ -117,6 +117,7 @@ struct LoopThread: Sendable {
             clusterName: configuration.clusterName, seeds: configuration.seeds,
             addresses: listeners.advertised(configuration.advertised))
         settings.foundsAlone = configuration.foundsAlone
+        settings.isBootstrapManual = configuration.isBootstrapManual
         settings.dataDirectory = context.folder.path
         settings.shardCount = configuration.shardCount
         settings.replicationFactor = configuration.replicaCount
@@ -125,7 +126,7 @@ struct LoopThread: Sendable {
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
-        settings.sharesProgress = true
+        settings.sharesDiagnostics = true
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,
@@ -153,6 +154,7 @@ struct LoopThread: Sendable {
                 segmentByteCount: configuration.segmentByteCount,
                 durability: configuration.durability))
         settings.loopIndex = index
+        settings.isDataCopied = context.folder.probation.isCopy
         settings.loopCount = context.loopCount
         settings.durability = configuration.durability
         settings.plainDatabaseZero = configuration.plainDatabaseZero

@@ -28,6 +28,8 @@ package struct NodeConfiguration: Sendable {
     package var seeds: [Address] = []
     /// Whether a new node without seeds becomes a cluster of its own.
     package var foundsAlone = true
+    /// Whether bootstrap waits for `martlet cluster init`.
+    package var isBootstrapManual = false
     package var shardCount = 16
     package var replicaCount = 3
     package var labels = NodeLabels()

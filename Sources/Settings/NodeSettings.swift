@@ -47,6 +47,7 @@ package struct NodeSettings: Equatable, Sendable {
     package var seeds: [Address] = []
     /// Whether somebody has said that this node is a cluster of its own.
     package var isStandalone = false
+    package var bootstrapName = "auto"
     package var shardCount = 16
     package var replicaCount = 3
     package var growth = GrowthSettings()
@@ -79,6 +80,7 @@ package struct NodeSettings: Equatable, Sendable {
 
     package var durability: Durability { durabilityName == "periodic" ? .periodic : .sync }
     package var isPlainDatabaseZeroSharded: Bool { plainDatabaseZeroName == "sharded" }
+    package var isBootstrapManual: Bool { bootstrapName == "manual" }
     package var leavesOnStop: Bool { stopName == "leave" }
     package var logFormat: LogFormat { LogFormat(rawValue: logFormatName) ?? .text }
     package var logLevel: LogThreshold { LogThreshold(rawValue: logLevelName) ?? .info }

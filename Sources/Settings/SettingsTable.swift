@@ -112,8 +112,8 @@ extension Setting {
         Setting(
             "listen.admin", .listener(\.adminListen),
             """
-            Admin HTTP port: the console, /livez, /readyz, /topology, /metrics, and POST /removals, /departures and \
-            /recoveries for `martlet cluster`. Unauthenticated: keep it on loopback or behind a firewall.
+            Admin HTTP port: the console, /livez, /readyz, /topology, /metrics, and POST /bootstrap, /removals, \
+            /departures and /recoveries for `martlet cluster`. Unauthenticated: keep it on loopback or behind a firewall.
             """),
         Setting(
             "listen.metrics", .optionalListener(\.metricsListen),
@@ -190,6 +190,12 @@ extension Setting {
             """
             Bootstrap a single-node cluster. The packaged service waits for this or for seeds; `martlet serve` \
             alone does not. Ignored after bootstrap.
+            """),
+        Setting(
+            "cluster.bootstrap", .choice(\.bootstrapName, ["auto", "manual"]),
+            """
+            When empty nodes bootstrap a cluster. "auto": once all seeds are up. "manual": only after `martlet \
+            cluster init`, so nodes that have lost their data never form a new one. Joining is always automatic.
             """),
         Setting(
             "cluster.shards", .integer(\.shardCount, 1...1024),

@@ -19,6 +19,9 @@ package struct Obstacle: Equatable, Sendable {
 extension Founding {
     mutating func advise(now: Instant, into effects: inout [FoundingEffect]) {
         if isUndecided { return report(10, Self.undecided.sentence, now: now, into: &effects) }
+        if awaitsApproval(now: now) {
+            return report(12, Self.unapproved.sentence, now: now, into: &effects)
+        }
         guard now.milliseconds(since: startedAt) >= settings.patienceMilliseconds,
             let problem = problem(now: now)
         else { return }
@@ -34,6 +37,12 @@ extension Founding {
         "this node is configured neither as standalone nor as a cluster member",
         remedy:
             "Set cluster.seeds and cluster.secret, or cluster.standalone = true, and restart it.")
+
+    static let unapproved = Obstacle(
+        "this node has no data, and cluster.bootstrap is \"manual\"",
+        remedy:
+            "For a new cluster, run martlet cluster init. If the cluster already exists, check that the data volume is "
+            + "mounted, or list its other nodes in cluster.seeds and restart this node.")
 
     func problem(now: Instant) -> (key: UInt8, text: String)? {
         if let other = contacts.first(where: { $0.answer.map { $0.name != settings.name } ?? false }

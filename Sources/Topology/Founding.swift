@@ -45,6 +45,8 @@ package struct Founding: Sendable {
     private(set) var askers = SortedMap<NodeID, Asker>()
     /// Who has promised itself to the same set as this node.
     private var promises: [NodeID] = []
+    /// Digest of the set that an operator has approved. It lapses when a seed is emptied or this process ends.
+    private var approvedDigest: UInt64?
     private var generator: SeededGenerator
     private var nextAskAt: Instant
     let startedAt: Instant
@@ -168,6 +170,19 @@ package struct Founding: Sendable {
             take(answer, now: now)
             advance(now: now, into: &effects)
         }
+    }
+
+    /// Approves bootstrap with the current seeds, from the next tick on. Does nothing once that is under way or done.
+    ///
+    /// - Returns: Why the request is refused.
+    package mutating func requestBootstrap(now: Instant) -> String? {
+        guard identity.phase == .fresh else { return nil }
+        guard let set = agreedSet(now: now) else {
+            return isUndecided
+                ? Self.undecided.sentence : problem(now: now)?.text ?? "contacting the other nodes"
+        }
+        approvedDigest = set.digest
+        return nil
     }
 
     /// Notes that the process has run for another minute.
@@ -316,13 +331,11 @@ package struct Founding: Sendable {
         switch identity.phase {
         case .member: return
         case .fresh:
+            guard clustersHeard.isEmpty else { return join(into: &effects) }
+            guard let set = agreedSet(now: now), isApproved(set) else { return }
             if settings.seeds.isEmpty {
-                guard settings.foundsAlone else { return }
-                let alone = FoundingSet.Seed(address: settings.addresses.peer, node: node)
-                found(FoundingSet(name: settings.name, seeds: [alone]), into: &effects)
-            } else if !clustersHeard.isEmpty {
-                join(into: &effects)
-            } else if let set = visibleSet(now: now), isSeenByAll(set) {
+                found(set, into: &effects)
+            } else {
                 enter(.promised(set), into: &effects)
             }
         case .promised(let set):
@@ -334,6 +347,28 @@ package struct Founding: Sendable {
                 join(into: &effects)
             }
         }
+    }
+
+    /// The set that a fresh node could bootstrap now.
+    private func agreedSet(now: Instant) -> FoundingSet? {
+        guard settings.seeds.isEmpty else {
+            return visibleSet(now: now).flatMap { isSeenByAll($0) ? $0 : nil }
+        }
+        let alone = FoundingSet.Seed(address: settings.addresses.peer, node: node)
+        return settings.foundsAlone ? FoundingSet(name: settings.name, seeds: [alone]) : nil
+    }
+
+    /// One seed's promise carries the approval to the others.
+    private func isApproved(_ set: FoundingSet) -> Bool {
+        !settings.isBootstrapManual || approvedDigest == set.digest
+            || contacts.contains { $0.answer?.promise == set.digest }
+    }
+
+    /// Whether only `martlet cluster init` is missing.
+    func awaitsApproval(now: Instant) -> Bool {
+        guard settings.isBootstrapManual, identity.phase == .fresh, let set = agreedSet(now: now)
+        else { return false }
+        return !isApproved(set)
     }
 
     private func isSeenByAll(_ set: FoundingSet) -> Bool {

@@ -11,6 +11,8 @@ package struct FoundingSettings: Equatable, Sendable {
     package var seeds: [Address]
     /// Whether it may: somebody has said so, or started the node by itself.
     package var foundsAlone = true
+    /// Whether bootstrap waits for `martlet cluster init`.
+    package var isBootstrapManual = false
     /// The path of the node's data folder, for people.
     package var dataDirectory = "its data directory"
     /// This node's.

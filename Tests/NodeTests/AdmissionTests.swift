@@ -117,6 +117,32 @@ import Topology
         #expect(admission() == .admitted)
     }
 
+    @Test("no second process, which becomes a warning on all nodes while it lasts")
+    func lastingRefusal() throws {
+        let world = try Self.formed()
+        let node = try #require(world.node(2))
+        var second = world.machines[2].starts
+        second.begin(99)
+        for peer in (1..<3).compactMap(world.node) {
+            world.act(on: 0) { $0.linkUp(peer, applyLevel: ApplyLevel.newest, now: $1, into: &$2) }
+        }
+        func retry(seconds: Int) {
+            for _ in 0..<seconds {
+                world.act(on: 0) { _ = $0.admit(node, starts: second, now: $1, into: &$2) }
+                world.run(milliseconds: 1_000)
+            }
+        }
+        func codes() -> [ProblemCode] {
+            (0..<3).flatMap { world.status($0)?.warnings.map(\.code) ?? [] }
+        }
+        retry(seconds: 4)
+        #expect(codes().isEmpty)
+        retry(seconds: 4)
+        #expect(codes() == [.nodeRefused, .nodeRefused, .nodeRefused])
+        world.run(milliseconds: 4_000)
+        #expect(codes().isEmpty)
+    }
+
     @Test("a node with another password, which is named as long as it is connected")
     func otherPassword() throws {
         let world = try Self.formed()

@@ -70,7 +70,7 @@ class Cluster:
         self.names.set(name, address)
         settings = {"ADVERTISE_HOST": name, "CLUSTER_SEEDS": ",".join(f"{seed}:17000" for seed in NAMES),
                     "CLUSTER_SECRET": "0123456789abcdef", "SECURITY_PASSWORD": PASSWORD,
-                    "JOURNAL_SEGMENT_SIZE": "1mb"}
+                    "CLUSTER_BOOTSTRAP": "manual", "JOURNAL_SEGMENT_SIZE": "1mb"}
         self.podman(
             "run", "--detach", "--name", name, "--network", f"martlet:ip={address},mac=92:00:00:00:00:{host:02x}",
             "--volume", f"{self.names.file}:/etc/hosts:ro", "--volume", f"{name}:/data", "--read-only",
@@ -139,6 +139,7 @@ def live(podman, path):
     cluster = Cluster(podman, path)
     for name in NAMES:
         cluster.start(name)
+    podman("exec", NAMES[0], "martlet", "cluster", "init")
     for name in NAMES:
         containers.wait_ready(podman, name)
     stop = threading.Event()

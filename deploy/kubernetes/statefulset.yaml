@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: martlet
   replicas: 3
-  # A new cluster is bootstrapped when all three see each other.
+  # Bootstrap needs all three, and none is ready before it.
   podManagementPolicy: Parallel
   # One after the other, each when the last one has been ready for a while.
   updateStrategy: {type: RollingUpdate}
@@ -59,6 +59,8 @@ spec:
               value: "martlet-0.martlet.$(POD_NAMESPACE).svc:17000,\
                 martlet-1.martlet.$(POD_NAMESPACE).svc:17000,\
                 martlet-2.martlet.$(POD_NAMESPACE).svc:17000"
+            # Once, for a new cluster: kubectl exec martlet-0 -- martlet cluster init
+            - {name: MARTLET_CLUSTER_BOOTSTRAP, value: manual}
             - {name: MARTLET_CLUSTER_SECRET, value: "file:/run/secrets/martlet/secret"}
             - {name: MARTLET_SECURITY_PASSWORD, value: "file:/run/secrets/martlet/password"}
             # The data memory limit, within the memory limit below; three quarters without this line. The process needs more:

@@ -32,6 +32,8 @@ struct LinkBook: Sendable {
 
     struct Refusal: Sendable {
         var reason: LinkRefusal
+        /// The first and the latest of consecutive refusals for this reason.
+        var since: Instant
         var at: Instant
     }
 
@@ -56,12 +58,15 @@ struct LinkBook: Sendable {
     var nextStrangerReportAt = Instant.zero
     /// The nodes that took this node's folder for an old copy, and when they last said so.
     var refusers = SortedMap<NodeID, Instant>()
+    var reports = RefusalReports()
 }
 
 /// Keeps out nodes that run on an old copy of their data folder (docs/decisions/0034).
 extension HomeCore {
     /// How long a refusal counts. A refused node tries again at least once a second.
     private static let refusalMilliseconds = 3_000
+    /// After an ordinary restart, the previous process's links end sooner than this.
+    private static let otherProcessMilliseconds = 5_000
     private static let strangerMilliseconds = 30_000
     /// How long datagrams of a process count after its last link has ended.
     private static let endedMilliseconds = 5_000
@@ -83,8 +88,9 @@ extension HomeCore {
         {
             if reason == .oldCopy { linkBook.oldCopies[node] = starts.latest }
             let isNews = linkBook.refused[node]?.reason != reason
-            linkBook.refused[node] = LinkBook.Refusal(reason: reason, at: now.boot)
-            if isNews, let text = text(ofRefused: node, reason) {
+            let since = isNews ? now.boot : linkBook.refused[node]?.since ?? now.boot
+            linkBook.refused[node] = LinkBook.Refusal(reason: reason, since: since, at: now.boot)
+            if isNews, reason != .otherProcess, let text = text(ofRefused: node, reason) {
                 effects.append(.log(.error, text))
             }
             return .refused(reason)
@@ -282,14 +288,40 @@ extension HomeCore {
 
     // MARK: What operators see
 
+    /// The nodes that this one refuses, as far as an operator should know.
+    func refusedNodes(now: Instant) -> [NodeID] {
+        linkBook.refused.compactMap { node, refusal -> NodeID? in
+            let isTransient =
+                refusal.reason == .otherProcess
+                && refusal.at.milliseconds(since: refusal.since) < Self.otherProcessMilliseconds
+            let isCurrent = now.milliseconds(since: refusal.at) < Self.refusalMilliseconds
+            return isCurrent && !isTransient && refusal.reason != .mutual ? node : nil
+        }
+    }
+
     /// Of nodes that refuse each other, a line each.
     func refusalWarnings(now: Instant) -> [ClusterWarning] {
-        var warnings: [ClusterWarning] = linkBook.refused.compactMap { node, refusal in
-            guard now.milliseconds(since: refusal.at) < Self.refusalMilliseconds,
-                let message = text(ofRefused: node, refusal.reason)
+        let refused = refusedNodes(now: now)
+        var warnings: [ClusterWarning] = refused.compactMap { node in
+            guard let reason = linkBook.refused[node]?.reason,
+                let message = text(ofRefused: node, reason)
             else { return nil }
-            return ClusterWarning(
-                refusal.reason == .contradiction ? .logConflict : .staleDataDirectory, message)
+            let code: ProblemCode =
+                switch reason {
+                case .contradiction: .logConflict
+                case .otherProcess: .nodeRefused
+                case .oldCopy, .mutual: .staleDataDirectory
+                }
+            return ClusterWarning(code, message)
+        }
+        for (node, peers) in linkBook.reports.refusers(now: now)
+        where !refused.contains(node) && !directory.removedNodes.contains(node) {
+            let names = peers.map { label($0) }.joined(separator: ", ")
+            warnings.append(
+                ClusterWarning(
+                    .nodeRefused,
+                    "node \(label(node)) is refused by some peers: it can't replicate with \(names). Run martlet "
+                        + "cluster status there for the cause and the fix"))
         }
         for node in linkBook.refusers.keys where isRefused(by: node, now: now) {
             warnings.append(ClusterWarning(.staleDataDirectory, text(ofRefuser: node)))
@@ -322,8 +354,11 @@ extension HomeCore {
                 + "one of them has lost data: \(linkBook.contradictions[node]?.text ?? ""). Stop any nodes "
                 + "abandoned by martlet cluster recover immediately: in a split brain both sides may acknowledge "
                 + "writes. Otherwise replace the node that several peers refuse"
-        // The one is over soon, or the node ends by itself; the other has a line of its own.
-        case .otherProcess, .mutual: nil
+        case .otherProcess:
+            "node \(label(node)) is refused because an earlier process of it is still connected: stop that "
+                + "process, or any proxy that keeps its connections open"
+        // Reported as a refusal of this node.
+        case .mutual: nil
         }
     }
 

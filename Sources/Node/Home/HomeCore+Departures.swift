@@ -22,6 +22,7 @@ extension HomeCore {
         _ wish: ClusterWish, now: Moment, into effects: inout [HomeEffect]
     ) -> String? {
         switch wish {
+        case .bootstrap: founding.requestBootstrap(now: now.boot)
         case .recover(let lost): recover(without: lost, now: now.boot, into: &effects)
         case .replace(let node, let successor):
             ask(

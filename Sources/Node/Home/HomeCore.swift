@@ -146,6 +146,7 @@ package struct HomeCore: ~Copyable {
             name: settings.clusterName, seeds: settings.seeds, addresses: settings.addresses)
         foundingSettings.plainDatabaseZero = settings.plainDatabaseZero
         foundingSettings.foundsAlone = settings.foundsAlone
+        foundingSettings.isBootstrapManual = settings.isBootstrapManual
         if let folder = settings.dataDirectory { foundingSettings.dataDirectory = folder }
         founding = Founding(
             identity: known, settings: foundingSettings,
@@ -295,7 +296,9 @@ package struct HomeCore: ~Copyable {
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
         case .question(let number): send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
-        case .condition(let delays, let isSlow, let memory, let isLagging, let progress):
+        case .condition(
+            let delays, let isSlow, let memory, let isLagging, let progress, let refused):
+            linkBook.reports.note(refused, by: node, now: now.boot)
             laggingNodes.note(node, isLagging: isLagging, progress: progress, now: now.boot)
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
             memories[node] = memory.map { (use: $0, at: now.boot) }

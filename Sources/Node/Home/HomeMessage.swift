@@ -26,10 +26,10 @@ package enum HomeMessage: Equatable, Sendable {
     case question(UInt64)
     case answer(UInt64)
     /// How long other nodes take to answer the sender and, at the end, how long its own disk takes; whether it finds itself
-    /// slow; and what its data takes in memory, `nil` from earlier versions.
+    /// slow; and what its data takes in memory, `nil` from earlier versions. `refused` lists the nodes whose links it refuses.
     case condition(
         [NodeDelay], isSlow: Bool, memory: MemoryUse?, isLagging: Bool = false,
-        progress: CatchUpProgress? = nil)
+        progress: CatchUpProgress? = nil, refused: [NodeID] = [])
     /// What the sender does for clients.
     case activity(NodeActivity)
     /// An operator has given up these nodes: shards without a leader go on without them.
@@ -112,7 +112,8 @@ package enum HomeMessage: Equatable, Sendable {
         case .answer(let number):
             bytes.append(Kind.answer.rawValue)
             bytes.append(littleEndian: number)
-        case .condition(let delays, let isSlow, let memory, let isLagging, let progress):
+        case .condition(
+            let delays, let isSlow, let memory, let isLagging, let progress, let refused):
             bytes.append(Kind.condition.rawValue)
             bytes.append(isSlow ? 1 : 0)
             bytes.append(memory?.isScarce == true ? 1 : 0)
@@ -125,10 +126,13 @@ package enum HomeMessage: Equatable, Sendable {
             if let memory, level >= ApplyLevel.eviction {
                 bytes.append(littleEndian: UInt64(clamping: memory.obtainableByteCount))
             }
-            if isLagging || progress != nil, level >= ApplyLevel.longCommands {
-                bytes.append((isLagging ? 1 : 0) | (progress != nil ? 2 : 0))
-                progress?.encode(into: &bytes)
-            }
+            var flags: UInt8 = (isLagging ? 1 : 0) | (progress != nil ? 2 : 0)
+            if !refused.isEmpty { flags |= 4 }
+            guard flags != 0, level >= ApplyLevel.longCommands else { break }
+            bytes.append(flags)
+            progress?.encode(into: &bytes)
+            if !refused.isEmpty { bytes.append(littleEndian: UInt32(refused.count)) }
+            for node in refused { bytes.append(littleEndian: node.rawValue) }
         case .activity(let activity):
             bytes.append(Kind.activity.rawValue)
             activity.encode(for: level, into: &bytes)
@@ -215,9 +219,15 @@ package enum HomeMessage: Equatable, Sendable {
                 memory?.obtainableByteCount = try reader.readQuantity("obtainable memory")
             }
             let lag = reader.isAtEnd ? 0 : try reader.read(UInt8.self, "lag")
+            let progress = lag & 2 == 0 ? nil : try CatchUpProgress(reading: &reader)
+            let refusedCount = lag & 4 == 0 ? 0 : try reader.read(UInt32.self, "refused nodes")
+            var refused: [NodeID] = []
+            for _ in 0..<refusedCount {
+                refused.append(NodeID(try reader.read(UInt64.self, "refused node")))
+            }
             self = .condition(
                 delays, isSlow: isSlow, memory: memory, isLagging: lag & 1 != 0,
-                progress: lag & 2 == 0 ? nil : try CatchUpProgress(reading: &reader))
+                progress: progress, refused: refused)
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
         case .loopPorts:
             var ports: [UInt16] = []

@@ -28,6 +28,8 @@ package enum ProblemCode: String, Sendable {
     case replicaHalted = "replica-halted"
     case replicaQuarantined = "replica-quarantined"
     case staleDataDirectory = "stale-data-directory"
+    case copiedDataDirectory = "copied-data-directory"
+    case nodeRefused = "node-refused"
     case logConflict = "log-conflict"
 
     // Membership and rebalancing

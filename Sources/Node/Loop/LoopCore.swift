@@ -176,6 +176,17 @@ package struct LoopCore: ~Copyable {
     /// For the ``JobRunner``s of this loop's jobs.
     package var settings: LoopSettings { services.settings }
 
+    /// Trusts a copied data directory once the metadata is current and every replica that it assigns here has caught up.
+    ///
+    /// - Returns: `true` at most once, and only with ``LoopSettings/isDataCopied``.
+    package mutating func endProbationIfCaughtUp() -> Bool {
+        guard services.mayBeStale, case .current = administration.userKnowledge,
+            !inspect().contains(where: \.isAmnesiac)
+        else { return false }
+        services.mayBeStale = false
+        return true
+    }
+
     // MARK: Disk
 
     /// The oldest open disk request is complete.

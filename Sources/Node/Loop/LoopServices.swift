@@ -23,9 +23,12 @@ struct LoopServices: ~Copyable {
     var suspended: SuspendedRequest?
     /// Whether a worker counts the commands of a transaction, although it has no sessions.
     var countsWithoutSession = false
+    /// Whether replicas start amnesiac, because the data directory is a copy. That includes new ones: the original may have had them.
+    var mayBeStale: Bool
 
     init(_ settings: LoopSettings, seed: UInt64) {
         self.settings = settings
+        mayBeStale = settings.isDataCopied
         generator = SeededGenerator(seed: seed)
         connections = Connections(settings)
         executor = CommandExecutor(settings, seed: seed)

@@ -17,6 +17,8 @@ package struct LoopSettings: Sendable {
     package var descriptorCount = Int.max
     /// Nodes that found the cluster; 0 for a node of its own.
     package var founderCount = 0
+    /// Whether the process started on a copy of its data directory.
+    package var isDataCopied = false
     /// Requests that are longer than two parts of this size reach the log in parts, and replies that are longer than one
     /// reach other nodes so.
     package var partByteCount = 128 << 10

@@ -67,7 +67,7 @@ extension Replicas {
                 initialConfiguration: recovered.initialConfiguration, entries: recovered.entries,
                 unloadedCount: recovered.deferred.indexes.upperBound
                     - recovered.deferred.indexes.lowerBound, clock: recovered.clock,
-                isAmnesiac: isAmnesiac),
+                isAmnesiac: isAmnesiac || services.mayBeStale),
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         let stamp =
@@ -132,7 +132,7 @@ extension Replicas {
             group: group, replica: replica,
             recovered: RaftGroup.Recovered(
                 hardState: HardState(), snapshot: nil, initialConfiguration: configuration,
-                entries: [], clock: nil, isAmnesiac: false),
+                entries: [], clock: nil, isAmnesiac: services.mayBeStale),
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         add(

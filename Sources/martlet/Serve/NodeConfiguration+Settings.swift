@@ -19,6 +19,7 @@ extension NodeConfiguration {
         loopPortStep = settings.loopPortStep
         if settings.isPlainDatabaseZeroSharded { plainDatabaseZero = .sharded }
         seeds = settings.seeds
+        isBootstrapManual = settings.isBootstrapManual
         shardCount = settings.shardCount
         replicaCount = settings.replicaCount
         labels = settings.labels

@@ -82,6 +82,13 @@ struct AdminClient: Sendable {
         try await post(recovery, to: "/recoveries")
     }
 
+    /// Approves the bootstrap of a new cluster.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func requestBootstrap() async throws {
+        try await post([String: String](), to: "/bootstrap")
+    }
+
     private func post(_ request: some Encodable, to path: String) async throws {
         let (status, body) = try await get(path, posting: try JSONEncoder().encode(request))
         guard status != 404 else {

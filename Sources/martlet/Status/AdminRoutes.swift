@@ -81,6 +81,7 @@ struct AdminRoutes: Sendable {
     private static let methods = [
         "livez": reading, "readyz": reading, "metrics": reading, "topology": reading,
         "departures": ["POST"], "removals": ["POST"], "recoveries": ["POST"], "history": reading,
+        "bootstrap": ["POST"],
         // The console.
         "": reading,
     ]
@@ -127,6 +128,11 @@ struct AdminRoutes: Sendable {
                 return HTTPResponse(
                     .ok, contentType: "text/html; charset=utf-8",
                     securityPolicy: ConsolePage.securityPolicy, body: Array(ConsolePage.text.utf8))
+            case "bootstrap":
+                try names.check(request)
+                return try await change(
+                    request, [String: String].self, { $0.isEmpty ? .bootstrap : nil },
+                    expected: "{}")
             case "removals":
                 try names.check(request)
                 return try await change(
@@ -162,7 +168,9 @@ struct AdminRoutes: Sendable {
         }
         let body = try? JSONDecoder().decode(type, from: Data(request.body))
         guard let wish = body.flatMap(wish) else {
-            let error = "expected \(expected), with ids of 16 hexadecimal digits"
+            let hasIDs = expected.firstRange(of: "ID") != nil
+            let error =
+                "expected \(expected)" + (hasIDs ? ", with ids of 16 hexadecimal digits" : "")
             return Self.json(AdminOutcome(error: error), .badRequest)
         }
         let error = try await source.request(wish)

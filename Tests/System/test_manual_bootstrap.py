@@ -1,0 +1,53 @@
+"""cluster.bootstrap = "manual" and `martlet cluster init`."""
+import subprocess
+
+import pytest
+
+from harness import MARTLET
+from test_founding import SECRET, Server, flags, servers
+
+MANUAL = "--cluster.bootstrap=manual"
+
+
+def init(node: Server, *options: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([MARTLET, "cluster", "init", f"--connect=127.0.0.1:{node.admin_port}", *options],
+                          capture_output=True, text=True, timeout=120)
+
+
+def test_one_init_bootstraps_all_seeds() -> None:
+    with servers() as nodes:
+        first, second, third = nodes
+        first.start(MANUAL, *flags(nodes))
+        first.wait_unready("no answer from")
+        early = init(first, "--timeout=0")
+        assert early.returncode == 69 and third.peer in early.stderr
+        for node in (second, third):
+            node.start(MANUAL, *flags(nodes))
+        for node in nodes:
+            node.wait_unready("martlet cluster init")
+        assert "bootstrapped cluster" in init(second).stdout
+        for node in nodes:
+            node.wait_ready()
+        assert first.run("SET", "key", "1") == b"+OK\r\n"
+        again = init(third)
+        assert again.returncode == 0 and "nothing was changed" in again.stdout
+
+        # Joining needs no init.
+        first.empty()
+        first.start(MANUAL, *flags(nodes))
+        first.wait_unready("martlet cluster replace")
+
+
+@pytest.mark.parametrize("is_own_seed", [False, True])
+def test_emptied_first_node_accepts_no_write(is_own_seed: bool) -> None:
+    with servers(1) as (node,):
+        settings = [MANUAL, *(flags([node]) if is_own_seed else [f"--cluster.secret={SECRET}"])]
+        node.start(*settings)
+        assert init(node).returncode == 0
+        node.stop()
+        node.start(*settings)
+        node.wait_ready()
+        node.empty()
+        node.start(*settings)
+        node.wait_unready("martlet cluster init")
+        assert node.run("SET", "key", "1").startswith(b"-")
