@@ -2,6 +2,7 @@
 import itertools
 import pathlib
 import re
+import subprocess
 
 import harness
 from bulk.replicas import Replicas
@@ -83,22 +84,42 @@ def test_one_full_copy_under_steady_writes_without_oom():
         scene.check_follower()
 
 
-def test_restart_does_not_hold_the_snapshot_beside_the_data():
-    megabytes = 200
-    with harness.cluster(1, SETTINGS) as nodes:
+def peak_memory(nodes, number):
+    """Relative to the data."""
+    with client_of(nodes, number) as client:
+        info = client.info()
+    status = pathlib.Path(f"/proc/{info['process_id']}/status").read_text()
+    return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024 / info["used_memory"]
+
+
+def test_restart_does_not_hold_the_log_beside_the_data():
+    with harness.cluster(1, [*SETTINGS[:-1], "journal.snapshot-after=1GB"]) as nodes:
         nodes.wait_ready()
         with client_of(nodes, 1) as client:
-            for block in range(megabytes):
-                client.mset({f"{block}:{number}": b"v" * 1000 for number in range(1000)})
-            before = client.info("all")["martlet_snapshots_taken"] + client.info("all")["martlet_snapshots_taking"]
-            while not (info := client.info("all"))["martlet_snapshots_taking"] or info["martlet_snapshots_taken"] < before:
-                client.set("hot", b"h" * 1_000_000)
-            wait_until(lambda: not client.info("all")["martlet_snapshots_taking"], 120, "the snapshot is complete")
-            client.delete("hot")
+            for block in range(400):
+                client.mset({f"{block % 200}:{number}": b"%4d" % block * 250 for number in range(1000)})
         nodes.restart(1)
         nodes.wait_ready(120)
         with client_of(nodes, 1) as client:
-            assert client.dbsize() == megabytes * 1000
-            info = client.info()
-        status = pathlib.Path(f"/proc/{info['process_id']}/status").read_text()
-        assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024 < 1.5 * info["used_memory"]
+            assert (client.dbsize(), client.get("7:7")) == (200_000, b" 207" * 250)
+        assert peak_memory(nodes, 1) < 1.5
+
+
+def test_full_copy_does_not_hold_two_states():
+    with harness.cluster(3, SETTINGS) as nodes:
+        scene = Scene(nodes, 150_000, value_size=1000)
+        needed = set((nodes.path / f"node-{scene.leader}").rglob("segment-*.log"))
+        scene.write(200)
+        wait_until(lambda: scene.write(1) or not any(file.exists() for file in needed), 180, "the leader releases its log")
+        nodes.restart(scene.follower)
+        nodes.wait_ready(120)
+        assert scene.info("martlet_snapshots_installed") == 1
+        assert peak_memory(nodes, scene.follower) < 1.6
+        scene.check_follower()
+
+
+def test_routine_operations_scaled_down():
+    settings = [word for setting in SETTINGS for word in ("--set", setting)]
+    done = subprocess.run([harness.ROOT / "tools/bench-size", "--keys", "200000", "--absence", "2", *settings],
+                          capture_output=True, text=True, timeout=600)
+    assert done.returncode == 0, done.stdout + done.stderr
