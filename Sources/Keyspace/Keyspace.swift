@@ -342,7 +342,7 @@ package struct Keyspace: ~Copyable {
     }
 
     /// Whether ``defragment(limit:)`` has work to do.
-    package var isDefragmenting: Bool { defragmenter.isActive }
+    package var isDefragmenting: Bool { defragmenter.isActive && undo == nil }
 
     /// Moves about `limit` keys to new addresses (see ``Defragmenter``), and returns how many. Invalidates every ``Place``.
     @discardableResult

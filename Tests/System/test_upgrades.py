@@ -131,6 +131,29 @@ class Consumer(threading.Thread):
                 time.sleep(0.05)
 
 
+@suite.test_each(*RELEASES)
+def catch_up(release):
+    """a follower of it catches up from the WAL of restarted nodes of this release"""
+    old = harness.MARTLET = program_of(release)
+    with cluster(3, ["limits.entry-cache=1MB"]) as nodes:
+        nodes.wait_ready()
+        assert client_of(nodes, 3).pipeline(transaction=False).set("first", 1).wait(2, 60_000).execute() == [True, 2]
+        nodes.kill(3)
+        values = {f"key:{number}": b"%5d" % number * 20_000 for number in range(100)}
+        with client_of(nodes, 1) as client:
+            wait_until(lambda: client.pipeline(transaction=False).set("first", 2).execute(raise_on_error=False) == [True], 30, "a leader")
+            for key, value in values.items():
+                client.set(key, value)
+        for number, program in (1, MARTLET), (2, MARTLET), (3, old):
+            harness.MARTLET = program
+            nodes.restart(number)
+        harness.MARTLET = MARTLET
+        nodes.wait_ready()
+        assert client_of(nodes, 1).pipeline(transaction=False).set("last", 1).wait(2, 60_000).execute() == [True, 2]
+        assert sum(client_of(nodes, number).info("all")["martlet_wal_entries_read"] for number in (1, 2)) >= 80
+        assert client_of(nodes, 3).info("all")["martlet_snapshots_installed"] == 0
+
+
 def push(nodes):
     """The reply to a command that d4810a9 doesn't know."""
     with harness.RawClient("127.0.0.1", nodes.nodes[0]["plain_port"]) as client:

@@ -61,6 +61,7 @@ package struct LoopStatistics: Equatable, Sendable {
     /// Entries read from the WAL for followers, and reads that met a corrupt segment.
     package var entriesReadBack = 0
     package var damagedLogReads = 0
+    package var outdatedLogReads = 0
     package var truncations = 0
     package var elections = 0
     package var leadershipsLost = 0

@@ -17,7 +17,10 @@ extension Replicas {
         else { return }
         noteRoomLeft(now: now, using: &services)
         for index in shards.indices {
-            shards[index].isSnapshotRecordOpen = false
+            if shards[index].isSnapshotRecordOpen {
+                shards[index].isSnapshotRecordOpen = false
+                shards[index].snapshotOverlap = journal.logByteCount(of: shards[index].group)
+            }
             guard shards[index].hasRecordsToFlush else { continue }
             shards[index].hasRecordsToFlush = false
             unsettled.append(
@@ -171,7 +174,7 @@ extension Replicas {
             shards[index].raft.send(
                 stored: entries, to: need.follower, now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
-        case .outdated: break
+        case .outdated: services.statistics.outdatedLogReads += 1
         case .damaged(let page):
             services.statistics.damagedLogReads += 1
             shards[index].raft.storedEntriesLost(through: page.last)

@@ -182,6 +182,8 @@ struct Shard: ~Copyable {
     var mustCountHeldBytes = false
     /// Whether the record of its own last snapshot is in the journal's open batch.
     var isSnapshotRecordOpen = false
+    /// How much was logged while that snapshot was written.
+    var snapshotOverlap: Int?
     /// Whether another replica has led while this one was loading. So this is no restart of the whole group.
     var hasFollowedWhileLoading = false
     /// The last snapshot, own or received.

@@ -48,7 +48,8 @@ extension Replicas {
             && byteCount
                 > SnapshotWriter.logLimit(
                     snapshotByteCount: stored,
-                    memoryByteCount: shards[index].summary.memoryByteCount)
+                    memoryByteCount: shards[index].summary.memoryByteCount,
+                    overlap: shards[index].snapshotOverlap ?? stored / 3)
     }
 
     /// A snapshot copies the parts of a long request in one turn, so it waits for the request's end. But not when the parts stop

@@ -35,10 +35,12 @@ struct SnapshotWriter {
         (copiedByteCount, fault) = (settings.partByteCount, settings.fault)
     }
 
-    /// The log size at which a shard is due. Two snapshots and this much log fit into 2.5 times its memory. The floor keeps
-    /// snapshots from writing more than three bytes per logged byte.
-    static func logLimit(snapshotByteCount snapshot: Int, memoryByteCount memory: Int) -> Int {
-        max(snapshot / 3, min(snapshot, (24 * memory - 21 * snapshot) / 10))
+    /// The log size at which a shard is due. Two snapshots, this much log and the `overlap` that is logged while one is written fit
+    /// into 2.5 times its memory. The floor keeps snapshots from writing more than three bytes per logged byte.
+    static func logLimit(snapshotByteCount snapshot: Int, memoryByteCount memory: Int, overlap: Int)
+        -> Int
+    {
+        max(snapshot / 3, min(snapshot, (24 * memory - 22 * snapshot) / 10 - overlap))
     }
 
     /// Whose snapshot is in progress.

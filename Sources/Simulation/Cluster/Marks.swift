@@ -69,6 +69,7 @@ package struct Marks: Equatable, Sendable {
     package var damagedSnapshots = 0
     package var entriesReadBack = 0
     package var damagedLogReads = 0
+    package var outdatedLogReads = 0
     /// Acknowledged entries that were looked for on disk after a restart.
     package var acknowledgementsKept = 0
     /// Runs of a cluster of seven nodes.
@@ -111,6 +112,7 @@ package struct Marks: Equatable, Sendable {
             ("lost writes", lostWrites), ("damaged snapshots", damagedSnapshots),
             ("entries read from the WAL", entriesReadBack),
             ("reads of damaged segments", damagedLogReads),
+            ("reads of recycled segments", outdatedLogReads),
             ("acknowledgements kept", acknowledgementsKept), ("large clusters", largeClusters),
             ("lines of waiting clients", lines), ("several nodes damaged", severalDamaged),
             ("writes beside silent links", writesBesideSilentLinks),
@@ -147,6 +149,7 @@ package struct Marks: Equatable, Sendable {
         damagedSnapshots += statistics.damagedSnapshots
         entriesReadBack += statistics.entriesReadBack
         damagedLogReads += statistics.damagedLogReads
+        outdatedLogReads += statistics.outdatedLogReads
     }
 
     package static func += (left: inout Self, right: Self) {
@@ -201,6 +204,7 @@ package struct Marks: Equatable, Sendable {
         left.damagedSnapshots += right.damagedSnapshots
         left.entriesReadBack += right.entriesReadBack
         left.damagedLogReads += right.damagedLogReads
+        left.outdatedLogReads += right.outdatedLogReads
         left.acknowledgementsKept += right.acknowledgementsKept
         left.largeClusters += right.largeClusters
         left.lines += right.lines

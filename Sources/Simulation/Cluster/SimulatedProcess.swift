@@ -1,3 +1,4 @@
+import Journal
 import Node
 import Primitives
 import Topology
@@ -8,6 +9,8 @@ final class SimulatedProcess {
     let loops: [LoopHost]
     let home: HomeHost
     var links: [LinkState] = []
+    /// By disk: a read at which the snapshot thread is stalled, and what has completed behind it.
+    var stalledReads = SortedMap<Int, (read: DiskOperation, later: [SnapshotOutcome])>()
     /// What the node shows the others of the starts of its process.
     var starts = StartHistory()
 

@@ -226,6 +226,7 @@ final class World {
             process(life)?.loops[loop].runner.run(job)
             withLoop(life, loop) { core, moment in core.jobFinished(job, now: moment) }
         case .diskDone(let life, let disk): finishDisk(life, disk)
+        case .readResumes(let life, let disk): resumeRead(life, disk)
         case .stream(.arrival(let id, let end)): arrive(id, end)
         case .stream(.close(let id, let end)): closeArrives(id, end)
         case .datagram(let sender, let receiver, let bytes):
@@ -251,7 +252,8 @@ final class World {
         switch event {
         case .tick(let life, _), .homeTick(let life), .linkIsFree(let life, _, _),
             .endTurn(let life, _),
-            .post(let life, _, _, _), .diskDone(let life, _), .dial(let life, _),
+            .post(let life, _, _, _), .diskDone(let life, _), .readResumes(let life, _),
+            .dial(let life, _),
             .jobDone(let life, _, _), .writable(let life, _, _):
             life.node
         case .stream(.arrival(let id, let end)), .stream(.close(let id, let end)):
@@ -443,13 +445,30 @@ final class World {
                 if nodes[life.node].disks[disk].isAboutToVanish(segment) { outcome = .bytes(nil) }
                 if now < settledAt { outcome = logReadFaults.apply(to: outcome) }
             }
-            withLoop(life, disk) { core, moment in
-                core.snapshotCompleted(outcome, now: moment)
+            if process(life)?.stalledReads[disk] != nil {
+                process(life)?.stalledReads[disk]?.later.append(outcome)
+            } else if segment != nil, result == .done, now < settledAt,
+                let stall = logReadFaults.stall()
+            {
+                process(life)?.stalledReads[disk] = (operation, [])
+                schedule(.readResumes(life, disk: disk), after: min(stall, settledAt - now))
+            } else {
+                withLoop(life, disk) { core, moment in
+                    core.snapshotCompleted(outcome, now: moment)
+                }
             }
         } else {
             finishJournal(operation, result, life, disk)
         }
         beginDisk(life, disk)
+    }
+
+    private func resumeRead(_ life: NodeLife, _ disk: Int) {
+        guard let (read, later) = process(life)?.stalledReads[disk] else { return }
+        process(life)?.stalledReads[disk] = nil
+        for outcome in [snapshotOutcome(of: read, .done, nodes[life.node].disks[disk])] + later {
+            withLoop(life, disk) { core, moment in core.snapshotCompleted(outcome, now: moment) }
+        }
     }
 
     private func snapshotOutcome(

@@ -9,6 +9,8 @@ enum WorldEvent: Sendable {
     case endTurn(NodeLife, loop: Int)
     indirect case post(NodeLife, CoreMessage, from: CoreID, to: CoreID)
     case diskDone(NodeLife, disk: Int)
+    /// The stall of a snapshot thread ends.
+    case readResumes(NodeLife, disk: Int)
     case stream(StreamEvent)
     /// A worker thread is done; the job is run at this moment.
     case jobDone(NodeLife, loop: Int, WorkerJob)
