@@ -27,6 +27,8 @@ struct LoopThread: Sendable {
                 loop: index)
             guard let mailboxes = startup.awaitDecision() else { return }
             serve(shell, mailboxes)
+            // The process is about to exit, and to free ten million keys first takes ten seconds.
+            if context.configuration.handlesSignals { _ = unsafe Unmanaged.passRetained(shell) }
         } catch {
             startup.report(.failure(error), loop: index)
         }
@@ -126,7 +128,6 @@ struct LoopThread: Sendable {
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
-        settings.sharesDiagnostics = true
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,

@@ -144,7 +144,6 @@ final class HomeWorld {
             clusterName: "demo", seeds: machines[index].seeds,
             addresses: AdvertisedAddresses(peer: peer, cluster: other, plain: other, admin: other))
         settings.shardCount = shardCount
-        settings.sharesDiagnostics = true
         settings.replicationFactor = replicationFactor
         settings.growth = growth
         settings.labels = machines[index].labels

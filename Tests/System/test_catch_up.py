@@ -101,7 +101,7 @@ def test_restart_does_not_hold_the_log_beside_the_data():
         nodes.restart(1)
         nodes.wait_ready(120)
         with client_of(nodes, 1) as client:
-            assert (client.dbsize(), client.get("7:7")) == (200_000, b" 207" * 250)
+            assert (client.dbsize(), client.get("7:7")) == (200_000, " 207" * 250)
         assert peak_memory(nodes, 1) < 1.5
 
 

@@ -141,8 +141,8 @@ extension HomeCore {
         laggingNodes.expire(now: now)
         let condition = HomeMessage.condition(
             delays, isSlow: isSlow, memory: memory, isLagging: isLagging,
-            progress: settings.sharesDiagnostics ? progress : nil,
-            refused: settings.sharesDiagnostics ? refusedNodes(now: now) : [])
+            progress: progress,
+            refused: refusedNodes(now: now))
         for link in links { send(condition, to: link.node, into: &effects) }
         // `label` reads this core, so the comparison can't mutate it in place.
         var compared = slowNodes

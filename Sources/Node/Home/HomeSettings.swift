@@ -45,8 +45,6 @@ package struct HomeSettings: Sendable {
     package var staleReportMilliseconds = 3_500
     /// For how long a replica may lack what its leader has, before the node counts as not ready.
     package var behindMilliseconds = 5_000
-    /// Whether peers are sent this node's ``CatchUpProgress`` and refusals. Off in the simulator, where message sizes affect timing.
-    package var sharesDiagnostics = false
     /// How long leaders and live nodes must have stayed the same before leaders are moved.
     package var calmMilliseconds = 2_000
     /// How many leaders are moved at a time; in a large cluster, one for each four nodes.
