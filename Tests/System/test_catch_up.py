@@ -119,7 +119,7 @@ def test_full_copy_does_not_hold_two_states():
 
 
 def test_routine_operations_scaled_down():
-    settings = [word for setting in SETTINGS for word in ("--set", setting)]
+    settings = [word for setting in [*SETTINGS, "cluster.leave-delay=0ms"] for word in ("--set", setting)]
     done = subprocess.run([harness.ROOT / "tools/bench-size", "--keys", "200000", "--absence", "2", *settings],
                           capture_output=True, text=True, timeout=600)
     assert done.returncode == 0, done.stdout + done.stderr

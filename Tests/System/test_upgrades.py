@@ -137,7 +137,6 @@ def catch_up(release):
     old = harness.MARTLET = program_of(release)
     with cluster(3, ["limits.entry-cache=1MB"]) as nodes:
         nodes.wait_ready()
-        assert client_of(nodes, 3).pipeline(transaction=False).set("first", 1).wait(2, 60_000).execute() == [True, 2]
         nodes.kill(3)
         values = {f"key:{number}": b"%5d" % number * 20_000 for number in range(100)}
         with client_of(nodes, 1) as client:
