@@ -91,6 +91,18 @@ import Topology
         #expect(rig.counters(2).gapDisconnections == 2)
     }
 
+    @Test("a PUNSUBSCRIBE that waits for one shard gets nothing more from the others")
+    func slowUnsubscribe() {
+        rig.lead(1, group: 2)
+        let leaving = client(["PSUBSCRIBE", "*"])
+        rig.deliversBulk = { from, to in (from, to) != (2, 1) }
+        #expect(rig.run([["PUNSUBSCRIBE"]], on: leaving) == "")
+        #expect(ask("PUBLISH", "b", "missed") == ":0\r\n")
+        let other = client(["SUBSCRIBE", "b"])
+        #expect(ask("PUBLISH", "b", "next") == ":1\r\n")
+        #expect(rig.take(other) == message("b", "next") && rig.take(leaving) == "")
+    }
+
     @Test("SUBSCRIBE without a home is refused after five seconds")
     func noHome() {
         rig.deliversBulk = { _, _ in false }

@@ -135,12 +135,12 @@ extension Subscribers {
             switch record.kind {
             case .message:
                 let kind = TopicKind(rawValue: record.detail) ?? .channel
-                offset = deliver(record, in: bytes, kind, event: nil, using: &services)
+                offset = deliver(record, in: bytes, kind, of: group, event: nil, using: &services)
             case .event:
                 let database = DatabaseID(rawValue: record.detail) ?? .sharded
                 let isOfLoop = services.cluster.loop(of: group) == services.settings.loopIndex
                 offset = deliver(
-                    record, in: bytes, .channel, event: (database, isOwn, isOfLoop),
+                    record, in: bytes, .channel, of: group, event: (database, isOwn, isOfLoop),
                     using: &services)
             default:
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
@@ -204,7 +204,8 @@ extension Subscribers {
     ///
     /// - Returns: Where the next record begins.
     private mutating func deliver(
-        _ first: FeedRecord, in records: Span<UInt8>, _ kind: TopicKind, event: EventOrigin?,
+        _ first: FeedRecord, in records: Span<UInt8>, _ kind: TopicKind, of group: GroupID,
+        event: EventOrigin?,
         using services: inout LoopServices
     ) -> Int {
         let channel = records.extracting(first.name)
@@ -222,10 +223,11 @@ extension Subscribers {
         }
         let run = records.extracting(first.name.lowerBound - FeedRecord.headerByteCount..<end)
         if let place = topics[kind].index(of: channel) {
-            deliver(run, on: channel, kind, at: place, event: event, using: &services)
+            deliver(run, on: channel, kind, at: place, of: group, event: event, using: &services)
         }
         for place in matches {
-            deliver(run, on: channel, .pattern, at: place, event: event, using: &services)
+            deliver(
+                run, on: channel, .pattern, at: place, of: group, event: event, using: &services)
         }
         return end
     }
@@ -233,7 +235,7 @@ extension Subscribers {
     /// Sends records of one channel to the members of a topic. They are encoded once for all.
     private mutating func deliver(
         _ records: Span<UInt8>, on channel: Span<UInt8>, _ kind: TopicKind, at place: Int,
-        event: EventOrigin?, using services: inout LoopServices
+        of group: GroupID, event: EventOrigin?, using services: inout LoopServices
     ) {
         var beginning = ReplyWriter()
         swap(&beginning.buffer, &encodedBeginning)
@@ -256,7 +258,8 @@ extension Subscribers {
             writer.bulk(records.extracting(record.text))
         }
         var version = RESPVersion.two
-        for index in topics[kind, valueAt: place].members {
+        for index in topics[kind, valueAt: place].members
+        where !hasLeft(index, kind, at: place, in: group) {
             if let event {
                 // Clients of a cluster subscribe on each node.
                 guard event.isOwn || services.connections[index].isStandaloneClient,

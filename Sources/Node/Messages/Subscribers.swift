@@ -25,6 +25,8 @@ struct Subscribers: ~Copyable {
         var overLimitSince: Instant?
         /// Whether it is in ``Subscribers/clientCount``.
         fileprivate var isCounted = false
+        /// The number of its last ``Change``.
+        fileprivate var changeNumber: UInt64 = 0
 
         private static var noNames: [NameTable<Void>] {
             Array(repeating: NameTable(), count: TopicKind.allCases.count)
@@ -195,7 +197,21 @@ struct Subscribers: ~Copyable {
         recount(index, using: &services)
         guard !change.groups.isEmpty else { return finish(change, using: &services) }
         change.number = feeds.sync(change.groups)
+        clients[index].changeNumber = change.number
         changes.append(change)
+    }
+
+    /// Whether a member is unsubscribing, and the shard has stopped sending for it while another has yet to answer. What still comes
+    /// is for other clients, and would follow a gap.
+    @inline(__always)
+    func hasLeft(_ index: SessionIndex, _ kind: TopicKind, at place: Int, in group: GroupID) -> Bool
+    {
+        guard let oldest = changes.isEmpty ? nil : changes[0].number,
+            clients[index].changeNumber >= oldest,
+            feeds[group].syncedNumber >= clients[index].changeNumber
+        else { return false }
+        let name = topics[kind].items[place].name
+        return clients[index].names[Int(kind.rawValue)].index(of: name.span) == nil
     }
 
     private func confirm(_ name: [UInt8]?, of change: Change, into writer: inout ReplyWriter) {
