@@ -104,7 +104,11 @@ package final class SnapshotFolder: @unchecked Sendable {
             close(group, index)
             try FileSystem.remove(path(of: .partialSnapshot(group, index)))
         case .reserve(let byteCount):
-            return .reserved(byteCount: reserve.change(to: byteCount))
+            let kept = reserve.change(to: byteCount)
+            let isFull =
+                (try? FileSystem.freeByteCount(at: path)).map { $0 < byteCount - kept } ?? false
+            return .reserved(
+                byteCount: isFull && closeReadFiles() ? reserve.change(to: byteCount) : kept)
         case .giveReserve(let byteCount):
             return .reserved(byteCount: reserve.makeRoom(for: byteCount))
         case .read(let group, let index, let offset, let byteCount):
@@ -149,7 +153,7 @@ package final class SnapshotFolder: @unchecked Sendable {
             do throws(SystemError) {
                 return try body()
             } catch {
-                guard error.isFull, reserve.give(byteCount) else { throw error }
+                guard error.isFull, reserve.give(byteCount) || closeReadFiles() else { throw error }
             }
         }
     }
@@ -201,6 +205,14 @@ package final class SnapshotFolder: @unchecked Sendable {
     }
 
     // MARK: Reading
+
+    /// Frees the space of replaced snapshots that are still being sent, whose readers must start over.
+    ///
+    /// - Returns: Whether any file was open.
+    private func closeReadFiles() -> Bool {
+        defer { read.removeAll() }
+        return !read.isEmpty
+    }
 
     private func bytes(of name: JournalFile, at ranges: [Range<Int>]) throws(SystemError)
         -> [UInt8]?

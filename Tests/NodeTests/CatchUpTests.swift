@@ -139,6 +139,17 @@ import Testing
         expectCatchUp(rig, snapshots: 1)
     }
 
+    @Test("gets its snapshot from the new leader alone") func twoSenders() throws {
+        let rig = try cluster(snapshotAfter: 8192) { $0.limits.snapshotTransferByteCount = 10_000 }
+        rig.advance(milliseconds: 11_000)
+        write(kilobytes: 600, to: rig)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 500)
+        write(kilobytes: 20, to: rig)
+        rig.lead(1)
+        expectCatchUp(rig, snapshots: 1)
+    }
+
     @Test("falls back on a snapshot when an entry is corrupt") func corrupt() throws {
         let rig = try cluster()
         write(kilobytes: 100, to: rig)

@@ -114,6 +114,14 @@ import Testing
         expectConvergence(rig, count: 710)
     }
 
+    @Test("a backup waits for the users and parameters") func backup() throws {
+        let rig = try cluster()
+        isolate(0, of: rig)
+        try restart(0, of: rig)
+        rig.advance(milliseconds: 100)
+        #expect(rig.run([["BACKUP.CLUSTER"]], on: rig.connect(0)).hasPrefix("-LOADING"))
+    }
+
     @Test("a loading replica declines leadership") func declines() throws {
         let rig = try cluster()
         rig.holdsLoads = true

@@ -62,7 +62,7 @@ extension HomeCore {
             directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
             limit: max(settings.maxMoveCount, alive.count / 4)
         )
-        .filter { !isHalted($0.shard, on: $0.to) }
+        .filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
         balance.calmSince = now
         for move in moves {
             effects.append(
@@ -77,6 +77,15 @@ extension HomeCore {
                 send(
                     .transferLeadership(move.shard, to: move.to), to: move.from, into: &effects)
             }
+        }
+    }
+
+    /// Another leader would have to start the snapshot over, and may lack the log.
+    private func isServingCatchUp(_ shard: GroupID) -> Bool {
+        guard let status = leaderReports[shard]?.status else { return false }
+        return status.followers.contains {
+            $0.hindrance == .none && $0.lastHeardMilliseconds <= settings.maxMoveSilenceMilliseconds
+                && !isClose($0, to: status)
         }
     }
 

@@ -81,7 +81,7 @@ extension HomeCore {
             if let snapshot = status.snapshotProgress {
                 return .init(group: group, progress: snapshot, isActive: snapshot.done > 0)
             }
-            guard status.hindrance != .halted else { return nil }
+            guard status.hindrance == .none else { return nil }
             let leader = leaderReports[group].flatMap { isFresh($0, now) ? $0.status : nil }
             if let progress = progresses[group], progress.replica == status.replica,
                 let currentAt = progress.currentAt,

@@ -74,7 +74,10 @@ extension LoopCore {
             try CommandReplies.answer(
                 request, from: CommandTable.standard, into: &services.connections.writer)
         case .time: time(now)
-        case .backupCluster: describeForBackup()
+        case .backupCluster:
+            // The backup would lack the users and parameters.
+            guard services.cluster.directory.isFormed else { throw .loading }
+            describeForBackup()
         case .cluster, .readonly, .readwrite, .asking:
             try runInCluster(command, request, index, now: now)
         case .help:

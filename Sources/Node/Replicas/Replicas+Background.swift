@@ -58,7 +58,7 @@ extension Replicas {
     private mutating func startLoad(using services: inout LoopServices) {
         let next = snapshots.loader.next { group in
             services.cluster.directory.shards[group.family] != nil
-                && shardIndexes[group].map { shards[$0].ownedMachine.hasGarbage } == false
+                && shardIndexes[group].flatMap { shards[$0].machine?.hasGarbage } == false
         }
         guard let next else { return }
         snapshots.loader.start(

@@ -55,7 +55,9 @@ extension Replicas {
             return diskIsFull(code: code, operation: operation, now: now, using: &services)
         case .done: break
         }
-        requestsUnderWay.removeFirst()
+        if case .remove(.snapshot) = requestsUnderWay.removeFirst() {
+            snapshots.reserve.restore(now: now.boot)
+        }
         journal.completed(into: &diskRequests)
         while let first = unsettled.first, first.batch <= journal.durableBatch {
             unsettled.removeFirst()

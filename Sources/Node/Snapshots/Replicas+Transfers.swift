@@ -49,6 +49,11 @@ extension Replicas {
     }
 
     mutating func continueTransfers(now: Moment, using services: inout LoopServices) {
+        // Two senders would each make the follower drop the other's file, for ever.
+        for target in snapshots.sender.targets
+        where otherLeader(of: target.group, by: services.cluster) != nil {
+            snapshots.sender.remove(target.group, into: &snapshotEffects)
+        }
         let paced = snapshots.sender.targets.filter { canWait($0, using: services) }
         snapshots.receiver.dropStale(now: now.boot, into: &snapshotEffects)
         snapshots.sender.tick(

@@ -39,7 +39,7 @@ struct SnapshotManager {
     /// Ends everything for a replica that is given up.
     mutating func remove(_ group: GroupID, into effects: inout [SnapshotEffect]) {
         writer.remove(group, into: &effects)
-        sender.remove(group)
+        sender.remove(group, into: &effects)
         receiver.abandon(group, into: &effects)
         loader.cancel(group, into: &effects)
     }

@@ -16,9 +16,12 @@ struct SnapshotReserve: Sendable {
     private var requestedByteCount: Int?
     private var nextCheckAt = Instant.zero
     private var nextDrawAt = Instant.zero
+    /// Until then, it competes with the WAL for the space of a replaced snapshot.
+    private var restoresUntil = Instant.zero
 
     func isDue(isWriting: Bool, now: Instant) -> Bool {
-        requestedByteCount == nil && now >= (isWriting ? nextDrawAt : nextCheckAt)
+        requestedByteCount == nil
+            && now >= (isWriting || now < restoresUntil ? nextDrawAt : nextCheckAt)
     }
 
     /// - Parameters:
@@ -30,7 +33,7 @@ struct SnapshotReserve: Sendable {
         _ needed: Int, written: Int?, now: Instant, into effects: inout [SnapshotEffect]
     ) {
         nextDrawAt = now.advanced(milliseconds: Self.drawMilliseconds)
-        if let written, written < Self.toleratedByteCount { return }
+        if let written, written < Self.toleratedByteCount, now >= restoresUntil { return }
         // After a draw, this also leaves time to remove the replaced file.
         nextCheckAt = now.advanced(milliseconds: Self.checkMilliseconds)
         // A margin, so that the size doesn't change every time.
@@ -62,8 +65,14 @@ struct SnapshotReserve: Sendable {
         (self.byteCount, requestedByteCount) = (byteCount, nil)
         nextCheckAt = now.advanced(
             milliseconds: isShort ? Self.shortageMilliseconds : Self.checkMilliseconds)
-        if isShort { nextDrawAt = nextCheckAt }
+        if isShort, now >= restoresUntil { nextDrawAt = nextCheckAt }
         return isShort
+    }
+
+    /// A replaced snapshot is removed. Its blocks become free shortly.
+    mutating func restore(now: Instant) {
+        guard wantedByteCount >= Self.toleratedByteCount else { return }
+        (nextDrawAt, restoresUntil) = (now, now.advanced(milliseconds: Self.checkMilliseconds))
     }
 
     mutating func forgetSize() { byteCount = nil }

@@ -114,7 +114,7 @@ struct SnapshotSender {
         allowance.grow(byteCountPerSecond: byteCountPerSecond, now: now)
         moveAllowance.grow(byteCountPerSecond: moveByteCount, now: now)
         guard !transfers.isEmpty else { return }
-        transfers.removeAll { now.milliseconds(since: $0.lastProgress) > Self.staleMilliseconds }
+        drop(into: &effects) { now.milliseconds(since: $0.lastProgress) > Self.staleMilliseconds }
         for position in transfers.indices {
             transfers[position].isPaced = paced.contains(transfers[position].target)
             readChunk(of: position, into: &effects)
@@ -182,9 +182,22 @@ struct SnapshotSender {
         return transfers.filter { $0.isOf(group, index) }.map(\.target.member)
     }
 
-    mutating func remove(_ group: GroupID) {
-        transfers.removeAll { $0.target.group == group }
+    mutating func remove(_ group: GroupID, into effects: inout [SnapshotEffect]) {
+        drop(into: &effects) { $0.target.group == group }
         waiting.removeAll { $0.group == group }
+    }
+
+    /// Also closes the files, by a read at their end: one that a later snapshot has replaced takes disk space until then.
+    private mutating func drop(
+        into effects: inout [SnapshotEffect], where isDropped: (Transfer) -> Bool
+    ) {
+        while let position = transfers.firstIndex(where: isDropped) {
+            let dropped = transfers.remove(at: position)
+            let (group, index) = (dropped.target.group, dropped.snapshot.metadata.index)
+            guard !transfers.contains(where: { $0.isOf(group, index) }) else { continue }
+            effects.append(
+                .file(.read(group, index, offset: dropped.snapshot.byteCount, byteCount: 1), .none))
+        }
     }
 
     private mutating func readChunk(of position: Int, into effects: inout [SnapshotEffect]) {

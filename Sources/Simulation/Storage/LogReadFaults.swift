@@ -16,7 +16,7 @@ struct LogReadFaults {
 
     /// For how long a read waits, while the WAL goes on and may recycle its file.
     mutating func stall() -> UInt64? {
-        generator.chance(percent: 10) ? generator.time(in: .milliseconds(100)...(.seconds(3))) : nil
+        generator.chance(percent: 30) ? generator.time(in: .milliseconds(100)...(.seconds(3))) : nil
     }
 
     mutating func apply(to outcome: SnapshotOutcome) -> SnapshotOutcome {
