@@ -61,7 +61,11 @@ struct ClusterCheck {
         let moves = (report.moving?.copies ?? []).map {
             "shard \($0.shard) is being copied to \(report.shownName($0.to))"
         }
-        return [report.missing, problems, nodes, moves].first { !$0.isEmpty } ?? []
+        let directoryCodes: [String?] = [
+            ProblemCode.staleDataDirectory.rawValue, ProblemCode.copiedDataDirectory.rawValue,
+        ]
+        let causes = (report.problems ?? []).filter { directoryCodes.contains($0.code) }.map(\.what)
+        return [causes, report.missing, problems, nodes, moves].first { !$0.isEmpty } ?? []
     }
 }
 
