@@ -447,11 +447,11 @@ final class World {
             }
             if process(life)?.stalledReads[disk] != nil {
                 process(life)?.stalledReads[disk]?.later.append(outcome)
-            } else if segment != nil, result == .done, now < settledAt,
+            } else if segment != nil, result == .done, !isHealed,
                 let stall = logReadFaults.stall()
             {
                 process(life)?.stalledReads[disk] = (operation, [])
-                schedule(.readResumes(life, disk: disk), after: min(stall, settledAt - now))
+                schedule(.readResumes(life, disk: disk), after: stall)
             } else {
                 withLoop(life, disk) { core, moment in
                     core.snapshotCompleted(outcome, now: moment)
