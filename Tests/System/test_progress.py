@@ -128,9 +128,10 @@ def test_guide_check_fails_during_a_full_copy():
         leader, other, follower = sorted(nodes.nodes, key=lambda node: node["id"] != leader_id)
         nodes.kill(follower["number"])
         assert guide_check(other).returncode == 69
-        # More than the leader retains in its WAL. The copy would take 30 s.
-        for _ in range(4):
-            fill(nodes, leader["number"], 30)
+        # Until no node retains the WAL that the follower needs. The copy would take 30 s.
+        needed = [file for node in (leader, other) for file in pathlib.Path(node["dir"]).rglob("segment-*.log")]
+        fill(nodes, leader["number"], 30)
+        wait_until(lambda: fill(nodes, leader["number"], 30) or not any(file.exists() for file in needed), 120, "the WAL is released")
         nodes.restart(follower["number"])
 
         def estimate():
