@@ -15,7 +15,7 @@ import Primitives
 /// journal-0/       one for each loop
 /// journal-0.head   which segment that journal had reached
 /// ```
-/// Sendable: the lock's file is opened in `init` and never touched again.
+/// Sendable: the lock's file is opened in `init` and then only unlocked.
 final class DataFolder: Sendable {
     private static let formatName = "martlet-data"
     private static let format = 1
@@ -31,6 +31,9 @@ final class DataFolder: Sendable {
     var identityPath: String { path + "/identity" }
 
     func journalPath(_ index: Int) -> String { path + "/journal-\(index)" }
+
+    /// Lets the next process in. At exit, the kernel would first take its time to free this one's memory.
+    func unlock() { lock.unlock() }
 
     /// Opens the folder, or makes it with `journalCount` journals.
     init(path: String, journalCount: Int) throws(StartError) {
@@ -122,7 +125,9 @@ final class DataFolder: Sendable {
 private final class LockFile: Sendable {
     private let file: File
 
-    deinit { file.unlock() }
+    deinit { unlock() }
+
+    func unlock() { file.unlock() }
 
     init(folder: String) throws(StartError) {
         let path = folder + "/LOCK"

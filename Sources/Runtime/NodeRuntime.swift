@@ -177,6 +177,8 @@ package final class NodeRuntime: Sendable {
     /// Waits until the node has ended. Call it once.
     package func run() -> ExitReason {
         for thread in threads { thread.join() }
+        // Each loop has joined its disk threads.
+        folder.unlock()
         return state.exitReason ?? .requested
     }
 
