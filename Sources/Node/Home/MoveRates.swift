@@ -11,7 +11,7 @@ struct MoveRates: Sendable {
         }
         let remainder = 100 - leader.copiedPercent
         var estimator = CompletionEstimator()
-        // A copy that starts over is measured anew.
+        // A copy that starts over is measured again.
         if let known = copies[leader.group], known.learner == learner,
             remainder <= known.estimator.remainder ?? 100
         {

@@ -14,7 +14,7 @@ struct LogReadFaults {
         percent = generator.choice(of: [0, 20, 100, 100])
     }
 
-    /// For how long a read waits, while the WAL goes on and may recycle its file.
+    /// For how long a read waits, while the WAL continues and may recycle its file.
     mutating func stall() -> UInt64? {
         generator.chance(percent: 30) ? generator.time(in: .milliseconds(100)...(.seconds(3))) : nil
     }
