@@ -37,6 +37,8 @@ package enum ApplyLevel {
     package static let largestExpireTime: UInt16 = 10
     /// Commands have no element limits. Scripts run to far higher limits, change nothing when they meet one, and page their scans.
     package static let longCommands: UInt16 = 11
+    /// Forwarded commands are tagged in the log and leave receipts, so that their outcome is known after a leader change.
+    package static let failover: UInt16 = 12
     /// The highest that this build knows.
-    package static let newest: UInt16 = 11
+    package static let newest: UInt16 = 12
 }
