@@ -13,12 +13,17 @@ package struct WaiterQueue: ~Copyable {
         /// Requests of one line want the same of a key: while the first can't be served, the others can't either.
         package var line: UInt64
         package var request: [UInt8]
+        package var tag: RequestTag
 
-        package init(database: DatabaseID, slot: SlotID, line: UInt64 = 0, request: [UInt8]) {
+        package init(
+            database: DatabaseID, slot: SlotID, line: UInt64 = 0, request: [UInt8],
+            tag: RequestTag = .none
+        ) {
             self.database = database
             self.slot = slot
             self.line = line
             self.request = request
+            self.tag = tag
         }
     }
 
@@ -63,7 +68,8 @@ package struct WaiterQueue: ~Copyable {
 
     private mutating func insert(_ waiter: Waiter, keys: [UInt64], number: UInt64) {
         var bytes: [UInt8] = []
-        bytes.append(waiter.database.rawValue)
+        bytes.append(waiter.database.rawValue | (waiter.tag.isSet ? taggedBit : 0))
+        if waiter.tag.isSet { waiter.tag.encode(into: &bytes) }
         bytes.append(littleEndian: waiter.slot.rawValue)
         bytes.append(littleEndian: waiter.line)
         bytes.append(littleEndian: UInt32(keys.count))
@@ -156,7 +162,13 @@ package struct WaiterQueue: ~Copyable {
         _ bytes: [UInt8], in range: Range<Int>
     ) throws(DecodingFailure) -> (waiter: Waiter, keys: [UInt64]) {
         var reader = ByteReader(bytes, in: range)
-        let database = DatabaseID(rawValue: try reader.read(UInt8.self, "database of a waiter"))
+        let first = try reader.read(UInt8.self, "database of a waiter")
+        let database = DatabaseID(rawValue: first & ~taggedBit)
+        var tag = RequestTag.none
+        if first & taggedBit != 0 {
+            let place = try reader.skip(RequestTag.byteCount, "tag of a waiter")
+            tag = RequestTag(in: bytes.span, at: place.lowerBound)
+        }
         let slot = SlotID(try reader.read(UInt16.self, "slot of a waiter"))
         let line = try reader.read(UInt64.self, "line of a waiter")
         let keyCount = try reader.read(UInt32.self, "count of keys of a waiter")
@@ -166,7 +178,9 @@ package struct WaiterQueue: ~Copyable {
         var keys: [UInt64] = []
         for _ in 0..<keyCount { keys.append(try reader.read(UInt64.self, "key of a waiter")) }
         let request = Array(bytes[reader.offset..<range.upperBound])
-        return (Waiter(database: database, slot: slot, line: line, request: request), keys)
+        return (
+            Waiter(database: database, slot: slot, line: line, request: request, tag: tag), keys
+        )
     }
 
     /// Whether a request may wait for a key: `false` is certain.
@@ -273,3 +287,5 @@ package struct WaiterQueue: ~Copyable {
 
 /// How many dropped requests are remembered; each takes some ten bytes.
 private let droppedLimit = 100_000
+/// Set in the database byte of an encoded waiter if a ``RequestTag`` follows it.
+private var taggedBit: UInt8 { 128 }

@@ -93,11 +93,15 @@ enum FrameFuzz {
             switch item {
             case .request(
                 let key, let place, let target, let version, let occasion, let touchesKeys,
-                let range):
+                let tracking, let range):
                 ForwardFrame.append(
                     request: body.span.extracting(range), at: target, version: version, of: key,
-                    place, occasion, touchesKeys: touchesKeys, to: &bytes)
-            case .closed, .reply, .keepalive, .busy: return
+                    place, occasion, touchesKeys: touchesKeys, tracking: tracking, to: &bytes)
+            case .closed, .reply, .keepalive, .busy, .position: return
+            case .settle(let key, let range):
+                ForwardFrame.append(.settle, body: body.span.extracting(range), key, to: &bytes)
+            case .verdict(let key, let range):
+                ForwardFrame.append(.verdict, body: body.span.extracting(range), key, to: &bytes)
             case .wishes(let place), .news(let place):
                 // Nobody reads the connection that such an item names.
                 ForwardFrame.append(.news, place.chunk(in: body), to: &bytes)

@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Primitives
 import RESP
@@ -74,6 +75,21 @@ extension Connections {
         return OpenReply(.outputInTurn, of: index, sequence: ticket.sequence)
     }
 
+    /// ``beginReply(_:)`` for a request of the log. With a tag, the reply is written even if nobody here gets it.
+    @inline(__always)
+    mutating func beginReplyInPlace(_ ticket: ReplyTicket?, tag: RequestTag) -> OpenReply {
+        guard tag.isSet, ticket.flatMap({ session($0.session) }) == nil else {
+            return beginReplyInPlace(ticket)
+        }
+        writer.begin(version: tag.version, countsErrors: false)
+        return OpenReply(.receipt, of: SessionIndex(0))
+    }
+
+    @inline(never)
+    mutating func beginReply(_ ticket: ReplyTicket?, tag: RequestTag) -> OpenReply {
+        beginReplyInPlace(ticket, tag: tag)
+    }
+
     /// The reply is written. That of another loop's or node's connection goes to `outbox`.
     @inline(never)
     mutating func endReply(_ reply: consuming OpenReply, into outbox: inout Outbox) {
@@ -102,12 +118,14 @@ extension Connections {
             }
             return
         case .nowhere: return
+        case .receipt: break
         case .large: return endLargeReply(sequence, of: index, into: &outbox)
         case .queue:
             if !sessions[index].muting.isMuted { appendWritten(to: index) }
         case .reserved:
             if writer.isError { noteError(of: index) }
             if sessions[index].isRemote {
+                sessions[index].unloggedReplies.note(writer.buffer, sequence: sequence)
                 outbox.sendReply(&writer.buffer, sequence: sequence, to: sessions[index].origin)
             } else {
                 sessions[index].replies.store(writer.buffer, sequence: sequence)
@@ -137,7 +155,7 @@ extension Connections {
         writer.dropReply()
         switch destination {
         case .output, .outputInTurn: swap(&writer.buffer, &sessions[index].output)
-        case .nowhere, .queue, .reserved, .large: break
+        case .nowhere, .receipt, .queue, .reserved, .large: break
         }
     }
 

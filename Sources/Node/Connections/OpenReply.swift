@@ -32,6 +32,8 @@ struct OpenReply: ~Copyable {
     enum Destination {
         /// The session is gone.
         case nowhere
+        /// Nobody here gets it, but it is written for a ``ReceiptLog``.
+        case receipt
         /// The session's output: no other reply is pending.
         case output
         /// The session's output, as the oldest of the reserved replies.
@@ -55,7 +57,9 @@ struct OpenReply: ~Copyable {
     }
 
     /// Who gets it; `nil` when nobody here does.
-    var recipient: SessionIndex? { destination == .nowhere ? nil : session }
+    var recipient: SessionIndex? {
+        destination == .nowhere || destination == .receipt ? nil : session
+    }
 
     deinit { Self.fail(session, sequence) }
 

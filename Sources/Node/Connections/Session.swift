@@ -1,3 +1,4 @@
+import Keyspace
 import BasicContainers
 import Commands
 import Primitives
@@ -129,6 +130,9 @@ struct Session: ~Copyable, Sendable {
 
     /// The number of the reply behind that to its last `PUBLISH`.
     var publishedEnd: UInt64 = 0
+    /// Of a channel: ``AttemptPin/attempt``, or 0 if its requests get no tags.
+    var pinnedAttempt: UInt64 = 0
+    var unloggedReplies = UnloggedReplies()
 
     // What its next read must not overtake.
 
@@ -213,6 +217,15 @@ struct Session: ~Copyable, Sendable {
         }
         address.attempt = attempt
         origin = .channel(address)
+        (pinnedAttempt, unloggedReplies) = (0, UnloggedReplies())
+    }
+
+    /// The tag of a request that is being admitted.
+    @inline(__always)
+    func tag(of sequence: UInt64) -> RequestTag {
+        RequestTag(
+            attempt: pinnedAttempt, number: ForwardNumber(sequence: sequence).number,
+            isRESP3: version == .three)
     }
 
     mutating func noteCommand(_ row: Int) { client?.lastCommand = row }

@@ -140,7 +140,8 @@ extension CommandExecutor {
     ) -> [KeyEvents.Event] {
         // A read that met such a deadline is done again.
         guard machine.interest.eventClasses.contains(.miss), machine.interest.wantsEvents,
-            !context.report.sawUncertainDeadline, !context.report.isSuspended, context.waiter == nil
+            !context.report.sawUncertainDeadline, !context.report.isSuspended,
+            context.waiter == nil, !isForReceiptOnly
         else { return [] }
         var events: [KeyEvents.Event] = []
         let (database, now) = (context.database, context.now)

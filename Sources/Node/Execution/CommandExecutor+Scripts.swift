@@ -57,14 +57,19 @@ extension CommandExecutor {
         var script = ScriptRun(
             seed: SplitMix64.mix(context.seed),
             mayWrite: !isRead && !call.flags.contains(.noWrites),
-            lacksMemory: try call.admit(asRead: isRead, context), counts: !reply.isDiscarding,
+            lacksMemory: try call.admit(asRead: isRead, context),
+            counts: !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept),
             rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
             before: (context.madeByteCount, context.storedByteCount))
+        let isOptional = script.canRollBack && !script.mayWrite && !script.counts
         if continuation.script != nil {
             resume(&script)
         } else if script.canRollBack {
-            // Only the replica with the client runs a script that can't write, so that it may be killed there.
-            guard script.mayWrite || script.counts else { return context.seed = script.seed }
+            // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
+            if isOptional, reply.isDiscarding || context.inlineWork == .max {
+                context.seed = script.seed
+                return reply.error(CommandError.lostRead.text)
+            }
             // The limit was chosen before the entry's earlier writes.
             let (limit, grown) = (
                 context.scriptTerms.memoryLimit, script.mayWrite ? context.grownByteCount : 0
@@ -82,7 +87,10 @@ extension CommandExecutor {
         }
         if context.inlineWork < .max {
             let left = context.inlineWork &- request.count &* workOfWord &- request.bytes.count
-            guard left > 0 else { return suspend(script, CallTranscript(), on: machine, &context) }
+            guard left > 0 else {
+                if isOptional { throw abandon(script, on: machine, &context) }
+                return suspend(script, CallTranscript(), on: machine, &context)
+            }
             job.inlineWorkLimit = left / ScriptTerms.workOfUnit
         }
         plantFault(in: &job)
@@ -97,14 +105,16 @@ extension CommandExecutor {
         (context.mayWait, context.isInScript) = (mayWait, false)
         guard ending != .suspended else {
             context.report.work = work * ScriptTerms.workOfUnit
-            return suspend(script, lua.takeTranscript(), on: machine, &context)
+            let transcript = lua.takeTranscript()
+            if isOptional { throw abandon(script, on: machine, &context) }
+            return suspend(script, transcript, on: machine, &context)
         }
         end(script, isAborted: ending != .answered, on: machine, &context)
         if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
             let byteCount = context.grownByteCount - script.before.made - script.before.stored
             scriptForecast.record(byteCount, of: request[1], now: present.boot)
         }
-        if reply.isDiscarding { lua.messages.removeAll() }
+        if !script.counts { lua.messages.removeAll() }
         (context.report.hits, context.report.misses) = (script.hits, script.misses)
         context.report.work = min(work, limit) * ScriptTerms.workOfUnit
         context.report.commonWork = context.report.work
@@ -122,6 +132,17 @@ extension CommandExecutor {
                         + "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
                     : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
+    }
+
+    /// Ends a read-only script that takes too long for a mere receipt.
+    @inline(never)
+    private mutating func abandon(
+        _ script: ScriptRun, on machine: StateMachine, _ context: inout ExecutionContext
+    ) -> CommandError {
+        context.report.isSuspended = false
+        lua.messages.removeAll()
+        end(script, isAborted: false, on: machine, &context)
+        return .lostRead
     }
 
     /// Its writes so far stay, unseen: the state goes to the worker before anything else is done with it.

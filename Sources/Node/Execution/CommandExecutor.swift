@@ -42,6 +42,8 @@ struct CommandExecutor: ~Copyable {
     private let inlineWork: Int
     /// Written by a request that is suspended; on a worker, taken by the request that continues.
     var continuation = Continuation()
+    /// Whether the reply is written only for a receipt. The call is then counted and logged elsewhere.
+    var isForReceiptOnly = false
     /// For the log. Scripts are aborted only on workers.
     var abortWarning: String?
 

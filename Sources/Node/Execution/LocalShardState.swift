@@ -17,6 +17,7 @@ final class LocalShardState {
     /// The loops that get messages and changes from this replica.
     var audience = Audience() { didSet { updateInterest() } }
     var recentChannels = RecentChannels()
+    var receipts = ReceiptLog()
     var memory = ShardMemory()
     var pacing = LoanPacing()
     var nextAbortWarningAt = Instant.zero

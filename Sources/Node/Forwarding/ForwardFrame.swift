@@ -60,13 +60,21 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 13 news    the same from a leader
 /// 14 keepalive  UInt8 1 in the first frame of a link, else 0; connection and group are 0 (from apply level 10 on)
 /// 15 busy    nothing: the shard's replies are late since a worker thread has its state (from apply level 11 on)
+/// 16 shadow  as 1, with the number of an earlier read: it is to be logged, and gets no reply (this and the rest from level 12 on)
+/// 17 settle  UInt32 byte count · ``SettleQuery``
+/// 18 verdict  UInt32 byte count · ``Verdict``
+/// 19 position  UInt32 byte count · UInt64 the shard's applied index; the connection is 0
 /// ```
 ///
-/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes` and `keepalive` go to a leader, the others come from one.
+/// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
+/// in request 0 `UInt64` attempt · `UInt64` term.
+///
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes`, `keepalive` and `settle` go to a leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
     /// In the byte of a request's RESP version: the request is no use of its keys.
     fileprivate static let noTouchBit: UInt8 = 128
+    fileprivate static let trackingBit: UInt8 = 64
 
     package enum Kind: UInt8 {
         case request = 1
@@ -84,6 +92,10 @@ package enum ForwardFrame {
         case news = 13
         case keepalive = 14
         case busy = 15
+        case shadow = 16
+        case settle = 17
+        case verdict = 18
+        case position = 19
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -96,6 +108,7 @@ package enum ForwardFrame {
     package static func append(
         request: Span<UInt8>, at target: KeyLocation, version: RESPVersion, of channel: ChannelKey,
         _ number: ForwardNumber, _ occasion: ForwardOccasion, touchesKeys: Bool = true,
+        tracking: AttemptTracking? = nil,
         to bytes: inout [UInt8]
     ) {
         bytes.append(addingCapacity: requestHeaderByteCount + request.count) { item in
@@ -103,6 +116,7 @@ package enum ForwardFrame {
             case .first: append(.request, channel, to: &item)
             case .subrequest: append(.subrequest, channel, to: &item)
             case .replica: append(.replica, channel, to: &item)
+            case .shadow: append(.shadow, channel, to: &item)
             case .again(let wait):
                 append(.again, channel, to: &item)
                 item.append(littleEndian: wait)
@@ -110,14 +124,21 @@ package enum ForwardFrame {
             append(number, to: &item)
             item.append(target.database.rawValue)
             item.append(littleEndian: target.slot.rawValue)
-            item.append(version.rawValue | (touchesKeys ? 0 : noTouchBit))
+            item.append(
+                version.rawValue | (touchesKeys ? 0 : noTouchBit)
+                    | (tracking == nil ? 0 : trackingBit))
+            if let tracking { item.append(littleEndian: tracking.unanswered) }
+            if let pin = tracking?.pin {
+                item.append(littleEndian: pin.attempt)
+                item.append(littleEndian: pin.term.rawValue)
+            }
             item.append(littleEndian: UInt32(request.count))
             item.append(copying: request)
         }
     }
 
     /// At most what a request's item has before the request.
-    private static let requestHeaderByteCount = 37
+    private static let requestHeaderByteCount = 55
 
     package static func append(closed connection: ConnectionID, to bytes: inout [UInt8]) {
         append(.closed, ChannelKey(connection: connection, group: .directory), to: &bytes)
@@ -200,6 +221,15 @@ package enum ForwardFrame {
         append(.busy, channel, to: &bytes)
     }
 
+    /// `kind` is `settle`, `verdict` or `position`.
+    package static func append(
+        _ kind: Kind, body: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
+    ) {
+        append(kind, channel, to: &bytes)
+        bytes.append(littleEndian: UInt32(body.count))
+        bytes.append(copying: body)
+    }
+
     /// Hands on a part as it has come.
     package static func append(
         part: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
@@ -241,7 +271,7 @@ package struct ForwardReader {
     package enum Item {
         case request(
             ChannelKey, ForwardNumber, KeyLocation, RESPVersion, ForwardOccasion, touchesKeys: Bool,
-            bytes: Range<Int>)
+            AttemptTracking?, bytes: Range<Int>)
         case closed(ConnectionID)
         case reply(ChannelKey, ForwardNumber, before: UInt32, after: Int, bytes: Range<Int>)
         case refusal(ChannelKey, from: ForwardNumber)
@@ -253,6 +283,9 @@ package struct ForwardReader {
         case news(ChunkPlace)
         case keepalive(isNewLink: Bool)
         case busy(GroupID)
+        case settle(ChannelKey, bytes: Range<Int>)
+        case verdict(ChannelKey, bytes: Range<Int>)
+        case position(GroupID, bytes: Range<Int>)
     }
 
     /// A ``FeedChunk`` within its frame. An item that held it would be slower to read, whatever its kind.
@@ -289,23 +322,36 @@ package struct ForwardReader {
         case .closed: return .closed(channel.connection)
         case .busy: return .busy(channel.group)
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
-        case .request, .subrequest, .again, .replica:
+        case .settle: return .settle(channel, bytes: try readBytes())
+        case .verdict: return .verdict(channel, bytes: try readBytes())
+        case .position: return .position(channel.group, bytes: try readBytes())
+        case .request, .subrequest, .again, .replica, .shadow:
             let occasion: ForwardOccasion =
                 switch kind {
                 case .subrequest: .subrequest
                 case .replica: .replica
+                case .shadow: .shadow
                 case .again: .again(try reader.read(UInt64.self, "number of a waiter"))
                 default: .first
                 }
             let number = try readNumber()
             let target = try readTarget()
             let byte = try reader.read(UInt8.self, "RESP version")
-            guard let version = RESPVersion(rawValue: byte & ~ForwardFrame.noTouchBit) else {
+            guard
+                let version = RESPVersion(
+                    rawValue: byte & ~(ForwardFrame.noTouchBit | ForwardFrame.trackingBit))
+            else {
                 throw DecodingFailure(what: "RESP version", offset: reader.offset - 1)
+            }
+            var tracking: AttemptTracking?
+            if byte & ForwardFrame.trackingBit != 0 {
+                tracking = AttemptTracking(
+                    unanswered: try reader.read(UInt16.self, "unanswered"),
+                    pin: number.number == 0 ? try AttemptPin(reading: &reader) : nil)
             }
             return .request(
                 channel, number, target, version, occasion,
-                touchesKeys: byte & ForwardFrame.noTouchBit == 0, bytes: try readBytes())
+                touchesKeys: byte & ForwardFrame.noTouchBit == 0, tracking, bytes: try readBytes())
         case .reply:
             let number = try readNumber()
             let before = try reader.read(UInt32.self, "bytes before")
@@ -360,13 +406,25 @@ package enum ForwardOccasion: Equatable, Sendable {
     case again(UInt64)
     /// It concerns this node's replica, whether it leads or not.
     case replica
+    /// It is a copy of an unanswered read, to be logged ahead of a write.
+    case shadow
+}
+
+/// What a request of a pinned attempt carries in addition.
+package struct AttemptTracking: Equatable, Sendable {
+    /// At most so many earlier requests of the channel are unanswered.
+    var unanswered: UInt16
+    /// In request 0, and only there.
+    var pin: AttemptPin?
 }
 
 /// What a loop sends to the leader of a shard for one of its standalone clients.
 enum ForwardItem {
     case request(
         of: ChannelKey, ForwardNumber, at: KeyLocation, version: RESPVersion, ForwardOccasion,
-        touchesKeys: Bool)
+        touchesKeys: Bool, AttemptTracking?)
+    /// A ``SettleQuery`` takes the place of the request.
+    case settle(ChannelKey)
     /// The connection is gone.
     case closed(ConnectionID)
     /// `CLIENT UNBLOCK`, or a cancellation.
@@ -375,7 +433,9 @@ enum ForwardItem {
     /// The channel that it belongs to; that of a connection which is gone has no group.
     var channel: ChannelKey {
         switch self {
-        case .request(let channel, _, _, _, _, _), .unblock(let channel, _): channel
+        case .request(let channel, _, _, _, _, _, _), .unblock(let channel, _),
+            .settle(let channel):
+            channel
         case .closed(let connection): ChannelKey(connection: connection, group: .directory)
         }
     }
@@ -386,10 +446,12 @@ enum ForwardItem {
     func append(_ request: Span<UInt8>, to bytes: inout [UInt8]) {
         switch self {
         case .request(
-            let channel, let number, let location, let version, let occasion, let touchesKeys):
+            let channel, let number, let location, let version, let occasion, let touchesKeys,
+            let tracking):
             ForwardFrame.append(
                 request: request, at: location, version: version, of: channel, number,
-                occasion, touchesKeys: touchesKeys, to: &bytes)
+                occasion, touchesKeys: touchesKeys, tracking: tracking, to: &bytes)
+        case .settle(let channel): ForwardFrame.append(.settle, body: request, channel, to: &bytes)
         case .closed(let connection): ForwardFrame.append(closed: connection, to: &bytes)
         case .unblock(let channel, let ending):
             ForwardFrame.append(unblock: ending, channel, to: &bytes)

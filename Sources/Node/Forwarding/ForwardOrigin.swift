@@ -16,6 +16,8 @@ struct ForwardOrigin: Sendable {
     /// The sessions of each connection's channels, by the connection's index.
     private var sessions: [[SessionIndex]] = []
     private var silentMilliseconds = 0
+    /// The highest attempt that this loop was asked to settle. None up to it may begin any more, though its frames may still arrive.
+    var lastSettled: UInt64 = 0
 
     init(incarnation: UInt64) { self.incarnation = incarnation }
 

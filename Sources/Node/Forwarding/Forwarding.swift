@@ -24,6 +24,17 @@ struct Forwarding: ~Copyable {
     /// Clients with requests that were refused and are to be sent again.
     private var resending: [SessionReference] = []
     var lastOverdueCheckAt = Instant.zero
+    /// ``LeaderTable/changeCount`` at that time.
+    var seenLeaderChanges = 0
+    /// Whether the attempts from before ``ApplyLevel/failover`` have been ended.
+    var hasEndedUnpinned = false
+    /// Clients that wait for a verdict, by shard.
+    var settling = SortedMap<GroupID, [SessionReference]>()
+    /// To be handed to ``Announcements``.
+    var cutOffMessages: [Announcement] = []
+    /// The last applied index that each shard's leader has reported.
+    private var positions = SortedMap<GroupID, LogIndex>()
+    private var pinCount: UInt64 = 0
 
     /// Takes note of a new session, which may have the index of an earlier one.
     mutating func open(_ session: SessionIndex) {
@@ -62,6 +73,20 @@ struct Forwarding: ~Copyable {
         return true
     }
 
+    /// Whether a write must wait for the replies to a long run of reads, which saves logging them.
+    @inline(__always)
+    func mustAwaitReads(
+        of requester: Requester, to group: GroupID, _ services: borrowing LoopServices
+    ) -> Bool {
+        let session = requester.session
+        guard !services.connections[session].hasNoPendingReplies,
+            let channel = clients[session].channel(to: group)
+        else { return false }
+        return clients[session].channels[channel].readsSinceWrite.isLong(
+            byteLimit: services.settings.partByteCount)
+            && firstOpen(in: channel, of: session, services) != nil
+    }
+
     /// Sends a request to where its shard is led, after ``beginRequest(of:to:at:using:)`` has returned
     /// `true`.
     mutating func send(
@@ -79,12 +104,26 @@ struct Forwarding: ~Copyable {
         let number = clients[session].channels[channel].nextNumber()
         if isWrite { clients[session].channels[channel].hasWrittenElsewhere = true }
         let target = clients[session].channels[channel].target
+        if number.number == 0 { pin(channel, of: session, services) }
+        var tracking: AttemptTracking?
+        if let pin = clients[session].channels[channel].pin {
+            tracking = AttemptTracking(
+                unanswered: UInt16(clamping: services.connections[session].pendingReplyCount),
+                pin: number.number == 0 ? pin : nil)
+            if !isWrite {
+                clients[session].channels[channel].readsSinceWrite.add(
+                    sequence: requester.sequence ?? services.connections[session].replies.next,
+                    byteCount: request.bytes.count)
+            } else if !clients[session].channels[channel].readsSinceWrite.isEmpty {
+                sendShadowReads(in: channel, for: requester, using: &services)
+            }
+        }
         let item = ForwardItem.request(
             of: ChannelKey(connection: services.connections.id(of: session), group: group),
             number, at: location, version: services.connections[session].version,
             occasion ?? requester.formerWait.map { .again($0) }
                 ?? (services.connections[session].carriesSubrequests ? .subrequest : .first),
-            touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services))
+            touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services), tracking)
         if request.bytes.count > services.settings.partByteCount, case .node(let node) = target,
             services.cluster.knows(ApplyLevel.parts, node),
             services.executor.table.mayTravelInParts(request)
@@ -96,15 +135,37 @@ struct Forwarding: ~Copyable {
             services.outbox.forward(item, request.bytes, to: target)
         }
         let state = UnansweredRequests.State.sent(number, at: now.boot)
+        let record: Int
         if let sequence = requester.sequence {
-            guard let record = clients[session].requests.index(of: sequence) else { return }
+            guard let found = clients[session].requests.index(of: sequence) else { return }
+            record = found
             clients[session].requests.set(state, at: record)
         } else {
             let ticket = services.connections.reserveReply(for: requester)
-            keep(
-                request, ticket, isWrite: isWrite, at: location, of: group, state,
-                using: services)
+            keep(request, ticket, isWrite: isWrite, at: location, of: group, state, using: services)
+            record = clients[session].requests.indices.upperBound - 1
         }
+        if isWrite { clients[session].requests.set(since: positions[group] ?? .zero, at: record) }
+    }
+
+    /// Binds a new attempt at another node to the term that it is known to lead.
+    @inline(never)
+    private mutating func pin(
+        _ channel: Int, of session: SessionIndex, _ services: borrowing LoopServices
+    ) {
+        guard case .node(let node) = clients[session].channels[channel].target,
+            services.cluster.directory.level >= ApplyLevel.failover,
+            services.cluster.knows(ApplyLevel.failover, node),
+            let term = services.cluster.leaders[clients[session].channels[channel].group]?.term
+        else { return }
+        // A random start with room to count keeps the attempts of all loops and processes apart.
+        let own = services.outbox.ownAddress
+        let start =
+            SplitMix64.mix(
+                own.incarnation ^ SplitMix64.mix(own.origin.node.rawValue) ^ UInt64(own.origin.loop)
+            ) >> 1
+        pinCount += 1
+        clients[session].channels[channel].pin = AttemptPin(attempt: start + pinCount, term: term)
     }
 
     /// Takes note of a request that a shard of this loop has accepted.
@@ -209,7 +270,14 @@ struct Forwarding: ~Copyable {
                 {
                     clients[session].channels[channel].goesOnAtOnce = true
                 }
-            case .request, .part, .closed, .unblock, .wishes, .keepalive:
+            case .verdict(let key, let bytes):
+                apply(
+                    try Verdict(decoding: frame.body, in: bytes), to: key, now: now,
+                    using: &services)
+            case .position(let group, let bytes):
+                var reader = ByteReader(frame.body, in: bytes)
+                positions[group] = LogIndex(try reader.read(UInt64.self, "position"))
+            case .request, .part, .closed, .unblock, .wishes, .keepalive, .settle:
                 services.statistics.badFrames += 1
             }
         }
@@ -225,6 +293,12 @@ struct Forwarding: ~Copyable {
             let channel = clients[session].channel(to: key.group),
             let record = record(of: session, key.group, number, services)
         else { return }
+        // An earlier read may have been answered from its shadow, which is newer than this.
+        if clients[session].channels[channel].settlement?.isDecided == true,
+            !clients[session].requests[record].isWrite
+        {
+            return
+        }
         let isNext = record == clients[session].requests.indices.lowerBound
         if isNext || before > 0 || after > 0 || !hasOvertaken(record, of: session, services) {
             clients[session].channels[channel].lastReplyAt = now.boot
@@ -245,9 +319,7 @@ struct Forwarding: ~Copyable {
         var partial: [UInt8] = []
         swap(&partial, &clients[session].channels[channel].partialReply)
         let reply = services.connections.beginReply(
-            ReplyTicket(
-                session: services.connections.reference(to: session),
-                sequence: clients[session].requests[record].sequence, version: .two),
+            ticket(for: record, of: session, services),
             byteCount: partial.count)
         if before > 0 {
             services.connections.writer.raw(taking: &partial)
@@ -257,7 +329,7 @@ struct Forwarding: ~Copyable {
         services.endReply(reply)
     }
 
-    private func client(_ key: ChannelKey, _ services: borrowing LoopServices) -> SessionIndex? {
+    func client(_ key: ChannelKey, _ services: borrowing LoopServices) -> SessionIndex? {
         guard let session = services.connections.session(key.connection) else { return nil }
         return services.connections[session].usesForwarding ? session : nil
     }
@@ -435,8 +507,9 @@ struct Forwarding: ~Copyable {
             refused, of: session, from: clients[session].channels[channel].target, services)
         if refused.isEmpty || now.boot < clients[session].channels[channel].retryAt { return [] }
         guard
-            now.boot.milliseconds(since: since) >= services.settings.parkMilliseconds
-                || now.boot.milliseconds(since: first) >= services.settings.unknownMilliseconds
+            now.boot.milliseconds(since: since) >= services.leaderPatience(of: session)
+                || now.boot.milliseconds(since: first) >= services.settings.unknownMilliseconds,
+            !services.stalls.isRecovering(now: now.boot)
         else {
             return refused.map { clients[session].requests[$0] }
         }
@@ -473,74 +546,6 @@ struct Forwarding: ~Copyable {
         )
     }
 
-    // MARK: Requests that wait to be served
-
-    /// A shard of this loop makes a client's request wait.
-    mutating func noteWaitingHere(
-        _ ticket: ReplyTicket, request: [UInt8], as number: UInt64?, now: Moment
-    ) {
-        let session = ticket.session.index
-        guard let record = clients[session].requests.index(of: ticket.sequence) else { return }
-        clients[session].requests.noteWaiting(request.span, as: number, at: record, now: now.boot)
-    }
-
-    /// Asks the leader that has a client's waiting request to end the wait.
-    ///
-    /// - Returns: Whether there is one elsewhere.
-    mutating func unblock(
-        _ session: SessionIndex, _ ending: WaitEnding, using services: inout LoopServices
-    ) -> Bool {
-        for record in clients[session].requests.indices
-        where clients[session].requests[record].waits && isUnanswered(record, of: session, services)
-        {
-            let group = clients[session].requests[record].group
-            guard let channel = clients[session].channel(to: group),
-                case .sent = clients[session].requests[record].state
-            else { continue }
-            services.outbox.forward(
-                .unblock(
-                    ChannelKey(connection: services.connections.id(of: session), group: group),
-                    ending),
-                Span<UInt8>(), to: clients[session].channels[channel].target)
-            return true
-        }
-        return false
-    }
-
-    /// Cancels a client's blocking request at the loop or node that has it. A reply or a refusal follows.
-    func cancelWait(of session: SessionIndex, using services: inout LoopServices) {
-        guard let record = clients[session].requests.indices.last,
-            isUnanswered(record, of: session, services),
-            case .sent = clients[session].requests[record].state,
-            let channel = clients[session].channel(to: clients[session].requests[record].group)
-        else { return }
-        cancelWait(in: channel, of: session, using: &services)
-    }
-
-    func cancelWait(in channel: Int, of session: SessionIndex, using services: inout LoopServices) {
-        let target = clients[session].channels[channel].target
-        if case .here = target { return }
-        let key = ChannelKey(
-            connection: services.connections.id(of: session),
-            group: clients[session].channels[channel].group)
-        services.outbox.forward(.unblock(key, .gone), Span<UInt8>(), to: target)
-    }
-
-    /// Concludes a cancelled blocking request instead of sending it again.
-    func withdraw(
-        _ record: UnansweredRequests.Record, of session: SessionIndex,
-        using services: inout LoopServices
-    ) {
-        let ticket = ReplyTicket(
-            session: services.connections.reference(to: session), sequence: record.sequence,
-            version: record.version)
-        // A leader that was lost may have served it.
-        guard record.formerWait == nil else {
-            return services.fail(ticket, CommandError.unknownFate.text)
-        }
-        services.withdraw(ticket)
-    }
-
     /// Takes note of whether the client still has refused requests.
     mutating func endResending(of session: SessionIndex, using services: inout LoopServices) {
         let isDone = !clients[session].requests.indices.contains { record in
@@ -554,14 +559,21 @@ struct Forwarding: ~Copyable {
         }
     }
 
+    /// For a reply that is encoded already, or an error.
+    func ticket(for record: Int, of session: SessionIndex, _ services: borrowing LoopServices)
+        -> ReplyTicket
+    {
+        ReplyTicket(
+            session: services.connections.reference(to: session),
+            sequence: clients[session].requests[record].sequence, version: .two)
+    }
+
     func fail(
         _ record: Int, of session: SessionIndex, _ error: CommandError,
         using services: inout LoopServices
     ) {
         services.fail(
-            ReplyTicket(
-                session: services.connections.reference(to: session),
-                sequence: clients[session].requests[record].sequence, version: .two), error.text)
+            ticket(for: record, of: session, services), error.text)
     }
 }
 

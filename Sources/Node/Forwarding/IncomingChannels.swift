@@ -25,6 +25,7 @@ struct ForwardedRequest: Sendable {
     var occasion: ForwardOccasion
     /// See ``Session/touchesKeys``.
     var touchesKeys = true
+    var tracking: AttemptTracking?
     /// Only while it is kept.
     var bytes: [UInt8] = []
 }
@@ -91,6 +92,7 @@ struct IncomingChannels: ~Copyable {
         if let position = origins.index(of: origin) {
             origins[valueAt: position].noteHeard()
             guard origins[valueAt: position].incarnation != incarnation else { return }
+            services.outbox.dropReplies(to: origin)
             for session in origins[valueAt: position].allSessions {
                 close(session, using: &services)
             }
@@ -130,8 +132,10 @@ struct IncomingChannels: ~Copyable {
         if attempt > channel.address.attempt {
             // Requests of the attempt before that were not begun are dropped, and one that waits to be served: they
             // were given up or refused.
-            services.connections.cancelWait(
-                of: session, before: ForwardNumber(attempt: attempt, number: 0).sequence)
+            if services.settings.fault != .waiterOutlivesSettle {
+                services.connections.cancelWait(
+                    of: session, before: ForwardNumber(attempt: attempt, number: 0).sequence)
+            }
             channel.requests = []
             channel.next = 0
             channel.refusedFrom = nil
@@ -156,6 +160,67 @@ struct IncomingChannels: ~Copyable {
             }
         }
         return true
+    }
+
+    /// Queues a shadow read behind the requests so far. It has no number of its own.
+    ///
+    /// - Returns: `false` if its original was not accepted.
+    mutating func receive(shadow: ForwardedRequest, attempt: UInt32, in session: SessionIndex)
+        -> Bool
+    {
+        guard channels[session]?.address.attempt == attempt, channels[session]?.refusedFrom == nil,
+            shadow.number < channels[session]?.next ?? 0
+        else { return false }
+        channels[session]?.requests.append(shadow)
+        return true
+    }
+
+    /// Begins a pinned attempt.
+    ///
+    /// - Returns: `false` if it may have been settled already.
+    mutating func begin(
+        _ pin: AttemptPin, in session: SessionIndex, using services: inout LoopServices
+    ) -> Bool {
+        guard let origin = channels[session]?.address.origin,
+            pin.attempt > origins[origin]?.lastSettled ?? .max
+        else { return false }
+        if services.settings.fault != .attemptNotPinned { channels[session]?.term = pin.term }
+        services.connections[session].pinnedAttempt = pin.attempt
+        return true
+    }
+
+    /// Lets no more requests of an attempt reach the log.
+    mutating func fence(
+        _ attempt: UInt64, of key: ChannelKey, from origin: ForwardOrigin.Key, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard let position = origins.index(of: origin), services.settings.fault != .attemptNotFenced
+        else { return }
+        origins[valueAt: position].lastSettled = max(
+            origins[valueAt: position].lastSettled, attempt)
+        guard let session = session(key, of: origin),
+            services.connections[session].pinnedAttempt == attempt
+        else { return }
+        channels[session]?.refusedFrom = 0
+        channels[session]?.requests = []
+        if services.settings.fault != .waiterOutlivesSettle {
+            cancelWait(of: session, now: now, using: &services)
+        }
+    }
+
+    /// The loops of other nodes that can be told something about a shard now.
+    func linkedOrigins(for group: GroupID, _ services: borrowing LoopServices) -> [ChannelAddress] {
+        let key = ChannelKey(connection: ConnectionID(index: 0, generation: 0), group: group)
+        var addresses: [ChannelAddress] = []
+        for (origin, state) in origins
+        where services.outbox.bulkLinks[origin.node] != nil
+            && services.cluster.knows(ApplyLevel.failover, origin.node)
+        {
+            addresses.append(
+                ChannelAddress(key: key, origin: origin, incarnation: state.incarnation, attempt: 0)
+            )
+        }
+        return addresses
     }
 
     /// The session of a channel, made when it has none.

@@ -24,6 +24,31 @@ struct OutgoingChannel {
     var lastReplyAt = Instant.zero
     /// The chunks of a reply that have come.
     var partialReply: [UInt8] = []
+    /// Set with the first request to another node, from ``ApplyLevel/failover`` on.
+    var pin: AttemptPin?
+    var settlement: Settlement?
+    /// When the leader last reconnected. Replies to earlier requests may have been lost with its link.
+    var relinkedAt = Instant.zero
+    /// Only in a pinned attempt.
+    var readsSinceWrite = ReadRun()
+
+    /// Consecutive reads, which become shadow reads if a write follows before they are answered.
+    struct ReadRun {
+        private(set) var firstSequence: UInt64 = 0
+        private var count = 0
+        private var byteCount = 0
+
+        var isEmpty: Bool { count == 0 }
+
+        /// Whether it is cheaper to wait for their replies than to execute them on all replicas.
+        func isLong(byteLimit: Int) -> Bool { count > 128 || byteCount > byteLimit }
+
+        mutating func add(sequence: UInt64, byteCount: Int) {
+            if isEmpty { firstSequence = sequence }
+            count &+= 1
+            self.byteCount &+= byteCount
+        }
+    }
 
     init(group: GroupID, target: ForwardTarget) {
         self.group = group
@@ -36,6 +61,7 @@ struct OutgoingChannel {
         next = 0
         isOver = false
         deposedSince = nil
+        (pin, settlement, readsSinceWrite) = (nil, nil, ReadRun())
         partialReply = []
     }
 

@@ -24,6 +24,8 @@ struct UnansweredRequests: Sendable {
         var state: State
         /// When it was refused first. A leader that can't serve anybody takes it and refuses it again and again.
         fileprivate(set) var firstRefusedAt: Instant?
+        /// An index of its shard that was committed before it was last sent.
+        fileprivate(set) var since = LogIndex.zero
         /// How often it was lost with the leader that had it.
         var lossCount = 0
         /// Since when it has waited to be served, perhaps by several leaders.
@@ -107,11 +109,13 @@ struct UnansweredRequests: Sendable {
         all[index].bytes = start..<start + request.count
     }
 
-    /// The request is lost with the leader that had it.
-    mutating func noteLoss(at index: Int) {
+    mutating func set(since: LogIndex, at index: Int) { all[index].since = since }
+
+    /// The request is lost with the leader that had it; `isSettled` if it is known to have had no effect.
+    mutating func noteLoss(at index: Int, isSettled: Bool = false) {
         all[index].lossCount += 1
         all[index].firstRefusedAt = nil
-        if all[index].waits { all[index].formerWait = all[index].waitNumber }
+        if all[index].waits, !isSettled { all[index].formerWait = all[index].waitNumber }
     }
 
     /// The record of the reply `sequence`.

@@ -14,8 +14,8 @@ extension CommandError {
     static let unknownFate = CommandError(
         "UNCERTAIN the write's fate is not known: it may or may not have been done")
     static let lostRead = CommandError("TRYAGAIN the read could not be served in its place")
-    static let readLostTooOften = CommandError(
-        "TRYAGAIN the read was lost with each leader that was asked, and is not sent again")
+    static let lostTooOften = CommandError(
+        "TRYAGAIN the request was lost with each leader that was asked, and is not sent again")
     static let clusterDown = CommandError("CLUSTERDOWN The cluster is down")
     /// As Redis says it while it loads its data: clients then ask again.
     static let loading = CommandError(

@@ -12,6 +12,8 @@ struct LeaderTable: Sendable {
     }
 
     private var entries = SortedMap<GroupID, Entry>()
+    /// How often a new leader or term was learned.
+    private(set) var changeCount = 0
 
     subscript(group: GroupID) -> Entry? { entries[group] }
 
@@ -29,6 +31,7 @@ struct LeaderTable: Sendable {
         entry.term = term
         entry.leader = leader
         if let leader { entry.lastLeader = leader }
+        changeCount += 1
         entries[group] = entry
         return true
     }

@@ -60,18 +60,19 @@ extension LoopCore {
             switch item {
             case .request(
                 let key, let number, let target, let version, let occasion, let touchesKeys,
-                let range):
+                let tracking, let range):
                 let bytes = frame.body.span.extracting(range)
                 let loop = services.cluster.loop(of: key.group)
                 guard loop == services.settings.loopIndex || isRelayed else {
                     ForwardFrame.append(
                         request: bytes, at: target, version: version, of: key, number,
-                        occasion, touchesKeys: touchesKeys, to: &elsewhere[loop, default: header])
+                        occasion, touchesKeys: touchesKeys, tracking: tracking,
+                        to: &elsewhere[loop, default: header])
                     continue
                 }
                 let request = ForwardedRequest(
                     number: number.number, target: target, version: version,
-                    occasion: occasion, touchesKeys: touchesKeys)
+                    occasion: occasion, touchesKeys: touchesKeys, tracking: tracking)
                 let session = incoming.session(
                     key, attempt: number.attempt, of: origin, now: now, using: &services)
                 receive(request, bytes, attempt: number.attempt, in: session, now: now)
@@ -107,9 +108,10 @@ extension LoopCore {
                     endWait(of: session, ending, now: now)
                 }
             case .keepalive(let isNewLink):
-                if isNewLink {
+                if isNewLink, services.settings.fault != .waiterOutlivesSettle {
                     incoming.cancelWaits(of: origin, now: now, using: &services)
                     forwarding.doubtWaits(at: node, now: now)
+                    settler.republish()
                 }
                 for loop in 0..<services.settings.loopCount
                 where loop != services.settings.loopIndex && !isRelayed {
@@ -126,9 +128,34 @@ extension LoopCore {
                 receive(
                     chunk, from: Audience.Address(origin: origin, incarnation: reader.incarnation),
                     now: now)
-            case .reply, .refusal, .waits, .sharded, .news, .busy:
+            case .settle(let key, let range):
+                let loop = services.cluster.loop(of: key.group)
+                guard loop == services.settings.loopIndex || isRelayed else {
+                    ForwardFrame.append(
+                        .settle, body: frame.body.span.extracting(range), key,
+                        to: &elsewhere[loop, default: header])
+                    continue
+                }
+                receive(
+                    try SettleQuery(decoding: frame.body, in: range),
+                    from: ChannelAddress(
+                        key: key, origin: origin, incarnation: reader.incarnation, attempt: 0),
+                    now: now)
+            case .reply, .refusal, .waits, .sharded, .news, .busy, .verdict, .position:
                 services.statistics.badFrames += 1
             }
+        }
+    }
+
+    @inline(never)
+    private mutating func receive(_ query: SettleQuery, from address: ChannelAddress, now: Moment) {
+        incoming.fence(
+            query.pin.attempt, of: address.key, from: address.origin, now: now, using: &services)
+        settler.receive(query, from: address, now: now.boot)
+        if let shard = replicas.shardIndexes[address.key.group],
+            replicas.wasRecentlyLent(shard, now: now, services)
+        {
+            services.outbox.sendBusy(to: address)
         }
     }
 
@@ -137,8 +164,17 @@ extension LoopCore {
         _ request: ForwardedRequest, _ bytes: Span<UInt8>, attempt: UInt32,
         in session: SessionIndex, now: Moment
     ) {
-        services.connections[session].carry(subrequests: request.occasion == .subrequest)
         var request = request
+        if case .shadow = request.occasion {
+            request.bytes = [UInt8](copying: bytes)
+            if incoming.receive(shadow: request, attempt: attempt, in: session),
+                services.connections[session].waitReason == nil
+            {
+                useForwarded(of: session, now: now)
+            }
+            return
+        }
+        services.connections[session].carry(subrequests: request.occasion == .subrequest)
         if !bytes.isEmpty, bytes.count <= services.settings.partByteCount,
             services.connections[session].waitReason == nil,
             incoming.takeAtOnce(
@@ -195,12 +231,18 @@ extension LoopCore {
             return .waits
         }
         guard let number = incoming.number(of: request, index) else { return .refused }
+        if let pin = request.tracking?.pin, !incoming.begin(pin, in: index, using: &services) {
+            incoming.refuse(index, from: number, using: &services)
+            return .refused
+        }
         guard let shard = replicas.shard(of: request.target.slot),
             case let view = replicas.view(of: shard, now: now),
             request.occasion == .replica
                 || view.isLeader
                     && incoming.mayDo(index, in: replicas.shards[shard].group, term: view.term)
         else {
+            // Its original has a fate of its own.
+            if case .shadow = request.occasion { return .used }
             incoming.refuse(index, from: number, using: &services)
             return .refused
         }
@@ -216,6 +258,15 @@ extension LoopCore {
             incoming.refuse(index, from: number, using: &services)
             return .refused
         }
+        if case .shadow = request.occasion {
+            guard
+                let reason = replicas.log(
+                    shadow: bytes, at: request.target, on: shard,
+                    for: Requester(index, sequence: number.sequence), using: &services)
+            else { return .used }
+            services.connections.suspend(index, until: reason, now: now)
+            return .waits
+        }
         if services.connections[index].blocking.isCancelled(number.sequence),
             services.executor.table.mayWait(Request(bytes: bytes, frame: frame), row)
         {
@@ -224,6 +275,13 @@ extension LoopCore {
         }
         var requester = Requester(index, sequence: number.sequence)
         if case .again(let wait) = request.occasion { requester.formerWait = wait }
+        if let tracking = request.tracking {
+            services.connections[index].unloggedReplies.beginAdmission(
+                of: number,
+                isWrite: services.executor.table.rows[row].kind(onOneShard: true).isWrite,
+                unanswered: tracking.unanswered)
+        }
+        defer { services.connections[index].unloggedReplies.endAdmission() }
         guard
             case .wait(let reason) = execute(
                 Request(bytes: bytes, frame: frame), for: requester, now: now)
@@ -244,6 +302,9 @@ extension LoopCore {
             return services.outbox.post(.frame(from: node, frame), to: reader.loop)
         }
         guard services.outbox.isOwn(reader.incarnation) else { return }
+        defer {
+            while let message = forwarding.cutOffMessages.popLast() { announcements.add(message) }
+        }
         for chunk in try forwarding.receiveReplies(frame, from: node, now: now, using: &services) {
             subscribers.receive(
                 chunk, isOwn: node == services.settings.nodeID, now: now.boot, using: &services)
@@ -262,6 +323,7 @@ extension LoopCore {
             takesSizes: services.cluster.knows(ApplyLevel.negotiated, node), now: now)
         if kind == .bulk, isUp, services.cluster.knows(ApplyLevel.keepalives, node) {
             services.outbox.sendKeepalive(to: node, isNewLink: true)
+            settler.republish()
         }
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)

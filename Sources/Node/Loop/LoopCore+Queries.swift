@@ -110,6 +110,7 @@ extension LoopCore {
                 finish(gathers.finishPart(number, .least(followerCount), using: &services))
             case .waited(let number, nil): fail(number, .unblocked)
             case .announces(let announcement): announcements.add(announcement)
+            case .settled(let attempts): settler.noteApplied(attempts)
 
             case .shardDone(let number): finish(gathers.partDone(number, using: &services))
             case .shardFailed(let number, let text, let mayBeDone):

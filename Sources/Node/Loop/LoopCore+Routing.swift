@@ -254,7 +254,9 @@ extension LoopCore {
     ) -> Disposition? {
         let use = services.executor.table.rows[row].shardedUse
         if case .home = use { return nil }
-        if sharding.isReady,
+        // Partitions asked from here would leave no receipt.
+        if sharding.isReady
+            || use == .delete && services.connections[requester.session].pinnedAttempt != 0,
             case .channel(let address) = services.connections[requester.session].origin
         {
             services.outbox.sendSharding(sharding.bytes, of: request[keyIndex], to: address)
@@ -288,7 +290,9 @@ extension LoopCore {
         {
             if case .home = services.executor.table.rows[row].shardedUse { return nil }
             for index in services.executor.table.rows[row].keys.indices(in: request) ?? [] {
-                guard let sharding = services.cluster.shardedStreams[request[index]] else {
+                guard let sharding = services.cluster.shardedStreams[request[index]],
+                    sharding.isReady || services.executor.table.rows[row].shardedUse == .delete
+                else {
                     continue
                 }
                 known = (index, sharding)
@@ -347,6 +351,9 @@ extension LoopCore {
             return .wait(.replies)
         }
         guard case .here = target else {
+            if isWrite, forwarding.mustAwaitReads(of: requester, to: group, services) {
+                return .wait(.replies)
+            }
             forwarding.send(
                 request, isWrite: isWrite, at: location, to: group, for: requester, now: now,
                 using: &services)
@@ -452,7 +459,15 @@ extension LoopCore {
         }
         let waited = services.connections.waitedMilliseconds(
             requester.session, for: .leader(group), now: now)
-        guard waited >= services.settings.parkMilliseconds else { return .wait(.leader(group)) }
+        // The directory is waited for only while there are no shards.
+        let isKnown = group != .directory && services.cluster.hasHadLeader(group)
+        guard
+            waited
+                >= (isKnown
+                    ? services.leaderPatience(of: requester.session)
+                    : services.settings.parkMilliseconds),
+            !services.stalls.isRecovering(now: now.boot)
+        else { return .wait(.leader(group)) }
         // A large shard may take longer to split.
         if waited < services.settings.unknownMilliseconds, let shard = replicas.shardIndexes[group],
             replicas.isSplitting(shard), replicas.shards[shard].isLeader
@@ -465,8 +480,6 @@ extension LoopCore {
             return .wait(.leader(group))
         }
         services.statistics.refusals += 1
-        // The directory is waited for only while there are no shards.
-        let isKnown = group != .directory && services.cluster.hasHadLeader(group)
         return services.refuse(requester, isKnown ? .clusterDown : replicas.startError)
     }
 

@@ -17,6 +17,7 @@ package struct LoopCore: ~Copyable {
     var replicas: Replicas
     var forwarding = Forwarding()
     var incoming = IncomingChannels()
+    var settler = Settler()
     var gathers = Gathers()
     var scriptCache = ScriptCache()
     var subscribers = Subscribers()
@@ -67,6 +68,7 @@ package struct LoopCore: ~Copyable {
     package mutating func tick(now: Moment) {
         if replicas.isJournalEnded { return }
         services.executor.present = now
+        services.stalls.tick(now: now.boot)
         // What was recovered may be in the page cache alone: nothing may rely on it before the
         // journal's opening batch has made it durable.
         guard replicas.tickDisk(now: now, using: &services) else {
@@ -76,6 +78,7 @@ package struct LoopCore: ~Copyable {
         replicas.tick(now: now, using: &services)
         takeReplicaEvents(now: now)
         forwarding.failOverdue(now: now, using: &services)
+        settler.tick(replicas, incoming, now: now.boot, using: &services)
         incoming.closeIdle(now: now, using: &services)
         incoming.cancelWaitsOfSilentNodes(now: now, using: &services)
         replicas.endCancelledWaits(now: now, using: &services)
@@ -115,6 +118,11 @@ package struct LoopCore: ~Copyable {
         }
         replicas.endWaits(now: now, using: &services)
         takeReplicaEvents(now: now)
+        if !settler.isIdle { settler.advance(on: &replicas, now: now, using: &services) }
+        for group in forwarding.settling.keys {
+            guard let leader = target(of: group, now: now) else { continue }
+            forwarding.askForVerdicts(of: group, from: leader, now: now, using: &services)
+        }
         continueParts(now: now)
         resendRefused(now: now)
         resumeSuspended(now: now)

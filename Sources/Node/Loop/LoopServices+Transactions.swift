@@ -19,7 +19,7 @@ extension LoopServices {
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
         beginCall(row)
-        context.touchesKeys = touchesKeys(session)
+        context.touchesKeys = session == nil ? !executor.isForReceiptOnly : touchesKeys(session)
         guard executor.table.isTransaction(row) else {
             return executor.read(row, request, on: machine, &context, into: &connections.writer)
         }
@@ -69,6 +69,7 @@ extension LoopServices {
         runTransaction(
             request, on: machine, &context, for: session,
             comparesWatched: settings.fault != .watchedKeysComparedEarly, refusal: refusal)
+        if executor.isForReceiptOnly { return }
         statistics.keyspaceHits += context.report.hits
         statistics.keyspaceMisses += context.report.misses
     }

@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Lua
 import Primitives
@@ -15,6 +16,7 @@ struct LoopServices: ~Copyable {
     /// For elections and the seeds of entries.
     var generator: SeededGenerator
     var statistics = LoopStatistics()
+    var stalls = StallDetector()
     /// What a client or another node has sent, while a long request in it is being executed: whoever keeps the request can
     /// share this. See ``array(of:)``.
     var longInput: [UInt8] = []
@@ -49,6 +51,12 @@ struct LoopServices: ~Copyable {
             cluster.directory.level >= ApplyLevel.longCommands
         else { return limit }
         return max(limit, min(8 * limit, executor.scriptTerms.memoryLimit / 2))
+    }
+
+    /// How long a session's request waits for a leader. Unlike cluster clients, standalone clients don't retry `-CLUSTERDOWN`.
+    func leaderPatience(of session: SessionIndex) -> Int {
+        connections[session].isStandaloneClient
+            ? settings.standaloneParkMilliseconds : settings.parkMilliseconds
     }
 
     /// Why a request of so many bytes is refused, if it is; `row` is its command's.
@@ -154,12 +162,12 @@ struct LoopServices: ~Copyable {
     @inline(never)
     mutating func suspend(
         _ row: Int, _ bytes: Span<UInt8>, isRead: Bool, _ context: ExecutionContext,
-        for ticket: ReplyTicket?
+        for ticket: ReplyTicket?, tag: RequestTag = .none
     ) {
         suspended = SuspendedRequest(
             row: row,
             bytes: longInput.span.isIdentical(to: bytes) ? longInput : [UInt8](copying: bytes),
-            isRead: isRead, ticket: ticket,
+            isRead: isRead, ticket: ticket, tag: tag,
             version: connections.writer.version,
             isDiscarding: connections.writer.isDiscarding, present: executor.present,
             dataByteCount: executor.dataByteCount,

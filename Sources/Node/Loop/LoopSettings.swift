@@ -72,6 +72,8 @@ package struct LoopSettings: Sendable {
     package var host: HostFacts?
     /// How long a request waits for a leader to be known.
     package var parkMilliseconds = 1000
+    /// The same on the standalone port, once the shard has had a leader.
+    package var standaloneParkMilliseconds = 5000
     /// How long a proposal's fate is followed before its client is told that it is unknown.
     package var unknownMilliseconds = 5000
     /// The highest apply level that the node knows. The simulator has older releases.
@@ -207,4 +209,22 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case abortedScriptKeepsWrites
     /// A write that a worker has finished serves no blocked client.
     case workerWakesNobody
+    /// An attempt takes the term of its first request.
+    case attemptNotPinned
+    /// Requests of an attempt are still executed after its settlement has begun.
+    case attemptNotFenced
+    /// A verdict is given from the applied state, whatever the log still holds.
+    case settledEarly
+    /// A missing receipt always means that the request had no effect.
+    case receiptFloorIgnored
+    /// Reads before a write are not logged.
+    case noShadowReads
+    /// Replies to writes without an entry are not logged before the next write.
+    case noLiteralReceipts
+    /// A write is answered without an entry although its connection's shadow read is not applied yet.
+    case dryRunPassesShadow
+    /// A blocked request that is served leaves no receipt.
+    case servedWithoutReceipt
+    /// A blocked request stays in the queue when its link breaks and its attempt is settled.
+    case waiterOutlivesSettle
 }

@@ -22,6 +22,8 @@ package struct LoopStatistics: Equatable, Sendable {
     /// refused and had to be sent again.
     package var forwards = 0
     package var forwardRefusals = 0
+    /// Replies that were lost with a leader or a link, and delivered from receipts.
+    package var recoveredReplies = 0
     /// Attempts (see ``ForwardFrame``) of other loops and nodes that were refused here.
     package var channelRefusals = 0
     package var dryRuns = 0
@@ -104,6 +106,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.redirections -= baseline.redirections
         rest.forwards -= baseline.forwards
         rest.forwardRefusals -= baseline.forwardRefusals
+        rest.recoveredReplies -= baseline.recoveredReplies
         rest.unknownOutcomes -= baseline.unknownOutcomes
         rest.stalledClients -= baseline.stalledClients
         rest.keyspaceHits -= baseline.keyspaceHits

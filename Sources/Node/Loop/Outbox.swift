@@ -250,6 +250,9 @@ struct Outbox: Sendable {
         if !long.isEmpty { effects.append(.tellWhenSent(node)) }
     }
 
+    /// Forgets the replies to a former process. Its successor would ignore their frame, and all that is added to it.
+    mutating func dropReplies(to origin: ForwardOrigin.Key) { replies[origin] = nil }
+
     /// Forgets what is still to be sent to a channel whose client is gone.
     mutating func dropLongReplies(to address: ChannelAddress) {
         longItems[address.origin.node]?.dropReplies(to: address)
@@ -266,6 +269,16 @@ struct Outbox: Sendable {
         beginReplies(to: address)
         ForwardFrame.append(
             refusalFrom: number, of: address.key, to: &replies[address.origin, default: []])
+    }
+
+    /// Sends a `verdict` or a `position`.
+    mutating func send(_ kind: ForwardFrame.Kind, _ body: [UInt8], to address: ChannelAddress) {
+        beginReplies(to: address)
+        ForwardFrame.append(
+            kind, body: body.span, address.key, to: &replies[address.origin, default: []])
+        if replies[address.origin, default: []].count >= frameByteCount {
+            sendReplies(to: address.origin)
+        }
     }
 
     /// Tells the loop of a channel that all of its requests to that shard wait for a worker.

@@ -118,6 +118,7 @@ package struct LoopReport: Sendable {
         }
         statistics.forwards += other.statistics.forwards
         statistics.forwardRefusals += other.statistics.forwardRefusals
+        statistics.recoveredReplies += other.statistics.recoveredReplies
         keyspaceByteCount += other.keyspaceByteCount
         memoryByteCount += other.memoryByteCount
         replicaKeyCount += other.replicaKeyCount

@@ -88,6 +88,9 @@ package enum MetricsText {
             "forwards_resent_total", statistics.forwardRefusals,
             "Forwarded requests retried because they were not executed.")
         page.counter(
+            "forwards_recovered_total", statistics.recoveredReplies,
+            "Forwarded requests whose reply was lost with a leader or a link, and recovered.")
+        page.counter(
             "refusals_total", statistics.refusals,
             "Requests rejected because the shard had no leader.")
         page.counter("entries_applied_total", statistics.entriesApplied, "Log entries applied.")

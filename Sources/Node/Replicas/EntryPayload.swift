@@ -1,3 +1,4 @@
+import Keyspace
 import Primitives
 import RESP
 import Topology
@@ -30,6 +31,12 @@ enum EntryCommandKind: UInt8, Sendable {
     case split = 132
     /// Limit what the rest of the entry may add to the database; an ``EntryBudget`` takes the place of the request.
     case budget = 134
+    /// Execute a read, only for its receipt.
+    case shadow = 136
+    /// Keep the bytes as a receipt: see ``UnloggedReplies``.
+    case literal = 138
+    /// End the waits of the attempts that take the place of the request, a `UInt64` each: see ``Settler``.
+    case settle = 140
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.
@@ -38,10 +45,20 @@ enum EntryCommandKind: UInt8, Sendable {
 /// `UInt8` format (1) · `UInt16` apply level · `UInt64` seed · `UInt32` command count, then for each
 /// command `UInt32` byte count · `UInt16` slot · `UInt8` kind · `UInt8` database · the request as
 /// the client sent it. A tick is an entry without commands.
+///
+/// From ``ApplyLevel/failover`` on, the two highest bits of the database are a ``Tagging``.
 enum EntryPayload {
     static let format: UInt8 = 1
     static let headerByteCount = 15
     static let commandHeaderByteCount = 8
+
+    enum Tagging: UInt8 {
+        case none = 0
+        /// A ``RequestTag`` precedes the request, within the command's byte count.
+        case explicit = 1
+        /// The command has the ``RequestTag/next`` of the entry's previous tag.
+        case next = 2
+    }
 
     /// Begins a payload in `bytes`, which are empty.
     static func begin(in bytes: inout ByteBuffer, level: UInt16, seed: UInt64) {
@@ -68,13 +85,34 @@ enum EntryPayload {
         bytes.append(header(byteCount: request.count, at: location, kind), request)
     }
 
+    /// Appends a tagged command; `previous` is the entry's last tag.
     @inline(__always)
-    private static func header(byteCount: Int, at location: KeyLocation, _ kind: EntryCommandKind)
+    static func append(
+        _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind, tag: RequestTag,
+        after previous: RequestTag, to bytes: inout ByteBuffer
+    ) {
+        guard tag != previous.next else {
+            return bytes.append(
+                header(byteCount: request.count, at: location, kind, .next), request)
+        }
+        bytes.append(
+            header(byteCount: RequestTag.byteCount + request.count, at: location, kind, .explicit),
+            Span())
+        tag.encode(into: &bytes)
+        bytes.append(copying: request)
+    }
+
+    @inline(__always)
+    private static func header(
+        byteCount: Int, at location: KeyLocation, _ kind: EntryCommandKind,
+        _ tagging: Tagging = .none
+    )
         -> ShortBytes
     {
         ShortBytes(
             UInt64(UInt32(byteCount)) | UInt64(location.slot.rawValue) << 32
-                | UInt64(kind.rawValue) << 48 | UInt64(location.database.rawValue) << 56)
+                | UInt64(kind.rawValue) << 48 | UInt64(location.database.rawValue) << 56 | UInt64(
+                    tagging.rawValue) << 62)
     }
 
     /// Appends a part of a long request, as a command of its own.
@@ -144,6 +182,7 @@ enum EntryPayload {
     struct Command {
         var location: KeyLocation
         var kind: EntryCommandKind
+        var tagging = Tagging.none
         var request: Range<Int>
     }
 
@@ -177,16 +216,23 @@ enum EntryPayload {
         guard slot.rawValue < SlotID.count else {
             throw DecodingFailure(what: "slot of a command", offset: offset)
         }
-        guard let database = DatabaseID(rawValue: UInt8(header >> 56)) else {
+        guard let database = DatabaseID(rawValue: UInt8(header >> 56 & 0x3F)) else {
             throw DecodingFailure(what: "database of a command", offset: offset)
         }
         let number = UInt8(header >> 48 & 0xFF)
         guard let kind = number == 0 ? .request : EntryCommandKind(rawValue: number) else {
             throw DecodingFailure(what: "kind of a command", offset: offset)
         }
-        let command = Command(
+        var command = Command(
             location: KeyLocation(slot: slot, database: database), kind: kind,
             request: start..<start + byteCount)
+        if header >> 62 != 0 {
+            let skipped = header >> 62 == 1 ? RequestTag.byteCount : 0
+            guard let tagging = Tagging(rawValue: UInt8(header >> 62)), byteCount >= skipped else {
+                throw DecodingFailure(what: "tag of a command", offset: offset)
+            }
+            (command.tagging, command.request) = (tagging, start + skipped..<start + byteCount)
+        }
         offset = start + byteCount
         return command
     }

@@ -1,3 +1,4 @@
+import Keyspace
 import Consensus
 import Primitives
 import RESP
@@ -10,6 +11,7 @@ import Topology
 struct LongRequest: Sendable {
     let bytes: [UInt8]
     let operation: PendingOperation
+    let tag: RequestTag
     /// See ``Batch/growth``.
     let growth: Int
     /// Whether memory was full when it came.
@@ -75,8 +77,13 @@ extension Replicas {
     ) {
         let operation = request.operation
         appendScriptTerms(isMemoryFull: request.isMemoryFull, to: shard, using: &services)
-        appendCommand(
-            Span<UInt8>(), at: operation.location, kind: .joined, to: shard, using: &services)
+        if request.tag.isSet {
+            if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+            shards[shard].append(Span(), at: operation.location, kind: .joined, tag: request.tag)
+        } else {
+            appendCommand(
+                Span<UInt8>(), at: operation.location, kind: .joined, to: shard, using: &services)
+        }
         shards[shard].open.hasPart = true
         let number = shards[shard].append(operation)
         if let session = services.connections.session(operation.ticket.session) {

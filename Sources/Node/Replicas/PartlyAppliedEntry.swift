@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Consensus
 import Primitives
@@ -18,6 +19,7 @@ struct PartlyAppliedEntry: Sendable {
     var offset = EntryPayload.headerByteCount
     /// Which of the batch's operations is next.
     var operation = 0
+    private var lastTag = RequestTag.none
     /// Why this release can't apply the rest.
     var unknown: String?
 
@@ -48,6 +50,18 @@ struct PartlyAppliedEntry: Sendable {
             in: command.location.database, slot: command.location.slot,
             seed: seed &+ UInt64(truncatingIfNeeded: number))
         number &+= 1
+    }
+
+    /// The tag of the present command. To be called once for each.
+    @inline(__always)
+    mutating func takeTag(of command: EntryPayload.Command, in payload: Span<UInt8>) -> RequestTag {
+        switch command.tagging {
+        case .none: return .none
+        case .explicit:
+            lastTag = RequestTag(in: payload, at: command.request.lowerBound - RequestTag.byteCount)
+        case .next: lastTag = lastTag.next
+        }
+        return lastTag
     }
 
     /// The operation of the present write, if the batch is this replica's; `operations` are the batch's.

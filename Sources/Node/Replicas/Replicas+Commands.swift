@@ -60,6 +60,7 @@ extension Replicas {
                 }
                 let command = next.command
                 applying.begin(command)
+                let tag = applying.takeTag(of: command, in: bytes)
                 let request = bytes.extracting(command.request)
                 let isKnown: Bool
                 if parsed.isKept {
@@ -67,14 +68,15 @@ extension Replicas {
                     isKnown = execute(
                         ahead.request(parsed, in: request), at: command.location,
                         on: applying.shard, machine, context: &applying.context, for: pending,
-                        isFollowed: isFollowed, now: now, using: &services)
+                        tag: tag, isFollowed: isFollowed, now: now, using: &services)
                     if !isKnown { applying.stopBeforeUnknown(hadOperation: pending != nil) }
                     writeCount &+= 1
                     if isKnown { services.executor.workInTurn += applying.context.report.work }
                 } else {
                     if command.kind != .request { services.executor.calls.pause() }
                     isKnown = runOther(
-                        command.kind, request, at: command.location, in: &applying, operations.span,
+                        command.kind, request, at: command.location, tag: tag, in: &applying,
+                        operations.span,
                         isFollowed: isFollowed, writeCount: &writeCount, now: now, using: &services)
                 }
                 guard isKnown else { break }
@@ -123,9 +125,10 @@ extension Replicas {
         {
             ahead.skip(1)
             applying.begin(next.command)
+            let tag = applying.takeTag(of: next.command, in: payload)
             let request = ahead.request(parsed, in: payload.extracting(next.command.request))
             let reply = services.connections.beginReplyInPlace(
-                hasClients ? operations[applying.operation].ticket : nil)
+                hasClients ? operations[applying.operation].ticket : nil, tag: tag)
             let (session, errorCount) = (reply.recipient, services.connections.writer.errorCount)
             applying.context.touchesKeys = services.touchesKeys(session)
             services.executor.write(
@@ -134,7 +137,8 @@ extension Replicas {
             if applying.context.report.isSuspended {
                 services.connections.cancelReply(reply)
                 let ticket = applying.takeOperation(of: operations.span)?.ticket
-                services.suspend(row, request.bytes, isRead: false, applying.context, for: ticket)
+                services.suspend(
+                    row, request.bytes, isRead: false, applying.context, for: ticket, tag: tag)
                 break
             }
             services.replaceTooLongReplyOfWrite()
@@ -144,6 +148,9 @@ extension Replicas {
                     row, request.bytes, of: session,
                     hasFailed: services.connections.writer.errorCount != errorCount,
                     sharesReading: applying.number < applying.commandCount)
+            }
+            if tag.isSet {
+                shards[applying.shard].keepReceipt(services.connections.writer, for: tag)
             }
             services.connections.endReplyInPlace(reply, into: &services.outbox)
             services.executor.workInTurn += applying.context.report.work
@@ -157,7 +164,7 @@ extension Replicas {
     /// - Returns: Whether this release knows the command; else nothing was done.
     @inline(never)
     private mutating func runOther(
-        _ kind: EntryCommandKind, _ bytes: Span<UInt8>, at location: KeyLocation,
+        _ kind: EntryCommandKind, _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag,
         in applying: inout PartlyAppliedEntry, _ operations: Span<PendingOperation>,
         isFollowed: Bool, writeCount: inout Int, now: Moment, using services: inout LoopServices
     ) -> Bool {
@@ -179,6 +186,16 @@ extension Replicas {
         case .checkState: beginStateCheck(of: applying.shard, at: applying.entry.index, now: now)
         case .split: return applying.stopBeforeUnreadable()
         case .part: machine.takePart(bytes)
+        case .literal:
+            shards[applying.shard].local.receipts.add(bytes, for: tag, at: applying.entry.index)
+        case .shadow:
+            runShadow(
+                bytes, at: location, tag: tag, on: applying.shard, context: applying.context,
+                using: &services)
+        case .settle:
+            endWaits(
+                ofAttempts: bytes, on: applying.shard, context: &applying.context, now: now,
+                using: &services)
         case .scriptTerms:
             guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.scriptTerms = terms
@@ -203,7 +220,8 @@ extension Replicas {
                 }
                 isKnown = execute(
                     Request(bytes: request, frame: frame), at: location, on: applying.shard,
-                    machine, context: &applying.context, for: pending, isFollowed: isFollowed,
+                    machine, context: &applying.context, for: pending, tag: tag,
+                    isFollowed: isFollowed,
                     now: now, using: &services)
             }
             if kind == .flushDatabase {
@@ -256,32 +274,35 @@ extension Replicas {
     private mutating func execute(
         _ request: borrowing Request, at location: KeyLocation, on shard: ShardIndex,
         _ machine: StateMachine, context: inout ExecutionContext,
-        for operation: PendingOperation?, isFollowed: Bool, now: Moment,
+        for operation: PendingOperation?, tag: RequestTag, isFollowed: Bool, now: Moment,
         using services: inout LoopServices
     ) -> Bool {
         guard serves(location.slot, machine, for: operation, using: &services) else { return true }
-        let reply = services.connections.beginReply(operation?.ticket)
+        let reply = services.connections.beginReply(operation?.ticket, tag: tag)
         if operation != nil { services.executor.calls.begin() }
         let errorCount = services.connections.writer.errorCount
         let session = reply.recipient
         context.mayWait = true
+        services.executor.isForReceiptOnly = tag.isSet && session == nil
         let found = runWrite(
             request, row: Int(operation?.row ?? -1), on: machine, context: &context,
             for: session, using: &services)
+        services.executor.isForReceiptOnly = false
         guard let row = found else {
             services.connections.cancelReply(reply)
             return false
         }
         if context.report.isSuspended {
             services.connections.cancelReply(reply)
-            services.suspend(row, request.bytes, isRead: false, context, for: operation?.ticket)
+            services.suspend(
+                row, request.bytes, isRead: false, context, for: operation?.ticket, tag: tag)
             return true
         }
         if context.report.wait != nil {
             services.connections.cancelReply(reply)
             beginWait(
                 of: request, row: row, at: location, on: shard, context,
-                for: operation?.ticket, now: now, using: &services)
+                for: operation?.ticket, tag: tag, now: now, using: &services)
             return true
         }
         if operation != nil {
@@ -290,6 +311,7 @@ extension Replicas {
                 hasFailed: services.connections.writer.errorCount != errorCount,
                 isFollowed: isFollowed)
         }
+        if tag.isSet { shards[shard].keepReceipt(services.connections.writer, for: tag) }
         endWrite(
             request, row: row, reply, for: operation?.ticket, in: location.database, on: shard,
             machine, context: &context, now: now, using: &services)
@@ -326,14 +348,16 @@ extension Replicas {
     @inline(never)
     mutating func beginWait(
         of request: borrowing Request, row: Int, at location: KeyLocation, on shard: ShardIndex,
-        _ context: borrowing ExecutionContext, for ticket: ReplyTicket?, now: Moment,
+        _ context: borrowing ExecutionContext, for ticket: ReplyTicket?, tag: RequestTag,
+        now: Moment,
         using services: inout LoopServices
     ) {
         guard let wait = context.report.wait else { return }
         shards[shard].ownedMachine.forgetChanges(in: location.database)
         shards[shard].local.audience.tellChangedKeys(by: nil)
         beginWait(
-            wait, request, row: row, at: location, on: shard, isRead: false, for: ticket, now: now,
+            wait, request, row: row, at: location, on: shard, isRead: false, for: ticket, tag: tag,
+            now: now,
             using: &services)
     }
 

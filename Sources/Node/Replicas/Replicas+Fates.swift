@@ -82,7 +82,8 @@ extension Replicas {
             while let oldest = shards[index].oldestProposed,
                 now.boot.milliseconds(since: oldest.proposedAt)
                     >= services.settings.unknownMilliseconds,
-                !wasRecentlyLent(index, now: now, services)
+                !wasRecentlyLent(index, now: now, services),
+                !services.stalls.isRecovering(now: now.boot)
             {
                 let batch = shards[index].popProposed()
                 giveUp(on: batch, of: index, using: &services)

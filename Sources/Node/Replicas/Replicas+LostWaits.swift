@@ -17,6 +17,28 @@ extension Replicas {
         }
     }
 
+    /// Applies a `settle` command.
+    mutating func endWaits(
+        ofAttempts bytes: Span<UInt8>, on shard: ShardIndex, context: inout ExecutionContext,
+        now: Moment, using services: inout LoopServices
+    ) {
+        var attempts = SortedMap<UInt64, Bool>()
+        for position in 0..<bytes.count / 8 {
+            attempts[bytes.littleEndian(UInt64.self, at: 8 * position)] = true
+        }
+        let machine = shards[shard].ownedMachine
+        for number in machine.waiters.numbers where services.settings.fault != .waiterOutlivesSettle
+        {
+            guard let tag = machine.waiters[number]?.tag, attempts[tag.attempt] != nil else {
+                continue
+            }
+            var ending = [WaitEnding.gone.rawValue]
+            ending.append(littleEndian: number)
+            applyEndOfWait(ending.span, on: shard, context: &context, now: now, using: &services)
+        }
+        add(.settled(attempts.keys))
+    }
+
     /// Ends the waits for slots that a split has taken from the shard.
     mutating func dropWaitersOfChild(
         of shard: ShardIndex, now: Moment, using services: inout LoopServices
@@ -38,19 +60,21 @@ extension Replicas {
     private mutating func drop(
         _ place: WaitingPlace, now: Moment, using services: inout LoopServices
     ) {
-        func take(from queue: inout WaiterQueue) -> (SlotID, ReplyTicket)? {
-            defer { queue.drop(place.number) }
+        func find(in queue: borrowing WaiterQueue) -> (SlotID, ReplyTicket)? {
             guard let slot = queue[place.number]?.slot, let client = queue.client(of: place.number)
             else { return nil }
             return (slot, ReplyTicket(decoding: client))
         }
         let local = shards[place.shard].local
-
-        guard
-            let (slot, ticket) = place.isRead
-                ? take(from: &local.waitingReads)
-                : take(from: &shards[place.shard].ownedMachine.waiters)
-        else { return }
+        let found =
+            place.isRead
+            ? find(in: local.waitingReads) : find(in: shards[place.shard].ownedMachine.waiters)
+        if place.isRead {
+            local.waitingReads.drop(place.number)
+        } else {
+            shards[place.shard].dropWaiter(place.number)
+        }
+        guard let (slot, ticket) = found else { return }
         noteEnd(of: place, for: ticket, using: &services)
         failRequest(ticket, slot: slot, of: place.shard, now: now, using: &services)
     }

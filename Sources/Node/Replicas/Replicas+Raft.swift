@@ -117,6 +117,7 @@ extension Replicas {
     private mutating func add(_ shard: consuming Shard, now: Moment) {
         shardIndexes[shard.group] = shards.endIndex
         shard.local.attach(shard.ownedMachine)
+        shard.local.receipts.reset(floor: shard.appliedIndex)
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
     }

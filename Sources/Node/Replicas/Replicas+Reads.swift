@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Consensus
 import Primitives
@@ -246,6 +247,38 @@ extension Replicas {
             kept: bytes.span.extracting(read.read), at: read.location, on: shard, &context,
             for: read.ticket, isBound: true, isFollowed: isFollowed, now: now, using: &services)
         return context.report.isSuspended
+    }
+
+    /// Runs a shadow read for its receipt. One that would need a worker thread leaves none.
+    func runShadow(
+        _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag, on shard: ShardIndex,
+        context: ExecutionContext, using services: inout LoopServices
+    ) {
+        let machine = shards[shard].ownedMachine
+        var frame = RequestFrame()
+        var context = context
+        guard machine.slots.serves(location.slot),
+            let row = services.executor.parseKept(bytes, into: &frame),
+            case .read = services.executor.table.rows[row].kind(onOneShard: true),
+            services.executor.table.rows[row].acceptsCount(frame.count),
+            // Only the leader knows the subscribers.
+            services.executor.table.heard[row].message == nil
+        else { return }
+        let request = Request(bytes: bytes, frame: frame)
+        guard shardedStream(in: request, row, at: location, on: shard, using: services) == nil
+        else { return }
+        services.executor.prepare(&context, forReadAt: location, isLast: false)
+        context.mayWait = false
+        let reply = services.connections.beginReply(nil, tag: tag)
+        services.executor.isForReceiptOnly = true
+        services.read(row, request, on: machine, &context, for: nil)
+        services.executor.isForReceiptOnly = false
+        guard !context.report.isSuspended, !services.connections.writer.isTooLong else {
+            services.executor.dropContinuation()
+            return services.connections.cancelReply(reply)
+        }
+        shards[shard].keepReceipt(services.connections.writer, for: tag)
+        services.endReply(reply)
     }
 
     // MARK: Wait for a round

@@ -1,3 +1,4 @@
+import DequeModule
 import Commands
 import Consensus
 import Keyspace
@@ -123,7 +124,11 @@ extension Replicas {
         if view.isPaused || shards[shard].loan != nil { return nil }
         if shards[shard].holdsWrites { return .wait(.backlog(group)) }
         // The cluster has the level already, and the shard is about to get it.
-        if view.level < ApplyLevel.newest, view.level < services.executor.level(of: row, request) {
+        if view.level < ApplyLevel.newest,
+            view.level < services.executor.level(of: row, request)
+                || view.level < ApplyLevel.failover
+                    && services.connections[requester.session].pinnedAttempt != 0
+        {
             return nil
         }
         let isLong =
@@ -202,11 +207,14 @@ extension Replicas {
             ticket: services.connections.reserveReply(for: requester), location: location,
             row: Int16(row))
         if isLong {
+            logUnloggedReplies(of: requester.session, to: shard, using: &services)
             let array = services.array(of: request)
             begin(
                 LongRequest(
                     bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
-                    operation: operation, growth: growth, isMemoryFull: isMemoryFull), on: shard)
+                    operation: operation,
+                    tag: services.connections[requester.session].tag(of: operation.ticket.sequence),
+                    growth: growth, isMemoryFull: isMemoryFull), on: shard)
             return .accepted
         }
         if services.executor.table.rows[row].mayGrow, services.executor.table.rows[row].isBudgeted,
@@ -229,9 +237,72 @@ extension Replicas {
         _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind = .request,
         to shard: ShardIndex, _ operation: PendingOperation, using services: inout LoopServices
     ) {
-        appendCommand(request, at: location, kind: kind, to: shard, using: &services)
+        let session = operation.ticket.session.index
+        if services.connections[session].pinnedAttempt == 0 {
+            appendCommand(request, at: location, kind: kind, to: shard, using: &services)
+        } else {
+            appendTagged(
+                request, at: location, kind: kind, to: shard, of: session,
+                sequence: operation.ticket.sequence, using: &services)
+        }
         let number = shards[shard].append(operation)
-        services.connections[operation.ticket.session.index].noteWrite(number, to: shard)
+        services.connections[session].noteWrite(number, to: shard)
+    }
+
+    @inline(never)
+    private mutating func appendTagged(
+        _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind,
+        to shard: ShardIndex, of session: SessionIndex, sequence: UInt64,
+        using services: inout LoopServices
+    ) {
+        if !services.connections[session].unloggedReplies.isEmpty {
+            logUnloggedReplies(of: session, to: shard, using: &services)
+        }
+        if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+        shards[shard].append(
+            request, at: location, kind: kind, tag: services.connections[session].tag(of: sequence))
+    }
+
+    @inline(never)
+    private mutating func logUnloggedReplies(
+        of session: SessionIndex, to shard: ShardIndex, using services: inout LoopServices
+    ) {
+        for (number, reply) in services.connections[session].unloggedReplies.take()
+        where services.settings.fault != .noLiteralReceipts {
+            if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+            shards[shard].append(
+                reply.span, at: .none, kind: .literal,
+                tag: services.connections[session].tag(of: UInt64(number)))
+        }
+    }
+
+    /// Logs a shadow read like a write of its channel, behind its original. If it can't be logged, its original has no receipt.
+    ///
+    /// - Returns: What it must wait for.
+    @inline(never)
+    mutating func log(
+        shadow: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> WaitReason? {
+        let (view, group, session) = (shards[shard].view, shards[shard].group, requester.session)
+        guard let sequence = requester.sequence, services.connections[session].pinnedAttempt != 0,
+            view.level >= ApplyLevel.failover,
+            !view.lacksRoom, !view.isHalted, !view.isPaused
+        else { return nil }
+        if services.connections[session].roundReadCount > 0 { return .round(group) }
+        if view.hasLongRequest, mustWaitForLongRequest(session, isLong: false, on: shard) {
+            return .longRequest(group)
+        }
+        guard hasRoom(shard, for: shadow.count, limit: services.settings.proposalByteCount) else {
+            return .backlog(group)
+        }
+        appendTagged(
+            shadow, at: location, kind: .shadow, to: shard, of: session, sequence: sequence,
+            using: &services)
+        guard services.settings.fault != .dryRunPassesShadow else { return nil }
+        shards[shard].lastOperation += 1
+        services.connections[session].noteWrite(shards[shard].lastOperation, to: shard)
+        return nil
     }
 
     /// Tells the replicas what the next write's scripts go by, unless the open batch has said that.

@@ -25,11 +25,13 @@ extension Replicas {
     ///   - shard: The shard.
     ///   - isRead: Whether it is a read.
     ///   - ticket: Its reply; `nil` when it came to another replica.
+    ///   - tag: Its tag in the log.
     ///   - now: The time.
     ///   - services: The loop's.
     mutating func beginWait(
         _ wait: CommandReport.Wait, _ request: borrowing Request, row: Int,
         at location: KeyLocation, on shard: ShardIndex, isRead: Bool, for ticket: ReplyTicket?,
+        tag: RequestTag = .none,
         now: Moment, using services: inout LoopServices
     ) {
         let local = shards[shard].local
@@ -37,7 +39,7 @@ extension Replicas {
         let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
         let waiter = WaiterQueue.Waiter(
             database: location.database, slot: location.slot, line: wait.line,
-            request: wait.request ?? [UInt8](copying: request.bytes))
+            request: wait.request ?? [UInt8](copying: request.bytes), tag: tag)
         let number =
             isRead
             ? local.waitingReads.add(waiter, keys: keys) : machine.waiters.add(waiter, keys: keys)
@@ -264,7 +266,7 @@ extension Replicas {
         context.shard.servedKey = key
         var frame = RequestFrame()
         let bytes = waiter.request.span
-        let reply = services.connections.beginReply(ticket)
+        let reply = services.connections.beginReply(ticket, tag: waiter.tag)
         services.executor.calls.begin()
         let errorCount = services.connections.writer.errorCount
         let session = ticket.flatMap { services.connections.session($0.session) }
@@ -298,6 +300,9 @@ extension Replicas {
             services.countCall(
                 row, bytes, of: session,
                 hasFailed: services.connections.writer.errorCount != errorCount, isFollowed: false)
+        }
+        if services.settings.fault != .servedWithoutReceipt {
+            shards[shard].keepReceipt(services.connections.writer, for: waiter.tag)
         }
         services.endReply(reply)
         return changed
@@ -448,7 +453,15 @@ extension Replicas {
                 for: keys, on: shard, context: &context, now: now, using: &services)
         }
         let (client, waiter) = (machine.waiters.client(of: number), machine.waiters[number])
-        if ending == .gone { machine.waiters.drop(number) } else { machine.waiters.remove(number) }
+        if ending == .gone {
+            shards[shard].dropWaiter(number)
+        } else if let tag = waiter?.tag {
+            machine.waiters.remove(number)
+            let reply = Array("-\(CommandError.unblockedByClient.text)\r\n".utf8)
+            if tag.isSet {
+                shards[shard].local.receipts.add(reply.span, for: tag, at: LogIndex(context.index))
+            }
+        }
         answerUnblocked(
             client, waiter, WaitingPlace(shard: shard, number: number, isRead: false), ending,
             using: &services)
@@ -514,7 +527,9 @@ extension Replicas {
             guard isWaiting(place) else { continue }
             if !deadline.isLate {
                 endWait(at: place, .timeOut, now: now, using: &services)
-            } else if !wasRecentlyLent(place.shard, now: now, services) {
+            } else if !wasRecentlyLent(place.shard, now: now, services),
+                !services.stalls.isRecovering(now: now.boot)
+            {
                 giveUpWait(at: place, using: &services)
                 continue
             }

@@ -385,5 +385,7 @@ enum ReplicaEvent: Sendable {
     case shardFailed(gather: UInt64, String, mayBeDone: Bool)
     /// The homes of channels, or the next leader, must learn something of the messages of entries.
     case announces(Announcement)
+    /// Nothing more of these attempts can take effect.
+    case settled([UInt64])
 
 }

@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Consensus
 import Primitives
@@ -49,6 +50,7 @@ struct Batch: Sendable {
     var budgeted = DatabaseMask()
     /// What a script goes by that is added now; `nil` for the defaults of the level.
     var scriptTerms: ScriptTerms?
+    var lastTag = RequestTag.none
 
     var isEmpty: Bool { commandCount == 0 && operations.isEmpty }
 
@@ -315,6 +317,7 @@ struct Shard: ~Copyable {
         appliedStamp = max(appliedStamp, snapshot.stamp)
         appliedConfiguration = snapshot.configuration
         slotsSince = snapshot.index
+        local.receipts.reset(floor: snapshot.index)
     }
 
     /// Counts again what the log holds in memory, after entries were taken away from its end.
@@ -387,6 +390,31 @@ struct Shard: ~Copyable {
         lastOperation += 1
         open.operations.append(operation)
         return lastOperation
+    }
+
+    /// Adds a tagged command to the payload, which has begun.
+    @inline(__always)
+    mutating func append(
+        _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind, tag: RequestTag
+    ) {
+        EntryPayload.append(
+            request, at: location, kind: kind, tag: tag, after: open.lastTag, to: &payload)
+        open.lastTag = tag
+        open.commandCount += 1
+    }
+
+    /// Keeps the reply that was just written for a request of the entry being applied, if it has a tag.
+    @inline(__always)
+    func keepReceipt(_ writer: borrowing ReplyWriter, for tag: RequestTag) {
+        if tag.isSet { local.receipts.add(replyIn: writer, for: tag, at: appliedIndex.next) }
+    }
+
+    /// Ends a wait without any effect, in the entry being applied.
+    func dropWaiter(_ number: UInt64) {
+        if let tag = ownedMachine.waiters[number]?.tag, tag.isSet {
+            local.receipts.addDropped(tag, at: appliedIndex.next)
+        }
+        ownedMachine.waiters.drop(number)
     }
 
     /// Adds a read to the open batch.

@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Lua
 import Primitives
@@ -64,6 +65,7 @@ package final class JobRunner {
         services.connections.writer.begin(
             version: request.version, isDiscarding: request.isDiscarding)
         services.countsWithoutSession = request.ticket != nil
+        services.executor.isForReceiptOnly = request.tag.isSet && request.ticket == nil
         services.executor.present = request.present
         services.executor.dataByteCount = request.dataByteCount
         services.executor.continuation = request.continuation

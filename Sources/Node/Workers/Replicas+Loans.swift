@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Consensus
 import Primitives
@@ -82,8 +83,13 @@ extension Replicas {
                     wait, request, row: row, at: location, on: index, isRead: true, for: ticket,
                     now: now, using: &services)
                 : beginWait(
-                    of: request, row: row, at: location, on: index, context, for: ticket, now: now,
+                    of: request, row: row, at: location, on: index, context, for: ticket,
+                    tag: suspended.tag, now: now,
                     using: &services)
+        }
+        if suspended.tag.isSet {
+            shards[index].local.receipts.add(
+                outcome.reply.span, for: suspended.tag, at: LogIndex(context.index))
         }
         let reply = services.connections.beginReply(ticket, byteCount: outcome.reply.count)
         services.relay(&outcome, of: suspended, request, to: reply.recipient)

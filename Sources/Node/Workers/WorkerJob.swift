@@ -1,3 +1,4 @@
+import Keyspace
 import Commands
 import Primitives
 import RESP
@@ -43,6 +44,7 @@ struct SuspendedRequest {
     let isRead: Bool
     /// `nil` on a replica without the client.
     let ticket: ReplyTicket?
+    let tag: RequestTag
     let version: RESPVersion
     let isDiscarding: Bool
     let present: Moment

@@ -71,6 +71,15 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
     case hungNodeServed = "hung-node-served"
+    case attemptNotPinned = "attempt-not-pinned"
+    case attemptNotFenced = "attempt-not-fenced"
+    case settledEarly = "settled-early"
+    case receiptFloorIgnored = "receipt-floor-ignored"
+    case noShadowReads = "no-shadow-reads"
+    case noLiteralReceipts = "no-literal-receipts"
+    case dryRunPassesShadow = "dry-run-passes-shadow"
+    case servedWithoutReceipt = "served-without-receipt"
+    case waiterOutlivesSettle = "waiter-outlives-settle"
     case resumedScriptRepeatsCall = "resumed-script-repeats-call"
     case abortedScriptKeepsWrites = "aborted-script-keeps-writes"
     case workerWakesNobody = "worker-wakes-nobody"
@@ -96,7 +105,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
         ]
-        if ofDrills.contains(self) { return SimulationPlan.firstDrillSeed }
+        let ofFailovers: [Self] = [
+            .attemptNotPinned, .attemptNotFenced, .settledEarly, .receiptFloorIgnored,
+            .noShadowReads, .noLiteralReceipts, .dryRunPassesShadow, .servedWithoutReceipt,
+            .waiterOutlivesSettle,
+        ]
+        if ofDrills.contains(self) || ofFailovers.contains(self) {
+            return SimulationPlan.firstDrillSeed
+        }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
         if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
@@ -182,6 +198,16 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
         case .unappliedWaiterServed: "the same, if it disconnects before its request is applied"
         case .hungNodeServed: "the blocked clients of a node that hangs take elements"
+        case .attemptNotPinned:
+            "a re-elected leader executes forwarded requests of its earlier term"
+        case .attemptNotFenced: "forwarded requests are still executed after their settlement"
+        case .settledEarly: "a settlement ignores entries that are not applied yet"
+        case .receiptFloorIgnored: "a write whose receipt has expired is sent again"
+        case .noShadowReads: "reads before a forwarded write are not logged"
+        case .noLiteralReceipts: "replies to writes without an entry are not logged"
+        case .dryRunPassesShadow: "a write without an entry overtakes a shadow read"
+        case .servedWithoutReceipt: "a blocked request that is served leaves no receipt"
+        case .waiterOutlivesSettle: "a blocked request stays queued after its settlement"
         case .resumedScriptRepeatsCall:
             "a worker thread repeats the last command of a suspended script"
         case .abortedScriptKeepsWrites: "a script that meets a limit keeps its writes"
@@ -268,6 +294,15 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .closedWaiterServed: .node(.closedWaiterServed)
         case .unappliedWaiterServed: .node(.unappliedWaiterServed)
         case .hungNodeServed: .node(.hungNodeServed)
+        case .attemptNotPinned: .node(.attemptNotPinned)
+        case .attemptNotFenced: .node(.attemptNotFenced)
+        case .settledEarly: .node(.settledEarly)
+        case .receiptFloorIgnored: .node(.receiptFloorIgnored)
+        case .noShadowReads: .node(.noShadowReads)
+        case .noLiteralReceipts: .node(.noLiteralReceipts)
+        case .dryRunPassesShadow: .node(.dryRunPassesShadow)
+        case .servedWithoutReceipt: .node(.servedWithoutReceipt)
+        case .waiterOutlivesSettle: .node(.waiterOutlivesSettle)
         case .resumedScriptRepeatsCall: .node(.resumedScriptRepeatsCall)
         case .abortedScriptKeepsWrites: .node(.abortedScriptKeepsWrites)
         case .workerWakesNobody: .node(.workerWakesNobody)

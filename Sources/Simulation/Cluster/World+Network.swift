@@ -177,7 +177,7 @@ extension World {
         ) { schedule($0, at: $1) }
     }
 
-    private func linkClosed(_ life: NodeLife, _ index: Int, _ id: StreamID) {
+    func linkClosed(_ life: NodeLife, _ index: Int, _ id: StreamID) {
         guard let process = process(life), process.links[index].stream == id else { return }
         process.links[index].stream = nil
         process.links[index].isUp = false

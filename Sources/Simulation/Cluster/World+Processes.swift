@@ -129,6 +129,7 @@ extension World {
         settings.turnWorkByteCount = min(
             settings.turnWorkByteCount, Int(.milliseconds(20) / plan.nanosecondsOfWork))
         settings.parkMilliseconds = plan.parkMilliseconds
+        settings.standaloneParkMilliseconds = max(plan.parkMilliseconds, plan.unknownMilliseconds)
         settings.unknownMilliseconds = plan.unknownMilliseconds
         settings.stateCheckMilliseconds = plan.stateCheckMilliseconds
         settings.plainDatabaseZero = plan.plainDatabaseZero

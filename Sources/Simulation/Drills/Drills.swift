@@ -9,6 +9,7 @@ import Topology
 struct Drills {
     private static let roundCount = 40
     private static let scriptRoundCount = 4
+    private static let failoverRoundCount = 10
     /// Longer than a cancellation takes to reach the leader from another node or loop.
     private static let cancellationWindow: UInt64 = .milliseconds(150)
 
@@ -25,10 +26,10 @@ struct Drills {
         Queue(take: "BZPOPMIN Q 0", add: "ZADD Q 1 N", count: "ZCARD Q"),
     ]
 
-    private let world: World
+    let world: World
     private let clients: DrillClients
-    private let producer = DrillClients.numbers.lowerBound
-    private var key = ""
+    let producer = DrillClients.numbers.lowerBound
+    private(set) var key = ""
 
     init(in world: World, _ clients: DrillClients) { (self.world, self.clients) = (world, clients) }
 
@@ -44,6 +45,11 @@ struct Drills {
             case 1, 2: deposeLeader()
             default: disconnectWorkers()
             }
+            for client in DrillClients.numbers { disconnect(client) }
+        }
+        for round in 0..<Self.failoverRoundCount where world.isFaultless {
+            key = "failover\(round)"
+            loseLeaderOfRequests()
             for client in DrillClients.numbers { disconnect(client) }
         }
         world.changeScriptWorkLimit()
@@ -154,13 +160,13 @@ struct Drills {
 
     // MARK: Steps
 
-    private var group: GroupID? {
+    var group: GroupID? {
         world.plan.plainDatabaseZero.slot.flatMap { world.directory.shard(of: $0) }
     }
 
-    private var leader: Int? { group.flatMap { world.leaders[$0]?.node } }
+    var leader: Int? { group.flatMap { world.leaders[$0]?.node } }
 
-    private func someNode(otherThan node: Int) -> Int {
+    func someNode(otherThan node: Int) -> Int {
         let others = world.nodes.indices.filter { $0 != node }
         return world.random.choice(of: others)
     }
@@ -184,7 +190,7 @@ struct Drills {
 
     /// Has the producer repeat a command until it is acknowledged.
     @discardableResult
-    private func insist(_ command: String, job: Int = 0) -> Reply? {
+    func insist(_ command: String, job: Int = 0) -> Reply? {
         for _ in 0..<20 {
             send(command, job: job, by: producer)
             let reply = reply(to: producer)
@@ -196,7 +202,7 @@ struct Drills {
 
     // MARK: Connections and time
 
-    private func connect(_ client: Int, to node: Int) {
+    func connect(_ client: Int, to node: Int) {
         world.perform(Workload.Effect.connect(client: client, node: node, .plain))
         wait("a client is connected") { clients.isConnected(client) }
     }
@@ -206,16 +212,16 @@ struct Drills {
         clients.closed(client)
     }
 
-    private func send(_ command: String, job: Int = 0, by client: Int) {
+    func send(_ command: String, job: Int = 0, by client: Int) {
         let words = command.split(separator: " ").map { word in
-            word == "Q" ? key : word == "N" ? String(job) : String(word)
+            word.first == "Q" ? key + word.dropFirst() : word == "N" ? String(job) : String(word)
         }
         var bytes: [UInt8] = []
         bytes.append(request: words.map { Array($0.utf8) })
         world.perform(Workload.Effect.send(client: client, bytes))
     }
 
-    private func reply(to client: Int) -> Reply? {
+    func reply(to client: Int) -> Reply? {
         var reply: Reply?
         wait("a client has its reply") {
             reply = clients.takeReply(of: client)
@@ -224,10 +230,10 @@ struct Drills {
         return reply
     }
 
-    private func sleep(_ time: UInt64) { world.run(until: world.now + time) }
+    func sleep(_ time: UInt64) { world.run(until: world.now + time) }
 
     /// Runs the world event by event, so that the next step follows at once.
-    private func wait(_ goal: String, until isReached: () -> Bool) {
+    func wait(_ goal: String, until isReached: () -> Bool) {
         let limit = world.now + .seconds(30)
         while world.isFaultless, !isReached(), let next = world.queue.nextTime {
             if next > limit { return world.violate("not within 30 seconds in \(key): \(goal)") }

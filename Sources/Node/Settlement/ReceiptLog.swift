@@ -1,0 +1,139 @@
+import DequeModule
+import Keyspace
+import Primitives
+import RESP
+
+/// What a replica remembers of a tagged request.
+enum Receipt: Equatable, Sendable {
+    case reply([UInt8])
+    /// It was executed, but its reply was too long to keep.
+    case executed
+    /// It was blocked, and its wait ended without any effect.
+    case dropped
+}
+
+/// The replies to a shard's recent tagged requests, oldest first. Every replica has them, in memory only.
+///
+/// Invariant: each receipt made by an entry after ``floor`` is here. So losing receipts can cause an error, never a duplicate.
+struct ReceiptLog: ~Copyable {
+    /// For all shards of an event loop together.
+    static var byteLimit: Int { 16 << 20 }
+    static var replyByteLimit: Int { 4 << 20 }
+    static var retentionMilliseconds: Int { 30_000 }
+
+    private struct Chunk {
+        let bytes: [UInt8]
+        let lastIndex: LogIndex
+        let sealedAt: Instant
+    }
+
+    /// Records: `UInt64` attempt · `UInt32` number · `UInt32` length of the reply, or a marker · the reply.
+    private var open = ByteBuffer()
+    private var sealed = Deque<Chunk>()
+    private var lastIndex = LogIndex.zero
+    private var present = Instant.zero
+    private var openedAt = Instant.zero
+    private(set) var floor = LogIndex.zero
+    private(set) var sealedByteCount = 0
+
+    /// Forgets everything: the state now comes from a snapshot at `index`.
+    mutating func reset(floor index: LogIndex) {
+        (sealed, sealedByteCount, floor) = ([], 0, index)
+        open = ByteBuffer()
+    }
+
+    @inline(__always)
+    mutating func add(_ reply: Span<UInt8>, for tag: RequestTag, at index: LogIndex) {
+        guard reply.count <= Self.replyByteLimit else {
+            return add(executedMarker, Span(), for: tag, at: index)
+        }
+        add(UInt32(truncatingIfNeeded: reply.count), reply, for: tag, at: index)
+    }
+
+    /// Adds the reply that has just been written.
+    @inline(never)
+    mutating func add(
+        replyIn writer: borrowing ReplyWriter, for tag: RequestTag, at index: LogIndex
+    ) {
+        add(writer.buffer.span.extracting(writer.replyStart...), for: tag, at: index)
+    }
+
+    mutating func addDropped(_ tag: RequestTag, at index: LogIndex) {
+        add(droppedMarker, Span(), for: tag, at: index)
+    }
+
+    @inline(__always)
+    private mutating func add(
+        _ length: UInt32, _ reply: Span<UInt8>, for tag: RequestTag, at index: LogIndex
+    ) {
+        open.append(8, of: tag.attempt)
+        open.append(ShortBytes(UInt64(tag.number) | UInt64(length) << 32), reply)
+        lastIndex = index
+        if open.count >= chunkByteCount { seal() }
+    }
+
+    @inline(never)
+    private mutating func seal() {
+        sealedByteCount += open.count
+        sealed.append(
+            Chunk(bytes: [UInt8](copying: open.span), lastIndex: lastIndex, sealedAt: present))
+        openedAt = present
+        if open.count > 2 * chunkByteCount { open = ByteBuffer() } else { open.truncate(to: 0) }
+        while sealedByteCount > Self.byteLimit { dropOldest() }
+    }
+
+    mutating func dropOldest() {
+        guard let chunk = sealed.popFirst() else { return }
+        sealedByteCount -= chunk.bytes.count
+        floor = max(floor, chunk.lastIndex)
+    }
+
+    mutating func expire(now: Instant) {
+        present = now
+        if !open.isEmpty, now.milliseconds(since: openedAt) >= 1000 {
+            seal()
+            open = ByteBuffer()
+        }
+        while let oldest = sealed.first?.sealedAt,
+            now.milliseconds(since: oldest) >= Self.retentionMilliseconds
+        {
+            dropOldest()
+        }
+    }
+
+    /// Answers any number of queries in one pass, in their order. Their attempts must be distinct and ascending.
+    func verdicts(for queries: [SettleQuery]) -> [Verdict] {
+        var verdicts = queries.map { Verdict(attempt: $0.pin.attempt, floor: floor) }
+        var positions = SortedMap<UInt64, Int>()
+        for (position, query) in queries.enumerated() { positions[query.pin.attempt] = position }
+        func scan(_ bytes: Span<UInt8>) {
+            var offset = 0
+            while offset < bytes.count {
+                let attempt = bytes.littleEndian(UInt64.self, at: offset)
+                let number = bytes.littleEndian(UInt32.self, at: offset + 8)
+                let length = bytes.littleEndian(UInt32.self, at: offset + 12)
+                let start = offset + 16
+                offset = length < executedMarker ? start + Int(length) : start
+                guard let position = positions[attempt], number >= queries[position].firstNumber
+                else { continue }
+                verdicts[position].receipts[number] =
+                    switch length {
+                    case executedMarker: .executed
+                    case droppedMarker: .dropped
+                    default: .reply([UInt8](copying: bytes.extracting(start..<offset)))
+                    }
+            }
+        }
+        for chunk in sealed { scan(chunk.bytes.span) }
+        scan(open.span)
+        return verdicts
+    }
+}
+
+extension RequestTag {
+    var version: RESPVersion { isRESP3 ? .three : .two }
+}
+
+private var chunkByteCount: Int { 30 << 10 }
+private var executedMarker: UInt32 { .max - 1 }
+private var droppedMarker: UInt32 { .max }

@@ -1,0 +1,131 @@
+import Consensus
+import Keyspace
+import Primitives
+
+/// The leader's side of a settlement: it answers each ``SettleQuery`` once nothing more of its attempt can take effect.
+///
+/// For an attempt of an earlier term, that is when the first entry of this term is applied. An attempt of this term has been
+/// fenced by ``IncomingChannels``; a `settle` command is logged behind its requests, and ends its wait.
+struct Settler {
+    private struct Pending {
+        enum Stage {
+            case received
+            case logged
+            case applied
+        }
+
+        var query: SettleQuery
+        var address: ChannelAddress
+        var askedAt: Instant
+        var stage = Stage.received
+    }
+
+    /// By attempt.
+    private var pending = SortedMap<UInt64, Pending>()
+    /// The applied index of each shard that the other nodes were last told.
+    private var published = SortedMap<GroupID, LogIndex>()
+    private var lastTickAt = Instant.zero
+
+    var isIdle: Bool { pending.isEmpty }
+
+    /// A query may be repeated any number of times.
+    mutating func receive(_ query: SettleQuery, from address: ChannelAddress, now: Instant) {
+        pending[query.pin.attempt] = Pending(query: query, address: address, askedAt: now)
+    }
+
+    /// A `settle` command has been applied.
+    mutating func noteApplied(_ attempts: [UInt64]) {
+        for attempt in attempts { pending[attempt]?.stage = .applied }
+    }
+
+    /// Logs and answers what it can. Called in each turn that isn't idle.
+    @inline(never)
+    mutating func advance(
+        on replicas: inout Replicas, now: Moment, using services: inout LoopServices
+    ) {
+        var ready = SortedMap<ShardIndex, [Pending]>()
+        var toLog = SortedMap<ShardIndex, [UInt8]>()
+        var remaining = SortedMap<UInt64, Pending>()
+        for var item in pending.values {
+            guard let shard = replicas.shardIndexes[item.address.key.group],
+                replicas.shards[shard].kind == .shard,
+                case let view = replicas.view(of: shard, now: now), view.isLeader,
+                now.boot.milliseconds(since: item.askedAt) < abandonedMilliseconds
+            else { continue }
+            let pin = item.query.pin
+            if item.stage == .applied || replicas.shards[shard].appliedTerm > pin.term
+                || services.settings.fault == .settledEarly
+            {
+                ready[shard, default: []].append(item)
+                continue
+            }
+            if item.stage == .received, view.term == pin.term, view.level >= ApplyLevel.failover,
+                !view.isPaused, !view.lacksRoom,
+                replicas.shards[shard].longRequest?.tag.attempt != pin.attempt
+            {
+                toLog[shard, default: []].append(littleEndian: pin.attempt)
+                item.stage = .logged
+            }
+            remaining[pin.attempt] = item
+        }
+        pending = remaining
+        for (shard, attempts) in toLog {
+            replicas.appendCommand(
+                attempts.span, at: .none, kind: .settle, to: shard, using: &services)
+        }
+        for (shard, items) in ready {
+            let verdicts = replicas.shards[shard].local.receipts.verdicts(for: items.map(\.query))
+            for (item, verdict) in zip(items, verdicts) {
+                services.outbox.send(.verdict, verdict.encode(), to: item.address)
+            }
+        }
+    }
+
+    /// A link has come up: its node may have missed positions.
+    mutating func republish() { published.removeAll() }
+
+    /// Trims receipts, and tells other nodes how far the shards have applied (``Verdict/Sent/since``).
+    mutating func tick(
+        _ replicas: borrowing Replicas, _ incoming: borrowing IncomingChannels, now: Instant,
+        using services: inout LoopServices
+    ) {
+        guard now.milliseconds(since: lastTickAt) >= 100 else { return }
+        lastTickAt = now
+        trimReceipts(of: replicas, now: now)
+        guard services.cluster.directory.level >= ApplyLevel.failover else { return }
+        for shard in replicas.shards.indices
+        where replicas.shards[shard].isLeader && replicas.shards[shard].isOfShard {
+            let (group, index) = (replicas.shards[shard].group, replicas.shards[shard].appliedIndex)
+            guard published[group] != index else { continue }
+            published[group] = index
+            var bytes: [UInt8] = []
+            bytes.append(littleEndian: index.rawValue)
+            for address in incoming.linkedOrigins(for: group, services) {
+                services.outbox.send(.position, bytes, to: address)
+            }
+        }
+    }
+
+    /// The largest log gives way first, so that a busy shard doesn't displace the receipts of one that is failing over.
+    private func trimReceipts(of replicas: borrowing Replicas, now: Instant) {
+        var total = 0
+        for shard in replicas.shards.indices {
+            replicas.shards[shard].local.receipts.expire(now: now)
+            total += replicas.shards[shard].local.receipts.sealedByteCount
+        }
+        guard total > ReceiptLog.byteLimit else { return }
+        let locals = replicas.shards.indices.map { replicas.shards[$0].local }
+        while total > ReceiptLog.byteLimit,
+            let largest = locals.max(by: {
+                $0.receipts.sealedByteCount < $1.receipts.sealedByteCount
+            })
+        {
+            total -= largest.receipts.sealedByteCount
+            largest.receipts.dropOldest()
+            total += largest.receipts.sealedByteCount
+        }
+    }
+}
+
+/// A node that still wants the answer has asked again by then.
+private let abandonedMilliseconds = 5000

@@ -1,0 +1,175 @@
+import Consensus
+import Keyspace
+import Primitives
+import Testing
+
+@testable import Node
+
+/// Node 0 leads and is lost. The clients are on node 1.
+@Suite("Exactly-once forwarding") struct SettlementTests {
+    enum Loss: CaseIterable { case requests, replies }
+
+    private func makeRig(
+        loops: Int = 1, adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }
+    ) throws -> ClusterRig {
+        let rig = try ClusterRig(loops: loops, adjust: adjust)
+        rig.link()
+        return rig
+    }
+
+    private func failOver(_ rig: ClusterRig) {
+        rig.crash(0)
+        rig.unlink(0)
+        rig.advance(milliseconds: 2500)
+    }
+
+    private func run(
+        _ commands: [[String]], on client: ClusterRig.Client, of rig: ClusterRig, losing loss: Loss
+    ) -> String {
+        rig.deliversBulk = { from, to in (loss == .replies ? from : to) != 0 }
+        let early = rig.run(commands, on: client)
+        failOver(rig)
+        return early + rig.take(client)
+    }
+
+    private func words(_ text: String) -> [[String]] {
+        text.split(separator: ";").map { $0.split(separator: " ").map(String.init) }
+    }
+
+    @Test(
+        "a failover changes neither replies nor data",
+        arguments: [
+            "INCR n; INCR n; GET n", "GET n; INCR n; GET n; INCR n", "SETNX n 5; DEL n; EXISTS n",
+            "LPUSH n x; INCR n",
+            "MULTI; GET n; INCR n; GET n; EXEC",
+            "EVAL return{redis.call('incr','n'),redis.call('get','n')} 0",
+            "EVAL_RO return(redis.call('get','n')) 0; INCR n", "RPUSH q a b; BLPOP q 0; LLEN q",
+            "ZINCRBY z 1.5 m; HGETALL h; HSET h f v",
+        ], Loss.allCases)
+    func unnoticed(program: String, loss: Loss) throws {
+        let rig = try makeRig(loops: loss == .replies ? 2 : 1)
+        let client = rig.connect(1, .plain)
+        let (setup, check) = (
+            words("HELLO 3; DEL q z h; SET n 1"), words("GET n; LLEN q; ZSCORE z m")
+        )
+        _ = rig.run(setup, on: client)
+        let expected = rig.run(words(program) + check, on: client)
+        _ = rig.run(setup, on: client)
+        #expect(
+            run(words(program), on: client, of: rig, losing: loss) + rig.run(check, on: client)
+                == expected)
+        #expect((rig.counters(1).recoveredReplies > 0) == (loss == .replies))
+    }
+
+    @Test("a request in parts, and one that a worker thread finishes, leave receipts") func long()
+        throws
+    {
+        let rig = try makeRig { $1.inlineWork = 20_000 }
+        let commands = [
+            ["APPEND", "k", String(repeating: "x", count: 400_000)],
+            ["EVAL", "for i=1,50000 do end return redis.call('incr','n')", "0"],
+        ]
+        #expect(
+            run(commands, on: rig.connect(1, .plain), of: rig, losing: .replies)
+                == ":400000\r\n:1\r\n")
+        #expect(rig.jobCount > 0)
+    }
+
+    @Test(
+        "a worker that has waited for longer than receipts are kept gets its job",
+        arguments: [true, false])
+    func blocked(isServedBefore: Bool) throws {
+        let rig = try makeRig()
+        let (worker, producer) = (rig.connect(1, .plain), rig.connect(2, .plain))
+        _ = rig.run(words("BRPOP q 0"), on: worker)
+        _ = rig.run(words("SET other 1"), on: producer)
+        rig.advance(milliseconds: 33_000)
+        #expect(
+            run(
+                words("RPUSH q job"), on: producer, of: rig,
+                losing: isServedBefore ? .replies : .requests) == ":1\r\n")
+        #expect(rig.take(worker) == "*2\r\n$1\r\nq\r\n$3\r\njob\r\n")
+    }
+
+    @Test("a reply that is too long to keep is uncertain, and its write is not repeated")
+    func tooLong() throws {
+        let rig = try makeRig()
+        let client = rig.connect(1, .plain)
+        let script = "redis.call('incr','n') return string.rep('x', \(ReceiptLog.replyByteLimit))"
+        #expect(
+            run([["EVAL", script, "0"]], on: client, of: rig, losing: .replies).hasPrefix(
+                "-UNCERTAIN"))
+        #expect(rig.run(words("INCR n"), on: client) == ":2\r\n")
+    }
+
+    @Test("a PUBLISH that is cut off answers 0, and its subscribers are disconnected")
+    func publish() throws {
+        let rig = try makeRig()
+        let (publisher, subscriber) = (rig.connect(1, .plain), rig.connect(0, .plain))
+        _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
+        rig.deliversBulk = { _, _ in false }
+        #expect(rig.run(words("PUBLISH news lost"), on: publisher).isEmpty)
+        rig.unlink(0)
+        rig.deliversBulk = { _, _ in true }
+        rig.link()
+        #expect(rig.take(publisher) == ":0\r\n")
+        #expect(rig.isClosed(subscriber))
+    }
+
+    @Test("followers count no calls for the replies that they keep") func statistics() throws {
+        let rig = try makeRig()
+        _ = rig.run(
+            words(
+                "SET n 1; MULTI; GET n; INCR n; EXEC; GET n; EVAL redis.call('get','n')redis.call('lpop','n') 0"
+            ), on: rig.connect(1, .plain))
+        rig.advance(milliseconds: 200)
+        let info = rig.run(words("INFO commandstats errorstats"), on: rig.connect(2, .cluster))
+        #expect(info.firstRange(of: "stat_") == nil)
+        #expect(rig.counters(2).keyspaceHits == 0)
+    }
+
+    @Test("receipts beyond the limit raise the floor, below which nothing is sent again")
+    func floor() {
+        var log = ReceiptLog()
+        let reply = [UInt8](repeating: 7, count: 1 << 20)
+        for number in 1...20 {
+            log.add(
+                reply.span, for: RequestTag(attempt: 5, number: UInt32(number), isRESP3: false),
+                at: LogIndex(UInt64(number)))
+        }
+        let verdict = log.verdicts(for: [
+            SettleQuery(pin: AttemptPin(attempt: 5, term: .zero), firstNumber: 0)
+        ])[0]
+        #expect(verdict.floor == LogIndex(5))
+        #expect(verdict.receipts.keys == Array(6...20))
+        #expect(
+            verdict.outcomes(of: [.init(number: 5, kind: .write, since: LogIndex(4))]) == [.unknown]
+        )
+        #expect(
+            verdict.outcomes(of: [.init(number: 21, kind: .write, since: LogIndex(5))]) == [.resend]
+        )
+    }
+
+    @Test("a waiter's tag is part of a snapshot") func snapshot() throws {
+        let tag = RequestTag(attempt: 9, number: 3, isRESP3: true)
+        var queue = WaiterQueue()
+        let number = queue.add(
+            .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag), keys: [7])
+        var bytes: [UInt8] = []
+        queue.encode(into: &bytes)
+        var reader = ByteReader(bytes)
+        let waiter = try WaiterQueue(reading: &reader, of: bytes)[number]
+        #expect(waiter == .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag))
+    }
+
+    @Test("timeouts are suspended from a stall until shortly after it") func stall() {
+        let at = { Instant.zero.advanced(milliseconds: $0) }
+        var stalls = StallDetector()
+        stalls.tick(now: at(10))
+        #expect(!stalls.isRecovering(now: at(20)) && stalls.isRecovering(now: at(6000)))
+        for time in stride(from: 6000, through: 9000, by: 10) {
+            stalls.tick(now: at(time))
+            #expect(stalls.isRecovering(now: at(time)) == (time < 9000))
+        }
+    }
+}
