@@ -5,6 +5,8 @@ import Primitives
 /// Where a backup goes: into a file, or by way of one to standard output.
 struct BackupOutput: ~Copyable {
     private static let chunkByteCount = 1 << 20
+    /// One fsync of the whole backup would stall the WAL of a node on the same disk, for about a second per gigabyte.
+    private static let syncIntervalByteCount = 8 << 20
 
     private let file: File
     /// Whether the backup leaves the file for standard output.
@@ -38,7 +40,11 @@ struct BackupOutput: ~Copyable {
 
     /// Writes at a place of the backup that has not been passed on.
     func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
-        try onDisk { () throws(SystemError) in try file.write(bytes, at: offset - passedByteCount) }
+        try onDisk { () throws(SystemError) in
+            try file.write(bytes, at: offset - passedByteCount)
+            let interval = Self.syncIntervalByteCount
+            if !isStream, offset % interval + bytes.count >= interval { try file.syncData() }
+        }
     }
 
     /// The backup up to `end` changes no more.

@@ -221,6 +221,15 @@ final class ClusterCaller {
             group: GroupID(group), index: index, time: time, keyCount: Int(keys), slots: slots)
     }
 
+    /// Asks the current leader, but keeps sending the slot's other requests to the same node as before: a former leader still
+    /// serves the snapshot that it has taken.
+    func shardFactsKeepingRoute(of slot: SlotID) throws(BackupFailure) -> ShardFacts {
+        let address = client.leaders?[slot]
+        let facts = try shardFacts(of: slot)
+        if let address { client.route(slot, to: address) }
+        return facts
+    }
+
     /// Calls `body` for each shard, with a slot of it, until all slots have been covered.
     func forEachShard(
         _ body: (SlotID) throws(BackupFailure) -> ShardFacts

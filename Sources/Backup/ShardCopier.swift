@@ -44,7 +44,7 @@ struct ShardCopier {
         }
     }
 
-    /// - Returns: `false` when the snapshot is gone: its node is lost, or another one leads the shard.
+    /// - Returns: `false` when the snapshot is gone: its node is lost, or the shard has moved or split.
     private func copy(
         _ shard: ClusterCaller.ShardFacts, _ write: (BackupPart) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> Bool {
@@ -73,7 +73,7 @@ struct ShardCopier {
                 (index, total) = (found, Int(byteCount))
                 blocks = SnapshotBlocks(index: LogIndex(UInt64(found)))
                 // The snapshot may have been taken long after the shard was asked first.
-                let present = try caller.shardFacts(of: slot)
+                let present = try caller.shardFactsKeepingRoute(of: slot)
                 guard present.group == shard.group else { return false }
                 try write(
                     .shard(

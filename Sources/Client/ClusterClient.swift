@@ -82,6 +82,9 @@ package final class ClusterClient {
         ask(addresses[...])
     }
 
+    /// Sends the slot's requests to `address`, until that node redirects or fails.
+    package func route(_ slot: SlotID, to address: Address) { leaders?[slot] = address }
+
     /// Ends all connections.
     package func close() {
         for connection in connections { connection.close(reason: "closed") }
