@@ -20,6 +20,9 @@ extension Founding {
     mutating func advise(now: Instant, into effects: inout [FoundingEffect]) {
         if isUndecided { return report(10, Self.undecided.sentence, now: now, into: &effects) }
         if awaitsApproval(now: now) {
+            if let obstacle = existingCluster.obstacle {
+                return report(13, obstacle.sentence, now: now, into: &effects)
+            }
             return report(12, Self.unapproved.sentence, now: now, into: &effects)
         }
         guard now.milliseconds(since: startedAt) >= settings.patienceMilliseconds,

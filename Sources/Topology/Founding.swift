@@ -47,6 +47,7 @@ package struct Founding: Sendable {
     private var promises: [NodeID] = []
     /// Digest of the set that an operator has approved. It lapses when a seed is emptied or this process ends.
     private var approvedDigest: UInt64?
+    private(set) var existingCluster = ExistingClusterProbe()
     private var generator: SeededGenerator
     private var nextAskAt: Instant
     let startedAt: Instant
@@ -114,6 +115,7 @@ package struct Founding: Sendable {
             nextAskAt = now.advanced(
                 milliseconds: isCalm ? settings.watchMilliseconds : settings.askMilliseconds)
             ask(now: now, into: &effects)
+            if awaitsApproval(now: now) { probeAskers(now: now, into: &effects) }
         }
         guard membership == nil else { return }
         advance(now: now, into: &effects)
@@ -167,6 +169,7 @@ package struct Founding: Sendable {
             effects.append(
                 .send(.answer(answer(question, directory: directory, now: now)), to: source))
         case .answer(let answer):
+            existingCluster.take(answer, from: source, now: now)
             take(answer, now: now)
             advance(now: now, into: &effects)
         }
@@ -180,6 +183,11 @@ package struct Founding: Sendable {
         guard let set = agreedSet(now: now) else {
             return isUndecided
                 ? Self.undecided.sentence : problem(now: now)?.text ?? "contacting the other nodes"
+        }
+        if let obstacle = existingCluster.obstacle { return obstacle.sentence }
+        // Members ask their seeds once a second.
+        if settings.isBootstrapManual, isYoung(now: now) {
+            return "checking for an existing cluster"
         }
         approvedDigest = set.digest
         return nil
@@ -226,6 +234,21 @@ package struct Founding: Sendable {
                 nonce: nonce, sender: node, name: settings.name, joining: joining,
                 addresses: settings.addresses)
             effects.append(.send(.question(question), to: contacts[index].address))
+        }
+    }
+
+    /// Asks the nodes that list this one as a seed, and are not its own seeds, whether they have a cluster.
+    private mutating func probeAskers(now: Instant, into effects: inout [FoundingEffect]) {
+        existingCluster.expire(now: now)
+        let nonce = existingCluster.questionNonce(using: &generator)
+        let question = FoundingMessage.Question(
+            nonce: nonce, sender: node, name: settings.name, joining: nil,
+            addresses: settings.addresses)
+        for (sender, asker) in askers
+        where now.milliseconds(since: asker.askedAt) <= settings.patienceMilliseconds
+            && !contacts.contains(where: { $0.answer?.sender == sender })
+        {
+            effects.append(.send(.question(question), to: asker.source))
         }
     }
 

@@ -7,7 +7,7 @@ import Topology
 /// What a node says while it can't know yet what it leads.
 @Suite("A node that has just started") struct ReadinessTests {
     private static let loading =
-        "-LOADING the node has just started, and doesn't know the leaders of all shards yet\r\n"
+        "-LOADING the node doesn't know the leaders of all shards yet: martlet health shows why\r\n"
 
     @Test(
         "doesn't take what it doesn't know for an empty database",

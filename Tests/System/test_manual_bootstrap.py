@@ -50,4 +50,22 @@ def test_emptied_first_node_accepts_no_write(is_own_seed: bool) -> None:
         node.empty()
         node.start(*settings)
         node.wait_unready("martlet cluster init")
-        assert node.run("SET", "key", "1").startswith(b"-")
+        assert node.run("SET", "key", "1").endswith(b"martlet health shows why\r\n")
+
+
+def test_init_is_refused_while_old_peers_contact_the_node() -> None:
+    with servers(2) as (first, second):
+        settings = [MANUAL, f"--cluster.secret={SECRET}"]
+        # An empty node that waits to join is no obstacle.
+        second.start(MANUAL, *flags([first]))
+        first.start(*settings)
+        assert init(first).returncode == 0
+        second.wait_ready()
+        first.process.kill()
+        first.empty()
+        first.start(*settings)
+        assert init(first, "--timeout=3").returncode == 69
+        first.wait_unready(f"{second.peer} lists it as a seed of existing cluster")
+        assert f"add {second.peer} to cluster.seeds" in init(first, "--timeout=0").stderr
+        second.process.kill()
+        assert "bootstrapped cluster" in init(first).stdout

@@ -19,7 +19,7 @@ extension CommandError {
     static let clusterDown = CommandError("CLUSTERDOWN The cluster is down")
     /// As Redis says it while it loads its data: clients then ask again.
     static let loading = CommandError(
-        "LOADING the node has just started, and doesn't know the leaders of all shards yet")
+        "LOADING the node doesn't know the leaders of all shards yet: martlet health shows why")
 
     static let loadingUsers = CommandError(
         "LOADING the node waits for the other nodes, and knows no user but 'default' until then")
