@@ -42,7 +42,11 @@ struct NodeProcess: Sendable {
         // The letter follows the command's name, which stands in parentheses and may hold any.
         let text = String(decoding: status, as: UTF8.self)
         guard let close = text.lastIndex(of: ")") else { return .gone }
-        switch text[close...].dropFirst(2).first {
+        let fields = text[close...].dropFirst(2).split(separator: " ")
+        let threadCount = fields.dropFirst(17).first.flatMap { Int($0) } ?? 0
+        switch fields.first?.first {
+        // The letter is the main thread's. Files and ports stay open until the last thread has exited.
+        case "Z" where threadCount > 1: return .running
         case "T", "t": return .paused
         case "Z", "X", "x", nil: return .gone
         default: return .running
