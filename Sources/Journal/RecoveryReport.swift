@@ -45,7 +45,7 @@ package struct RecoveryReport: Equatable, Sendable {
         }
         if !discarded.isEmpty {
             lines.append(
-                "WAL: no valid records in "
+                "WAL: reusing or removing files that recovery does not need: "
                     + discarded.map(\.name).joined(separator: ", "))
         }
         return lines

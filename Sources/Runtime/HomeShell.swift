@@ -78,6 +78,7 @@ final class HomeShell {
 
     func tick(now: Moment) {
         copyWatch?.tick(now: now.boot)
+        core.isOnCopyProbation = copyWatch?.warning != nil
         if skippedWriteCount > 0, identityDisk?.outstandingCount == 0 {
             skippedWriteCount -= 1
             identityDisk?.submit(identity)

@@ -157,6 +157,7 @@ def test_moved_directory_can_serve_while_a_node_is_down(trio: Trio, way_out: str
     restore(b, copy_of(b))
     trio.start(a, b)
     assert_waits(b, a)
+    wait_until(lambda: "runs on a copied data directory" in a.warnings(), 10, "the peer names the cause too")
     if way_out == "recover":
         subprocess.run([MARTLET, "cluster", "recover", "--yes", f"--connect=127.0.0.1:{a.admin_port}"],
                        check=True, timeout=120)
@@ -166,6 +167,37 @@ def test_moved_directory_can_serve_while_a_node_is_down(trio: Trio, way_out: str
         (b.data / "copy-marker").unlink()
         trio.start(b)
     assert run(b, "GET", "key") == OLD
+
+
+def test_peer_explains_an_outage_that_a_copy_causes(trio: Trio) -> None:
+    a, b, c = trio.nodes
+    kill(b, c)
+    restore(b, copy_of(b))
+    trio.start(b)
+
+    def problems() -> str:
+        return str(topology(a).get("problems"))
+    wait_until(lambda: "2 of 2 shards can't elect a leader" in problems(), 30, problems)
+    assert not any(text in problems() for text in ("delayed", "one more node failure", "cluster recover"))
+    trio.start(c)
+    wait_until(lambda: "copied" not in problems(), 30, problems)
+
+
+def test_health_tells_a_node_from_its_empty_twin(trio: Trio) -> None:
+    node = trio.nodes[0]
+    kill(node)
+    volume, node.data = node.data, node.data.with_name("unmounted")
+    trio.start(node)
+    node.wait_unready("martlet cluster replace")
+    twin = topology(node)["node"]
+    node.stop()
+    node.data = volume
+    trio.start(node)
+
+    def health() -> str:
+        return subprocess.run([MARTLET, "health", "--cluster", f"--connect=127.0.0.1:{node.admin_port}"],
+                              capture_output=True, text=True, timeout=60).stderr
+    wait_until(lambda: f"(ID {twin}," in (text := health()) and f"martlet cluster forget {twin}" in text, 30, health)
 
 
 def test_single_node_opens_a_copy_that_was_restored_in_place() -> None:

@@ -151,7 +151,7 @@ extension HomeCore {
         let condition = HomeMessage.condition(
             delays, isSlow: isSlow, memory: memory, isLagging: isLagging,
             progress: progress,
-            refused: refusedNodes(now: now))
+            refused: refusedNodes(now: now), isCopy: isOnCopyProbation)
         for link in links { send(condition, to: link.node, into: &effects) }
         // `label` reads this core, so the comparison can't mutate it in place.
         var compared = slowNodes

@@ -52,6 +52,13 @@ extension HomeCore {
         if let directoryWarning { all.append(.init(.noMetadataLeader, directoryWarning)) }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
+        all += laggingNodes.copies.map { node in
+            ClusterWarning(
+                .copiedDataDirectory,
+                "node \(shownName(node)) runs on a copied data directory: until it has caught up, its votes count "
+                    + "only if all replicas of a shard agree. Start the other nodes, or run martlet cluster status "
+                    + "on that node for an alternative")
+        }
         all += slowNodes.warnings(label: { shownName($0) }).map { ClusterWarning(.nodeSlow, $0) }
         all += laggingNodes.persistent.map { node in
             let detail = laggingNodes.progress(of: node).map { ": \($0.text)" } ?? ""

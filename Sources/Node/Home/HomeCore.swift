@@ -63,6 +63,8 @@ package struct HomeCore: ~Copyable {
     package internal(set) var history = ActivityHistory()
     /// This node's data folder, once the shell has measured it.
     package var folder: FolderMeasures?
+    /// Set by the shell while it warns that the data directory is a copy which has not caught up.
+    package var isOnCopyProbation = false
     var nextComparisonAt: Instant
     /// Where this node keeps links to.
     var links: [PeerLink] = []
@@ -297,7 +299,9 @@ package struct HomeCore: ~Copyable {
         case .question(let number): send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
         case .condition(
-            let delays, let isSlow, let memory, let isLagging, let progress, let refused):
+            let delays, let isSlow, let memory, let isLagging, let progress, let refused, let isCopy
+        ):
+            laggingNodes.note(node, isCopy: isCopy, now: now.boot)
             linkBook.reports.note(refused, by: node, now: now.boot)
             laggingNodes.note(node, isLagging: isLagging, progress: progress, now: now.boot)
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)

@@ -27,9 +27,10 @@ package enum HomeMessage: Equatable, Sendable {
     case answer(UInt64)
     /// How long other nodes take to answer the sender and, at the end, how long its own disk takes; whether it finds itself
     /// slow; and what its data takes in memory, `nil` from earlier versions. `refused` lists the nodes whose links it refuses.
+    /// `isCopy` is ``HomeCore/isOnCopyProbation``, from ``ApplyLevel/failover`` on.
     case condition(
         [NodeDelay], isSlow: Bool, memory: MemoryUse?, isLagging: Bool = false,
-        progress: CatchUpProgress? = nil, refused: [NodeID] = [])
+        progress: CatchUpProgress? = nil, refused: [NodeID] = [], isCopy: Bool = false)
     /// What the sender does for clients.
     case activity(NodeActivity)
     /// An operator has given up these nodes: shards without a leader go on without them.
@@ -113,7 +114,8 @@ package enum HomeMessage: Equatable, Sendable {
             bytes.append(Kind.answer.rawValue)
             bytes.append(littleEndian: number)
         case .condition(
-            let delays, let isSlow, let memory, let isLagging, let progress, let refused):
+            let delays, let isSlow, let memory, let isLagging, let progress, let refused, let isCopy
+        ):
             bytes.append(Kind.condition.rawValue)
             bytes.append(isSlow ? 1 : 0)
             bytes.append(memory?.isScarce == true ? 1 : 0)
@@ -128,6 +130,7 @@ package enum HomeMessage: Equatable, Sendable {
             }
             var flags: UInt8 = (isLagging ? 1 : 0) | (progress != nil ? 2 : 0)
             if !refused.isEmpty { flags |= 4 }
+            if isCopy, level >= ApplyLevel.failover { flags |= 8 }
             guard flags != 0, level >= ApplyLevel.longCommands else { break }
             bytes.append(flags)
             progress?.encode(into: &bytes)
@@ -227,7 +230,7 @@ package enum HomeMessage: Equatable, Sendable {
             }
             self = .condition(
                 delays, isSlow: isSlow, memory: memory, isLagging: lag & 1 != 0,
-                progress: progress, refused: refused)
+                progress: progress, refused: refused, isCopy: lag & 8 != 0)
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
         case .loopPorts:
             var ports: [UInt16] = []

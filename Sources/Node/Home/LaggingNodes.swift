@@ -10,6 +10,14 @@ struct LaggingNodes: Sendable {
     private var reports = SortedMap<NodeID, (since: Instant, at: Instant)>()
     /// Also of nodes that are only building new replicas, and so don't count as lagging.
     private var progresses = SortedMap<NodeID, (progress: CatchUpProgress, at: Instant)>()
+    private var copyReports = SortedMap<NodeID, Instant>()
+
+    /// Peers that run on a copied data directory and have not caught up.
+    var copies: [NodeID] { copyReports.keys }
+
+    mutating func note(_ node: NodeID, isCopy: Bool, now: Instant) {
+        copyReports[node] = isCopy ? now : nil
+    }
 
     mutating func note(_ node: NodeID, isLagging: Bool, progress: CatchUpProgress?, now: Instant) {
         progresses[node] = progress.map { ($0, now) }
@@ -19,6 +27,7 @@ struct LaggingNodes: Sendable {
 
     /// Forgets nodes that have gone silent.
     mutating func expire(now: Instant) {
+        copyReports.removeAll { now.milliseconds(since: $1) >= Self.staleMilliseconds }
         progresses.removeAll { now.milliseconds(since: $1.at) >= Self.staleMilliseconds }
         reports.removeAll { _, report in
             now.milliseconds(since: report.at) >= Self.staleMilliseconds

@@ -54,6 +54,9 @@ struct ClusterCheck {
         let problems = (report.problems ?? []).filter {
             $0.severity != .note && $0.code != ProblemCode.noFaultTolerance.rawValue
         }.map(\.what)
+        let emptyNodes = (report.problems ?? []).filter {
+            $0.severity == .note && $0.code == ProblemCode.nodeDown.rawValue
+        }.map { [$0.what, $0.advice].compactMap(\.self).joined(separator: ". ") }
         let nodes = report.nodes.compactMap { node -> String? in
             guard node.isAlive else { return "\(node.shownName) is unreachable" }
             return node.progress.map { "\(node.shownName) is \($0.text)" }
@@ -65,7 +68,8 @@ struct ClusterCheck {
             ProblemCode.staleDataDirectory.rawValue, ProblemCode.copiedDataDirectory.rawValue,
         ]
         let causes = (report.problems ?? []).filter { directoryCodes.contains($0.code) }.map(\.what)
-        return [causes, report.missing, problems, nodes, moves].first { !$0.isEmpty } ?? []
+        return [causes, report.missing, problems, emptyNodes, nodes, moves].first { !$0.isEmpty }
+            ?? []
     }
 }
 

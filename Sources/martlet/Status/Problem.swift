@@ -63,9 +63,15 @@ extension StatusReport {
                         ?? "Start every node listed in cluster.seeds, with the same secret.")
             ] + warningProblems
         }
-        let groups = [
-            obstacleProblems, isStarting ? [] : shardProblems, diskProblems, haltProblems,
-            isStarting ? [] : silenceProblems, releaseProblems, warningProblems, copyProblems,
+        // A copy's vote does not complete a bare majority.
+        let hasCopy = warnings.contains { $0.code == .copiedDataDirectory }
+        let blocked =
+            hasCopy ? shards.filter { $0.isLeaderlessWithBareMajority(in: self) }.map(\.id) : []
+        let groups: [[Problem]] = [
+            obstacleProblems, isStarting ? [] : shardProblems(blockedByCopy: blocked), diskProblems,
+            haltProblems,
+            isStarting ? [] : silenceProblems(blockedByCopy: blocked), releaseProblems,
+            warningProblems, copyProblems,
             departureProblems, moveProblems,
         ]
         return groups.flatMap { $0 }.enumerated().sorted {
@@ -85,7 +91,7 @@ extension StatusReport {
 
     // MARK: Shards
 
-    private var shardProblems: [Problem] {
+    private func shardProblems(blockedByCopy blocked: [UInt32]) -> [Problem] {
         guard cluster.formed else {
             // It says why.
             if cluster.obstacle != nil { return [] }
@@ -109,8 +115,10 @@ extension StatusReport {
             ]
         }
         let cut = shards.filter { $0.missingCount(in: self) > 0 }
-        let waiting = shards.filter { $0.leader == nil && $0.missingCount(in: self) <= 0 }
-        var problems: [Problem] = []
+        let waiting = shards.filter {
+            $0.leader == nil && $0.missingCount(in: self) <= 0 && !blocked.contains($0.id)
+        }
+        var problems = blocked.isEmpty ? [] : [copyOutage(of: blocked)]
         if !cut.isEmpty {
             let absent = nodes.filter { node in
                 !node.isAlive && cut.contains { $0.hasVoter(node.id) }
@@ -155,6 +163,21 @@ extension StatusReport {
         return problems
     }
 
+    private func copyOutage(of blocked: [UInt32]) -> Problem {
+        let absent = nodes.filter { node in
+            !node.isAlive && shards.contains { blocked.contains($0.id) && $0.hasVoter(node.id) }
+        }
+        return Problem(
+            .noLeader, severity: .critical,
+            what:
+                "\(blocked.count == shards.count ? "No key can" : "Some keys can't") be read or written: "
+                + "\(blocked.count) of \(shards.count) shards can't elect a leader, because their quorum depends on "
+                + "a copied data directory",
+            advice:
+                "Start \(Self.list(absent)). If that is impossible, see the status of the node with the copy."
+        )
+    }
+
     /// Nodes as a person knows them.
     static func list(_ nodes: [Node]) -> String { nodes.map(\.shownName).joined(separator: ", ") }
 
@@ -164,6 +187,12 @@ extension StatusReport {
 
     // MARK: Nodes
 
+    /// With the id where another node has the same name, as after a start on an empty data directory.
+    private func distinctName(of node: Node) -> String {
+        nodes.count { $0.shownName == node.shownName } == 1
+            ? node.shownName : "\(node.shownName) (ID \(node.id), not the other node of that name)"
+    }
+
     /// What a command takes for a node: its name, or its id where another node has the same name.
     func commandName(of node: Node) -> String {
         guard let name = node.name, nodes.count(where: { $0.name == name }) == 1 else {
@@ -172,11 +201,11 @@ extension StatusReport {
         return name
     }
 
-    private var silenceProblems: [Problem] {
+    private func silenceProblems(blockedByCopy blocked: [UInt32]) -> [Problem] {
         var spares = nodes.filter { $0.isAlive && !hasReplica($0.id) }[...]
         return nodes.filter { !$0.isAlive }.map { lost in
             let isLastToSpare = shards.contains {
-                $0.hasVoter(lost.id) && $0.missingCount(in: self) == 0
+                $0.hasVoter(lost.id) && $0.missingCount(in: self) == 0 && !blocked.contains($0.id)
             }
             guard hasReplica(lost.id) else {
                 // Its vote on the directory needs somebody to take it.
@@ -185,7 +214,7 @@ extension StatusReport {
                     || nodes.count { $0.id != lost.id && ($0.isAlive || $0.role == "voter") } > 2
                 return Problem(
                     .nodeDown, severity: .note,
-                    what: "\(lost.shownName) is unreachable: it has no data",
+                    what: "\(distinctName(of: lost)) is unreachable: it has no data",
                     advice: canLeave
                         ? "Start it, or remove it: martlet cluster forget \(commandName(of: lost))"
                         : "Start it, or replace it: martlet cluster replace \(commandName(of: lost)) NEW-ID"
@@ -374,6 +403,12 @@ extension StatusReport {
 extension StatusReport.Shard {
     fileprivate func hasVoter(_ node: String) -> Bool {
         replicas.contains { $0.node == node && $0.role == "voter" }
+    }
+
+    /// Whether it has no leader, some voters are unreachable, and an election needs all the others.
+    fileprivate func isLeaderlessWithBareMajority(in report: StatusReport) -> Bool {
+        leader == nil && missingCount(in: report) == 0
+            && report.nodes.contains { !$0.isAlive && hasVoter($0.id) }
     }
 
     /// How many more of its nodes must answer, so that most do.
