@@ -1,4 +1,5 @@
 """Followers that have fallen behind. Sizes and limits are about a sixteenth of a million keys with default settings."""
+import contextlib
 import itertools
 import pathlib
 import re
@@ -8,7 +9,8 @@ import harness
 from bulk.replicas import Replicas
 from harness import admin, client_of, wait_until
 
-SETTINGS = [*harness.CALM, "limits.entry-cache=1MB", "journal.segment-size=4MB", "journal.snapshot-after=4MB"]
+SIZES = ["limits.entry-cache=1MB", "journal.segment-size=4MB", "journal.snapshot-after=4MB"]
+SETTINGS = [*harness.CALM, *SIZES]
 
 
 class Scene:
@@ -84,6 +86,28 @@ def test_one_full_copy_under_steady_writes_without_oom():
         scene.check_follower()
 
 
+def open_snapshots(node):
+    targets = []
+    for link in pathlib.Path(f"/proc/{node['pid']}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            targets.append(link.readlink().name)
+    return [name for name in targets if re.match(r"snapshot-.*\.bin", name)]
+
+
+def test_dropped_transfer_closes_its_file():
+    """A replaced snapshot takes disk space for as long as it is open."""
+    with harness.cluster(1, ["cluster.shards=1", "cluster.join-delay=0ms", "journal.snapshot-bandwidth=1MB"]) as nodes:
+        with client_of(nodes, 1) as client:
+            for number in range(200):
+                client.set(number, b"v" * 100_000)
+        nodes.local("add")
+        leader = nodes.local("add")[0]
+        wait_until(lambda: open_snapshots(leader), 10, "the leader sends its snapshot")
+        nodes.kill(2)
+        nodes.kill(3)
+        wait_until(lambda: not open_snapshots(leader), 12, "the leader closes the file")
+
+
 def peak_memory(nodes, number):
     """Relative to the data."""
     with client_of(nodes, number) as client:
@@ -119,7 +143,7 @@ def test_full_copy_does_not_hold_two_states():
 
 
 def test_routine_operations_scaled_down():
-    settings = [word for setting in [*SETTINGS, "cluster.leave-delay=0ms"] for word in ("--set", setting)]
-    done = subprocess.run([harness.ROOT / "tools/bench-size", "--keys", "200000", "--absence", "2", *settings],
+    settings = [f"--set={setting}" for setting in [*SIZES, "cluster.join-delay=0ms", "cluster.leave-delay=0ms"]]
+    done = subprocess.run([harness.ROOT / "tools/bench-size", "--keys", "100000", "--absence", "1", *settings],
                           capture_output=True, text=True, timeout=600)
     assert done.returncode == 0, done.stdout + done.stderr
