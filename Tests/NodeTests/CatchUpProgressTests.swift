@@ -74,7 +74,8 @@ private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds:
         #expect(message.encode(for: ApplyLevel.longCommands - 1) == plain.encode())
     }
 
-    @Test("reports a copied data directory only to peers that know the flag") func copyFlag() throws {
+    @Test("reports a copied data directory only to peers that know the flag") func copyFlag() throws
+    {
         let plain = HomeMessage.condition([], isSlow: false, memory: nil)
         let message = HomeMessage.condition([], isSlow: false, memory: nil, isCopy: true)
         #expect(message.encode() == plain.encode() + [8])
