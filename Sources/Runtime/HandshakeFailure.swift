@@ -19,6 +19,7 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
     case turnedAway(LinkRefusal)
     /// The other end ended it and gave this reason, which is not proven.
     case refused(UInt8)
+    case proxy(ProxyRefusal)
 
     /// Told to the other end. The numbers go over the wire: append only.
     var code: UInt8 {
@@ -32,6 +33,7 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
         case .wrongSecret: 7
         case .refused, .turnedAway: 8
         case .unwelcome(let reason): reason.rawValue
+        case .proxy(let reason): reason.rawValue
         }
     }
 }
@@ -73,6 +75,7 @@ extension HandshakeFailure: CustomStringConvertible {
             case .contradiction: "it refused: the two nodes' Raft logs conflict"
             case .mutual: "it refused: this node refuses it"
             }
+        case .proxy(let reason): reason.text
         case .refused(let code):
             "it refused: \(Self.refusal(code))"
         }
@@ -87,7 +90,7 @@ extension HandshakeFailure: CustomStringConvertible {
         case 5: "it was looking for another node"
         case 6: "it has the same node id"
         case 7: "its cluster secret differs"
-        default: "reason \(code)"
+        default: ProxyRefusal(rawValue: code)?.text ?? "reason \(code)"
         }
     }
 

@@ -10,6 +10,7 @@ final class HomeShell {
     private unowned let shell: LoopShell
     private var core: HomeCore
     private var effects: [HomeEffect] = []
+    private var proxies: ProxyHost
     private let names: NameCache
     private var nameWatch: NameWatch
     private var copyWatch: CopyWatch?
@@ -22,6 +23,7 @@ final class HomeShell {
     init(shell: LoopShell, core: consuming HomeCore) {
         self.shell = shell
         self.core = core
+        proxies = ProxyHost(shell.core.settings)
         names = NameCache(loop: shell.loop)
         nameWatch = NameWatch(shell.context.configuration)
     }
@@ -84,6 +86,7 @@ final class HomeShell {
             identityDisk?.submit(identity)
         }
         core.tick(now: now, into: &effects)
+        proxies.publish(from: core, now: now.boot, into: &effects)
         guard let socket = shell.listeners?.packets,
             nameWatch.tick(names, now: now.boot, where: socket.canReach)
         else { return }
@@ -94,6 +97,13 @@ final class HomeShell {
 
     func received(_ message: CoreMessage, from sender: CoreID, now: Moment) {
         core.received(message, from: sender, now: now, into: &effects)
+        proxies.publish(from: core, now: now.boot, into: &effects)
+    }
+
+    func proxyLinkLost(_ proxy: NodeID) { proxies.linkLost(to: proxy) }
+
+    func received(frame body: [UInt8], fromProxy proxy: NodeID, now: Moment) {
+        proxies.receive(body, from: proxy, home: &core, now: now.boot, into: &effects)
     }
 
     func received(frame body: [UInt8], from node: NodeID, now: Moment) {
@@ -223,6 +233,7 @@ final class HomeShell {
             identityDisk?.submit(bytes)
         // Datagrams would bypass the embargo on links.
         case .post(.raftDatagram, _) where shell.context.folder.probation.isActive: break
+        case .post(let message, .loop(ProxyHost.loopNumber)): proxies.relay(message, into: &effects)
         case .post(let message, .loop(let number)):
             if number == shell.index {
                 shell.deliver(message, from: .home, now: now)

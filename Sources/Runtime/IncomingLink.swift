@@ -87,6 +87,7 @@ final class IncomingLink {
             let agreement = try handshake?.receive(bytes, into: &output)
             _ = connection.send(output.span)
             guard let agreement else { return }
+            if agreement.peer.isProxy { return handOver(toProxy: agreement) }
             proposal = agreement
             place = nil
             askForAdmission()
@@ -97,6 +98,19 @@ final class IncomingLink {
             {
                 shell.mailboxes[0].post(.outdated(node, applyLevel: theirs.upperBound))
             }
+            ended("\(error)")
+        }
+    }
+
+    private func handOver(toProxy agreement: LinkAgreement) {
+        guard var handshake, let router = shell.proxyRouter else { return ended(nil) }
+        do throws(HandshakeFailure) {
+            try router.adopt(connection, number: number, agreement, handshake)
+            shell.incomingEnded(self)
+        } catch {
+            var output: [UInt8] = []
+            handshake.refuse(error, into: &output)
+            _ = connection.send(output.span)
             ended("\(error)")
         }
     }

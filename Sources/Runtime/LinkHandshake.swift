@@ -59,6 +59,8 @@ package struct LinkHandshake: Sendable {
     private let expectedNode: NodeID?
     /// Those that the other end may prove; once it has, that one is the first.
     private var secrets: [ClusterSecret]
+    /// They replace ``secrets`` if the other end is a proxy.
+    private let proxySecrets: [ClusterSecret]
     private let privateKey: [UInt8]
     private var peerKey: [UInt8] = []
     /// Once both have proven the secret, unless the link is not to be sealed.
@@ -73,13 +75,14 @@ package struct LinkHandshake: Sendable {
     /// on the link kind that the initiator names, and which of the secrets or their twins it uses.
     package init(
         role: Role, identity: LinkIdentity, expectedNode: NodeID?, secrets: [ClusterSecret],
-        privateKey: [UInt8]
+        proxySecrets: [ClusterSecret] = [], privateKey: [UInt8]
     ) {
         precondition(privateKey.count == Self.challengeByteCount, "\(privateKey.count) bytes")
         self.role = role
         self.identity = identity
         self.expectedNode = expectedNode
         self.secrets = role == .initiator ? [secrets[0]] : secrets + secrets.map(\.twin)
+        self.proxySecrets = role == .acceptor ? proxySecrets : []
         self.privateKey = privateKey
     }
 
@@ -161,6 +164,10 @@ package struct LinkHandshake: Sendable {
         switch (phase, type) {
         case (.awaitingHello, .hello):
             let peer = try checkedIdentity(hello: body)
+            if peer.isProxy {
+                guard !proxySecrets.isEmpty else { throw .proxy(.disabled) }
+                secrets = proxySecrets + proxySecrets.map(\.twin)
+            }
             phase = .awaitingProof(peer: peer, peerHello: body)
             if role == .acceptor {
                 identity.kind = peer.kind
@@ -172,7 +179,9 @@ package struct LinkHandshake: Sendable {
         case (.awaitingProof(let peer, let peerHello), .proof):
             let prover: Role = role == .initiator ? .acceptor : .initiator
             while !Crypto.areEqual(body, proof(by: prover, peerHello: peerHello)) {
-                guard secrets.count > 1 else { throw .wrongSecret }
+                guard secrets.count > 1 else {
+                    throw peer.isProxy ? .proxy(.wrongSecret) : .wrongSecret
+                }
                 secrets.removeFirst()
             }
             let version = min(identity.protocols.upperBound, peer.protocols.upperBound)
@@ -212,7 +221,7 @@ package struct LinkHandshake: Sendable {
                 identity.passwordMark = try reader.read(UInt64.self, "password mark")
             }
             peer = identity
-            claimedNode = identity.node
+            claimedNode = identity.isProxy ? nil : identity.node
         } catch {
             throw .malformed(error.what)
         }

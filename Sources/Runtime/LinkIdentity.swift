@@ -18,6 +18,11 @@ package struct LinkIdentity: Equatable, Sendable {
     /// Tells whether two nodes want the same password of their clients, and not which one. 0: of an older version, or on
     /// the end that is connected to.
     package var passwordMark: UInt64 = 0
+    /// Whether it is a proxy, which proves `proxy.secret` instead of the cluster's.
+    package var isProxy = false
+
+    /// Sent in the link kind, so that releases without proxies refuse the hello.
+    private static let proxyBit: UInt8 = 0x80
 
     package init(
         protocols: ClosedRange<UInt16>, applyLevels: ClosedRange<UInt16>, cluster: ClusterID?,
@@ -43,7 +48,7 @@ package struct LinkIdentity: Equatable, Sendable {
         bytes.append(littleEndian: node.rawValue)
         starts.encode(into: &bytes)
         bytes.append(littleEndian: loop)
-        bytes.append(kind.rawValue)
+        bytes.append(kind.rawValue | (isProxy ? Self.proxyBit : 0))
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -55,7 +60,9 @@ package struct LinkIdentity: Equatable, Sendable {
         starts = try StartHistory(reading: &reader)
         loop = try reader.read(UInt16.self, "loop")
         let offset = reader.offset
-        guard let kind = LinkKind(rawValue: try reader.read(UInt8.self, "link kind")) else {
+        let byte = try reader.read(UInt8.self, "link kind")
+        isProxy = byte & Self.proxyBit != 0
+        guard let kind = LinkKind(rawValue: byte & ~Self.proxyBit) else {
             throw DecodingFailure(what: "link kind", offset: offset)
         }
         self.kind = kind

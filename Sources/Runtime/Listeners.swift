@@ -76,7 +76,7 @@ final class Listeners {
         return addresses
     }
 
-    private static func open(
+    static func open(
         _ name: String, _ address: Address, on loop: Loop, acceptCount: Int = 64,
         _ fail: @escaping (SystemError) -> Void,
         onSocket: @escaping (consuming AcceptedSocket) -> Void

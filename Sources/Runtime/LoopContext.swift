@@ -6,7 +6,8 @@ import Synchronization
 /// What all loops of a node share, fixed before the first of them starts.
 struct LoopContext: Sendable {
     let configuration: NodeConfiguration
-    let folder: DataFolder
+    /// `nil` in a proxy.
+    let dataFolder: DataFolder?
     let state: RunState
     /// Those of the start; never none.
     let secrets: [ClusterSecret]
@@ -27,7 +28,13 @@ struct LoopContext: Sendable {
     /// Connections to the peer listener that haven't proven the secret yet.
     let unprovenLinks = ConnectionPlaces()
 
-    var loopCount: Int { folder.journalCount }
+    var loopCount: Int { dataFolder?.journalCount ?? 1 }
+
+    /// For code that only nodes run.
+    var folder: DataFolder {
+        guard let dataFolder else { preconditionFailure("a proxy has no data directory") }
+        return dataFolder
+    }
 
     func log(_ level: LogLevel, _ text: String) { configuration.log(level, text) }
 }

@@ -17,8 +17,13 @@ extension LoopShell {
             protocols: Self.protocols, applyLevels: applyLevels, cluster: cluster,
             node: nodeID, starts: starts, loop: UInt16(index), kind: kind)
         identity.passwordMark = secrets[0].mark(ofPassword: context.configuration.password)
+        identity.isProxy = proxy != nil
+        // Any node may answer at a seed's address, and must not take this link for the successor of the proxy's regular one.
+        let isDiscovery = identity.isProxy && kind == .consensus
+        if isDiscovery { identity.node = NodeID(max(SystemRandom.number(), 1)) }
         return LinkHandshake(
-            role: role, identity: identity, expectedNode: node, secrets: secrets,
+            role: role, identity: identity, expectedNode: isDiscovery ? nil : node,
+            secrets: secrets, proxySecrets: proxyRouter?.secrets ?? [],
             privateKey: SystemRandom.bytes(LinkHandshake.challengeByteCount))
     }
 
@@ -60,11 +65,13 @@ extension LoopShell {
 
     func send(_ frame: PeerFrame, to node: NodeID, _ kind: LinkKind) {
         for link in links where link.kind == kind && link.peer.node == node { link.send(frame) }
+        proxyRouter?.post(.send(frame), to: node)
     }
 
     func linkChanged(_ link: OutgoingLink) {
         let now = eventTime()
         needsEndOfTurn = true
+        if let proxy { return proxy.linkChanged(link, now: now) }
         core.linkChanged(
             link.peer.node, link.kind, isUp: link.isUp, applyLevel: link.applyLevel, now: now)
         guard link.kind == .consensus else { return }

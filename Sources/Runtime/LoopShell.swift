@@ -19,7 +19,9 @@ final class LoopShell {
     let index: Int
     let nodeID: NodeID
     let loop: Loop
-    let journal: JournalFolder
+    /// `nil` in a proxy, which has ``proxy`` instead of ``home`` and ``listeners``.
+    let journal: JournalFolder?
+    var proxy: ProxyShell?
     var core: LoopCore
     var home: HomeShell?
     var listeners: Listeners?
@@ -33,6 +35,8 @@ final class LoopShell {
     var links: [OutgoingLink] = []
     var incoming: [IncomingLink] = []
     var incomingCount = 0
+    /// On a node that accepts proxies.
+    var proxyRouter: ProxyRouter?
     /// It uses the first.
     var secrets: [ClusterSecret]
     var tlsOffer = TLSOffer(nil)
@@ -78,7 +82,7 @@ final class LoopShell {
     private static let inlineWriteByteCount = 256 << 10
 
     init(
-        context: LoopContext, index: Int, nodeID: NodeID, loop: Loop, journal: JournalFolder,
+        context: LoopContext, index: Int, nodeID: NodeID, loop: Loop, journal: JournalFolder?,
         core: consuming LoopCore
     ) {
         self.context = context
@@ -86,7 +90,7 @@ final class LoopShell {
         self.nodeID = nodeID
         self.loop = loop
         self.journal = journal
-        hugePages = context.loopCount == 1 ? HugePages() : nil
+        hugePages = context.loopCount == 1 && journal != nil ? HugePages() : nil
         self.core = core
         servingLoopCount = context.loopCount
         secrets = context.secrets
@@ -94,10 +98,7 @@ final class LoopShell {
 
     deinit { reference?.shell = nil }
 
-    /// Starts the disk threads, the clock and the core.
-    func start(mailboxes: [Mailbox<ShellMail>]) throws(SystemError) {
-        self.mailboxes = mailboxes
-        let journal = journal
+    private func startDiskThreads(_ journal: JournalFolder) throws(SystemError) {
         disk = try DiskThread(
             name: "disk-\(index)", loop: loop,
             perform: { work in
@@ -134,6 +135,12 @@ final class LoopShell {
                 needsEndOfTurn = true
                 for outcome in outcomes { core.snapshotCompleted(outcome, now: now) }
             })
+    }
+
+    /// Starts the disk threads, the clock and the core.
+    func start(mailboxes: [Mailbox<ShellMail>]) throws(SystemError) {
+        self.mailboxes = mailboxes
+        if let journal { try startDiskThreads(journal) }
         try loop.atEndOfTurn { [unowned self] in endTurn() }
         let timer = LoopTimer(loop: loop)
         timer.start(
@@ -152,7 +159,7 @@ final class LoopShell {
         home?.finish()
         disk?.finish()
         snapshots?.finish()
-        journal.finish()
+        journal?.finish()
         segments?.close()
     }
 
@@ -164,7 +171,7 @@ final class LoopShell {
         hugePages?.extend()
         if index == 0 { context.shortage.tick(now: now.boot) }
         core.noteDescriptors(areUsedUp: context.shortage.isPresent)
-        core.noteRefusalOfWrite(code: journal.refusalOfWrite, now: now)
+        core.noteRefusalOfWrite(code: journal?.refusalOfWrite ?? 0, now: now)
         core.tick(now: now)
         if core.endProbationIfCaughtUp() { context.folder.probation.loopCaughtUp() }
         if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
@@ -172,6 +179,8 @@ final class LoopShell {
         }
         for link in links { link.tick(now: now.boot) }
         for link in incoming { link.tick(now: now.boot) }
+        proxyRouter?.tick(now: now.boot)
+        proxy?.tick(now: now.boot)
         if tickCount % Self.usageTicks == 0, let usage = ProcessUsage.current() {
             core.processMeasured(usage)
         }
@@ -212,6 +221,9 @@ final class LoopShell {
             case .refused(let node): home?.refused(by: node, now: now)
             case .outdated(let node, let level): home?.noteOldRelease(of: node, applyLevel: level)
             case .disconnect(let node): disconnect(node)
+            case .proxyLink(let mail, let route): proxyRouter?.received(mail, about: route)
+            case .proxyCounts(let reply): reply(proxyRouter?.counts)
+            case .proxyStatus(let reply): if let proxy { reply(proxy.status(now: now.boot)) }
             case .drain: drain(now: now)
             case .leave:
                 isLeaving = true
@@ -309,15 +321,17 @@ final class LoopShell {
             effects.reverse()
             while let effect = effects.popLast() { carryOut(effect, now: now) }
             swap(&effects, &spareEffects)
-            let isHomeQuiet = home?.carryOutEffects(now: now) ?? true
+            let isHomeQuiet =
+                home?.carryOutEffects(now: now) ?? proxy?.carryOutEffects(now: now) ?? true
             if isQuiet, isHomeQuiet, !needsEndOfTurn { break }
         }
         if round == Self.roundLimit { mailboxes[index].post(.wake) }
         for position in links.indices where links[position].hasWork { links[position].flush() }
+        proxyRouter?.flush()
         if let took = meter.turnEnded() {
             core.noteTurn(nanoseconds: took.time, processorNanoseconds: took.processor)
         }
-        if isStopping, core.hasStopped, disk?.outstandingCount == 0 { loop.stop() }
+        if isStopping, core.hasStopped, disk?.outstandingCount ?? 0 == 0 { loop.stop() }
     }
 
     private func carryOut(_ effect: LoopEffect, now: Moment) {
@@ -330,6 +344,7 @@ final class LoopShell {
         case .frame(let node, let frame, let kind): send(frame, to: node, kind)
         case .tellWhenSent(let node):
             links.first { $0.kind == .bulk && $0.peer.node == node }?.mustTellWhenSent = true
+            proxyRouter?.post(.tellWhenSent(loop: index), to: node)
         case .disk(let request): perform(request, now: now)
         case .snapshot(let request): snapshots?.submit(request)
         case .post(let message, let target): post(message, to: target, now: now)
@@ -354,7 +369,7 @@ final class LoopShell {
     /// to do it is made here, which saves two changes of threads and keeps the order. Writing to disk is
     /// begun on the disk thread, because that may block.
     private func perform(_ request: DiskRequest, now: Moment) {
-        guard let disk else { return }
+        guard let disk, let journal else { return NullDisk.complete(request, of: self, now: now) }
         if case .write(_, _, let bytes, sync: false) = request,
             context.configuration.durability == .periodic, disk.outstandingCount == 0,
             bytes.count <= Self.inlineWriteByteCount, let outcome = journal.performAtOnce(request)
@@ -372,6 +387,8 @@ final class LoopShell {
         case .home:
             if let home {
                 home.received(message, from: .loop(index), now: now)
+            } else if let proxy {
+                proxy.received(message, now: now)
             } else {
                 mailboxes[0].post(.core(message, from: .loop(index), to: .home))
             }
@@ -394,6 +411,10 @@ final class LoopShell {
     private func drain(now: Moment) {
         guard drainingSince == nil else { return }
         drainingSince = now.boot
+        if let proxy {
+            proxy.closeListener()
+            return disconnectClients(now: now)
+        }
         home?.beginDraining(now: now)
         continueDraining(now: now)
     }

@@ -16,7 +16,7 @@ struct LoopThread: Sendable {
         do throws(StartError) {
             let loop = try refusing { () throws(SystemError) in try Loop() }
             defer { loop.close() }
-            let shell = try makeShell(loop)
+            let shell = try context.dataFolder == nil ? makeProxyShell(loop) : makeShell(loop)
             let mailbox = try refusing { () throws(SystemError) in
                 try Mailbox<ShellMail>(loop: loop) { shell.received($0) }
             }
@@ -97,6 +97,7 @@ struct LoopThread: Sendable {
         let shell = LoopShell(
             context: context, index: index, nodeID: nodeID, loop: loop, journal: journal,
             core: core)
+        shell.proxyRouter = ProxyRouter(shell: shell)
         shellReference.shell = shell
         shell.reference = shellReference
         shell.listeners = listeners
@@ -144,18 +145,15 @@ struct LoopThread: Sendable {
         }
     }
 
-    private func makeCore(_ nodeID: NodeID, _ journal: JournalFolder, now: Moment)
-        throws(StartError) -> LoopCore
-    {
+    func makeSettings(_ nodeID: NodeID) -> LoopSettings {
         let configuration = context.configuration
-        let path = context.folder.journalPath(index)
         var settings = LoopSettings(
             nodeID: nodeID,
             journal: JournalSettings(
                 segmentByteCount: configuration.segmentByteCount,
                 durability: configuration.durability))
         settings.loopIndex = index
-        settings.isDataCopied = context.folder.probation.isCopy
+        settings.isDataCopied = context.dataFolder?.probation.isCopy ?? false
         settings.loopCount = context.loopCount
         settings.durability = configuration.durability
         settings.plainDatabaseZero = configuration.plainDatabaseZero
@@ -180,6 +178,14 @@ struct LoopThread: Sendable {
         settings.processByteLimit = min(
             AvailableMemory.current().byteCount, Heap.addressSpaceLimit / 2)
         settings.stopwatch = { SystemClock.monotonicNanoseconds() }
+        return settings
+    }
+
+    private func makeCore(_ nodeID: NodeID, _ journal: JournalFolder, now: Moment)
+        throws(StartError) -> LoopCore
+    {
+        let settings = makeSettings(nodeID)
+        let path = context.folder.journalPath(index)
         let disk = MeteredDisk(folder: journal, meter: context.recoveryMeter)
         let recovery: Journal.Recovery
         do throws(JournalError) {

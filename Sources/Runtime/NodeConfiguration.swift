@@ -26,6 +26,10 @@ package struct NodeConfiguration: Sendable {
             $1("this node has no files")
         }
     package var seeds: [Address] = []
+    /// A proxy uses the first. A node accepts all, and no proxy if there are none.
+    package var proxySecrets: [[UInt8]] = []
+    package var proxyTimeoutMilliseconds = 10_000
+    package var proxyKeepsSubscribers = false
     /// Whether a new node without seeds becomes a cluster of its own.
     package var foundsAlone = true
     /// Whether bootstrap waits for `martlet cluster init`.

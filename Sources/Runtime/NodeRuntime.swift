@@ -68,7 +68,7 @@ package final class NodeRuntime: Sendable {
             throw .system(error)
         }
         let context = LoopContext(
-            configuration: configuration, folder: folder, state: RunState(),
+            configuration: configuration, dataFolder: folder, state: RunState(),
             secrets: (secrets.isEmpty ? [SystemRandom.bytes(32)] : secrets).map(ClusterSecret.init),
             bootID: bootID,
             processID: SystemRandom.number(), crashRecorder: crashRecorder(configuration, folder),
@@ -102,7 +102,7 @@ package final class NodeRuntime: Sendable {
     /// Raises the limit of file descriptors to what the node needs, as far as possible.
     ///
     /// - Returns: How many the process can have.
-    private static func allowDescriptors(
+    static func allowDescriptors(
         _ configuration: NodeConfiguration, loopCount: Int
     ) throws(StartError) -> Int {
         let plan = DescriptorPlan(
@@ -162,7 +162,7 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    private static func thread(
+    static func thread(
         _ index: Int, nodeID: NodeID?, _ context: LoopContext, _ startup: Startup
     ) throws(StartError) -> WorkerThread {
         do throws(SystemError) {
@@ -213,6 +213,11 @@ package final class NodeRuntime: Sendable {
     package func metrics(_ reply: @escaping @Sendable ([LoopReport]) -> Void) {
         let collector = ReportCollector(count: mailboxes.count, reply)
         for mailbox in mailboxes { mailbox.post(.metrics { collector.add($0) }) }
+    }
+
+    /// Calls `reply` on one of the node's threads, with `nil` unless it accepts proxies; never when the node has ended.
+    package func proxyCounts(_ reply: @escaping @Sendable (ProxyCounts?) -> Void) {
+        mailboxes[0].post(.proxyCounts(reply))
     }
 
     /// Sends an operator's request to the leader of the directory.

@@ -31,6 +31,8 @@ final class OutgoingLink {
     private var state = State.idle(retryAt: .zero)
     private var handshake: LinkHandshake?
     private var queue = SendQueue()
+    /// Only a proxy receives frames over a link that it has dialed.
+    private var decoder = FrameDecoder(isSealed: true)
     /// A name with several addresses is tried at each in turn, starting with the last one that worked.
     private var attemptCount = 0
     private var backoffMilliseconds = LinkLimits.backoffMilliseconds
@@ -44,6 +46,12 @@ final class OutgoingLink {
     var isUp: Bool {
         if case .up = state { return true }
         return false
+    }
+
+    /// How the log calls it.
+    var subject: String {
+        shell.proxy != nil && kind == .consensus
+            ? "link to seed \(peer.address)" : "link to node \(peer.label) at \(peer.address)"
     }
 
     /// Queues a frame; ``flush()`` sends it.
@@ -183,6 +191,7 @@ final class OutgoingLink {
         }
         let remainder = handshake?.remainder ?? []
         queue = SendQueue(seal: handshake?.makeSeal())
+        decoder = FrameDecoder(isSealed: true)
         handshake = nil
         state = .up(connection)
         backoffMilliseconds = LinkLimits.backoffMilliseconds
@@ -191,14 +200,22 @@ final class OutgoingLink {
         if !remainder.isEmpty { takeProofs(remainder.span) }
     }
 
-    /// Nothing else comes this way once the link is up.
+    /// Nothing else comes this way once the link is up, except for a proxy's frames.
     private func takeProofs(_ bytes: Span<UInt8>) {
         let now = SystemClock.now().boot
         guard let seal = queue.seal else { return fail("unexpected bytes", now: now) }
+        var frames: [PeerFrame] = []
         do throws(FrameFailure) {
-            try seal.open(bytes) { plain throws(FrameFailure) in throw .badLength(plain.count) }
+            try seal.open(bytes) { plain throws(FrameFailure) in
+                guard shell.proxy != nil else { throw .badLength(plain.count) }
+                try decoder.receive(plain, into: &frames)
+            }
         } catch {
             return fail(error.text, now: now)
+        }
+        if let proxy = shell.proxy {
+            for frame in frames { proxy.received(frame, over: self) }
+            return
         }
         if !seal.isProven(by: shell.secrets) { fail(LinkLimits.noCommonSecret, now: now) }
     }
@@ -226,7 +243,7 @@ final class OutgoingLink {
         disconnect()
         state = .idle(retryAt: now.advanced(milliseconds: backoffMilliseconds))
         backoffMilliseconds = min(backoffMilliseconds * 2, LinkLimits.backoffMaxMilliseconds)
-        shell.linkFailed("link to node \(peer.label) at \(peer.address)", what, now: now)
+        shell.linkFailed(subject, what, now: now)
     }
 
     private func disconnect() {

@@ -25,6 +25,10 @@ enum ShellMail: Sendable {
     case outdated(NodeID, applyLevel: UInt16)
     /// Close what the node has connected to this loop.
     case disconnect(NodeID)
+    case proxyLink(ProxyRouter.Mail, ProxyRoute)
+    case proxyCounts(@Sendable (ProxyCounts?) -> Void)
+    /// To a proxy's loop.
+    case proxyStatus(@Sendable (ProxyStatus) -> Void)
     /// To loop 0: hand over what this node leads, then end cleanly.
     case drain
     /// To loop 0: leave the cluster for good, if that is possible, then end cleanly.

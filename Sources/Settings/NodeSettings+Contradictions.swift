@@ -2,7 +2,7 @@ import Primitives
 
 extension NodeSettings {
     /// Settings that contradict each other, though each value is allowed by itself.
-    func contradictions(origin: (String) -> SettingOrigin) -> [SettingProblem] {
+    func contradictions(isProxy: Bool, origin: (String) -> SettingOrigin) -> [SettingProblem] {
         var problems: [SettingProblem] = []
         func refuse(_ key: String, place: String, found: String, expected: String) {
             problems.append(
@@ -10,6 +10,12 @@ extension NodeSettings {
                     location: origin(key).location(of: key + place), found: found,
                     expected: expected))
         }
+        if isProxy {
+            checkAsProxy(origin: origin, refuse)
+            checkTLS(refuse)
+            return problems
+        }
+        checkProxySecret(refuse)
         checkCluster(refuse)
         checkListeners(refuse)
         checkTiming(refuse)
@@ -17,7 +23,7 @@ extension NodeSettings {
         return problems
     }
 
-    private typealias Refusal = (
+    typealias Refusal = (
         _ key: String, _ place: String, _ found: String, _ expected: String
     ) -> Void
 

@@ -58,6 +58,11 @@ package struct NodeSettings: Equatable, Sendable {
     package var unlocksDefaultUser = false
     package var tls = TLSSettings()
 
+    package var proxySecret: String?
+    package var proxySecretFile: SecretFile?
+    package var proxyTimeoutMilliseconds = 10_000
+    package var proxyKeepsSubscribers = false
+
     package var limits = NodeLimits()
     /// What ``NodeLimits/memoryByteCount`` is to be; `nil`: it follows from the machine's memory.
     package var maxMemoryByteCount: Int?

@@ -38,6 +38,7 @@ extension Setting {
             let (secret, file) = try secret(found, lengths: lengths, files: files)
             settings[keyPath: path] = secret
             if path == \.secret { settings.secretFile = file }
+            if path == \.proxySecret { settings.proxySecretFile = file }
             // A wrong key password needs no warning: the key fails to load.
             if path == \.tls.keyPassword { break }
             setWarning(

@@ -8,21 +8,24 @@ extension NodeSettings {
     ///   - environment: The process's variables; those of ``Setting/variable`` count.
     ///   - flags: `--KEY VALUE` or `--KEY=VALUE` for any ``Setting``.
     ///   - runtimeParameters: Names that `CONFIG SET` accepts; the error for such a key says so.
+    ///   - isProxy: Whether the settings are for `martlet proxy`.
     ///   - files: How the file, and those that secrets name, are read.
     /// - Returns: Settings that a node can start with.
     /// - Throws: ``SettingsError`` with everything that is wrong.
     package static func load(
         file path: String?, environment: [(key: String, value: String)] = [], flags: [String] = [],
-        runtimeParameters: [String] = [], files: SettingsFiles = .system
+        runtimeParameters: [String] = [], isProxy: Bool = false, files: SettingsFiles = .system
     ) throws(SettingsError) -> NodeSettings {
         var loader = SettingsLoader(files: files, runtimeParameters: runtimeParameters)
         if let path {
             try loader.readFile(path)
         }
-        loader.readEnvironment(environment)
+        // The container image sets variables for nodes.
+        let ignored = isProxy ? Setting.all.filter { !$0.appliesToProxy }.map(\.variable) : []
+        loader.readEnvironment(environment.filter { !ignored.contains($0.key) })
         loader.readFlags(flags)
         guard loader.problems.isEmpty else { throw SettingsError(loader.problems) }
-        let problems = loader.settings.contradictions(origin: loader.origin(of:))
+        let problems = loader.settings.contradictions(isProxy: isProxy, origin: loader.origin(of:))
         guard problems.isEmpty else { throw SettingsError(problems) }
         return loader.settings
     }

@@ -9,7 +9,7 @@ extension Setting {
     /// section stands first, because TOML has no way back out of a section.
     package static let all: [Setting] =
         top + node + listen + advertise + plain + cluster + security + tls + limits + raft + journal
-        + log
+        + proxy + log
 
     /// What each section is about.
     package static func summary(ofSection section: String) -> String {
@@ -29,6 +29,7 @@ extension Setting {
         case "raft":
             "Raft consensus. Safe to change one node at a time."
         case "journal": "The write-ahead log (WAL) and snapshots."
+        case "proxy": "Sidecar proxies; see docs/proxy.md."
         case "log": "Logging."
         default: "Top-level settings."
         }

@@ -17,6 +17,7 @@ struct Martlet: ParsableCommand {
         version: versionAndCommit,
         subcommands: [
             ServeCommand.self,
+            ProxyCommand.self,
             LocalCommand.self,
             ClusterCommand.self,
             BackupCommand.self,

@@ -321,4 +321,23 @@ import Topology
             + challenge
         #expect(output == expected)
     }
+
+    @Test(
+        "the proxy secret admits only proxies, and the cluster secret only nodes",
+        arguments: [false, true], [false, true])
+    func proxySecret(isProxy: Bool, provesProxySecret: Bool) {
+        let proxySecret = ClusterSecret(Array("a proxy secret".utf8))
+        var identity = Self.identity(node: 1)
+        identity.isProxy = isProxy
+        let outcome = Self.run(
+            Self.initiator(identity, secret: provesProxySecret ? proxySecret : Self.secret),
+            LinkHandshake(
+                role: .acceptor, identity: Self.identity(node: 2), expectedNode: nil,
+                secrets: [Self.secret], proxySecrets: [proxySecret],
+                privateKey: [UInt8](repeating: 0x22, count: 32)))
+        let failure: HandshakeFailure = isProxy ? .proxy(.wrongSecret) : .wrongSecret
+        let expected: Result<LinkIdentity, HandshakeFailure> =
+            isProxy == provesProxySecret ? .success(identity) : .failure(failure)
+        #expect(outcome.acceptor?.map(\.peer) == expected)
+    }
 }

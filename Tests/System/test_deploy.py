@@ -45,7 +45,7 @@ def compose(nodes):
 def kubernetes(nodes):
     """the manifests are what Kubernetes reads, and kustomization.yaml names them all"""
     files = sorted(path for path in (DEPLOY / "kubernetes").iterdir() if path.name != "kustomization.yaml")
-    accepts(TOOLS / "python", TOOLS / "kubernetes-validate", "--strict", *files)
+    accepts(TOOLS / "python", TOOLS / "kubernetes-validate", "--strict", *files, DEPLOY / "sidecar/deployment.yaml")
     listed = yaml.safe_load((DEPLOY / "kubernetes/kustomization.yaml").read_text())["resources"]
     assert sorted(listed) == [path.name for path in files]
     # Each upgrade applies them again, and would put back what an operator has filled in.
@@ -86,7 +86,8 @@ def systemd(nodes):
     """the systemd unit is sound, and leaves the service few ways to do harm"""
     require("systemd-analyze")
     # In tenths: below 3 of 10.
-    accepts("systemd-analyze", "security", "--offline=yes", "--threshold=29", DEPLOY / "systemd/martlet.service")
+    for unit in (DEPLOY / "systemd").iterdir():
+        accepts("systemd-analyze", "security", "--offline=yes", "--threshold=29", unit)
 
 
 @suite.test

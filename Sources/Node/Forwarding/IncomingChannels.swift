@@ -395,6 +395,14 @@ struct IncomingChannels: ~Copyable {
         services.connections.remove(session)
     }
 
+    /// Closes the channels of a departed proxy.
+    mutating func forget(_ proxy: NodeID, using services: inout LoopServices) {
+        for (key, origin) in origins where key.node == proxy {
+            for session in origin.allSessions { close(session, using: &services) }
+            origins[key] = nil
+        }
+    }
+
     /// Closes channels that were not used for a while: none of their requests is open any more. If a client
     /// goes on with one later, its next request is refused, and sent again in a new attempt.
     mutating func closeIdle(now: Moment, using services: inout LoopServices) {

@@ -35,6 +35,8 @@ struct ClusterView: Sendable {
 
     mutating func learn(applyLevel: UInt16, of node: NodeID) { applyLevels[node] = applyLevel }
 
+    mutating func forget(_ proxy: NodeID) { applyLevels[proxy] = nil }
+
     /// Whether a node is known to be able to apply entries of a level.
     func knows(_ level: UInt16, _ node: NodeID) -> Bool {
         node == nodeID || applyLevels[node] ?? 0 >= level

@@ -339,6 +339,14 @@ extension LoopCore {
         services.outbox.linkIsFree(to: node)
     }
 
+    /// Frees the state of a proxy whose link has been down for a while. Each start of a proxy has a new id.
+    package mutating func forgetProxy(_ proxy: NodeID) {
+        incoming.forget(proxy, using: &services)
+        replicas.forgetListeners(on: proxy)
+        services.outbox.forget(proxy)
+        services.cluster.forget(proxy)
+    }
+
     // MARK: Cores of this node
 
     /// Takes a message from another core of this node.

@@ -123,6 +123,13 @@ struct Outbox: Sendable {
         }
     }
 
+    /// Drops everything that is queued for a departed proxy.
+    mutating func forget(_ proxy: NodeID) {
+        replies.removeAll { origin, _ in origin.node == proxy }
+        longItems[proxy] = nil
+        untakenNews[proxy] = nil
+    }
+
     /// Whether replies are for connections of this process.
     func isOwn(_ incarnation: UInt64) -> Bool { incarnation == self.incarnation }
 

@@ -103,6 +103,7 @@ extension Subscribers {
     private mutating func disconnect(
         missing members: [SessionIndex], using services: inout LoopServices
     ) -> Int {
+        if services.settings.keepsSubscribers { return 0 }
         let before = services.statistics.gapDisconnections
         // The last one of a topic leaves it most cheaply.
         for index in members.reversed() where services.connections[index].takesRequests {

@@ -425,7 +425,7 @@ extension LoopCore {
     private func localAddress(of index: SessionIndex) -> String {
         guard let node = services.cluster.directory.nodes[services.settings.nodeID],
             case .client(let listener, _) = services.connections[index].origin
-        else { return "?:0" }
+        else { return services.settings.proxyListener?.description ?? "?:0" }
         let own = services.cluster.primaries(on: node.id).dropFirst(services.settings.loopIndex)
             .first
         return switch listener {

@@ -75,6 +75,7 @@ extension LoopCore {
             return "\(services.settings.growth.absenceMilliseconds / 1000)"
         case "enable-debug-command": return services.settings.allowsDebug ? "yes" : "no"
         case "port":
+            if let address = services.settings.proxyListener { return "\(address.port)" }
             return services.cluster.directory.nodes[services.settings.nodeID].map {
                 "\($0.cluster.port)"
             }

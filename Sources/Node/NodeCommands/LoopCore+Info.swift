@@ -90,6 +90,7 @@ extension LoopCore {
             section.add("martlet_node_name", node.addresses.name)
             section.add("tcp_port", wish.isStandaloneClient ? node.plain.port : node.cluster.port)
         }
+        if let address = services.settings.proxyListener { section.add("tcp_port", address.port) }
         section.add("server_time_usec", now.wallMilliseconds * 1000)
         section.add("uptime_in_seconds", uptime)
         section.add("uptime_in_days", uptime / 86400)

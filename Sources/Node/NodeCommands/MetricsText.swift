@@ -112,7 +112,7 @@ package enum MetricsText {
             "Replica divergences detected by checksum comparison.")
     }
 
-    private static func addClients(_ report: LoopReport, to page: inout MetricsPage) {
+    static func addClients(_ report: LoopReport, to page: inout MetricsPage) {
         let statistics = report.statistics
         page.gauge("clients", report.clientCount, "Client connections.")
         page.gauge("tls_clients", report.tlsClientCount, "Client connections using TLS.")

@@ -12,6 +12,8 @@ package struct NodeMeasures: Sendable {
     package var certificateDayCount: Int?
     /// `nil` unless the node is starting or catching up.
     package var progress: CatchUpProgress?
+    /// `nil` unless the node accepts proxies.
+    package var proxies: ProxyCounts?
 
     package init(
         name: String, isReady: Bool, peers: [(state: ClusterStatus.Health, count: Int)],
@@ -88,6 +90,7 @@ extension MetricsText {
                 "tls_certificate_days", days,
                 "Whole days until the node's certificate expires; 0 from its last day on.")
         }
+        node.proxies?.add(to: &page)
         addCatchUp(node.progress, to: &page)
         add(node.process, to: &page)
     }
@@ -108,7 +111,7 @@ extension MetricsText {
     }
 
     /// By the names that Prometheus' libraries give them ("Writing client libraries", standard metrics).
-    private static func add(_ process: ProcessMeasures, to page: inout MetricsPage) {
+    static func add(_ process: ProcessMeasures, to page: inout MetricsPage) {
         page.prefix = "process_"
         defer { page.prefix = MetricsPage.ownPrefix }
         page.metric("cpu_seconds_total", "counter", "Process CPU time.") {

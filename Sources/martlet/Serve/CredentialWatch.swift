@@ -88,11 +88,11 @@ final class CredentialWatch: @unchecked Sendable {
     /// Begins to watch, for as long as the process lives.
     ///
     /// - Parameters:
-    ///   - runtime: Is told of each change.
+    ///   - publish: Is told of each change.
     ///   - reload: Reads the settings again, after SIGHUP; `nil` where they can't be read twice.
     /// - Throws: When there can be no more threads.
     func start(
-        for runtime: NodeRuntime,
+        publish: @escaping @Sendable (NodeCredentials) -> Void,
         reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
     ) throws(SystemError) {
         if let invalidity { log(.error, invalidity) }
@@ -121,7 +121,7 @@ final class CredentialWatch: @unchecked Sendable {
                 }
                 if credentials != former {
                     lock.withLock { shared.credentials = credentials }
-                    runtime.use(credentials)
+                    publish(credentials)
                 }
                 for (change, failure) in zip(changes, failures) { change.done(failure) }
             }

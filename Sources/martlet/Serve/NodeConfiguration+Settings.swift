@@ -19,6 +19,9 @@ extension NodeConfiguration {
         loopPortStep = settings.loopPortStep
         if settings.isPlainDatabaseZeroSharded { plainDatabaseZero = .sharded }
         seeds = settings.seeds
+        proxySecrets = settings.proxySecrets.map { Array($0.utf8) }
+        proxyTimeoutMilliseconds = settings.proxyTimeoutMilliseconds
+        proxyKeepsSubscribers = settings.proxyKeepsSubscribers
         isBootstrapManual = settings.isBootstrapManual
         shardCount = settings.shardCount
         replicaCount = settings.replicaCount

@@ -71,6 +71,8 @@ struct RuntimeStatusSource: StatusSource {
                 (state, status.nodes.count { !$0.isSelf && $0.health == state })
             }, process: process, folder: folder.latest())
         node.progress = status.nodes.first { $0.isSelf }?.progress
+        let proxies = try await answer { reply in runtime.proxyCounts(reply) }
+        node.proxies = proxies
         var own = Credentials()
         own.certificateEnd = credentials.current.context?.expiry
         node.certificateDayCount = own.certificateDayCount(now: SystemClock.now())
@@ -81,9 +83,15 @@ struct RuntimeStatusSource: StatusSource {
         try await answer { reply in runtime.request(wish) { reply($0) } }
     }
 
-    /// The answer to `ask`, if it comes in time.
     private func answer<Value: Sendable>(
         _ ask: (@escaping @Sendable (Value) -> Void) -> Void
+    ) async throws -> Value {
+        try await Self.answer(on: tasks, ask)
+    }
+
+    /// The answer to `ask`, if it comes in time.
+    static func answer<Value: Sendable>(
+        on tasks: TaskThread, _ ask: (@escaping @Sendable (Value) -> Void) -> Void
     ) async throws -> Value {
         let isAnswered = Answered()
         return try await withCheckedThrowingContinuation { continuation in

@@ -69,9 +69,10 @@ struct ServeCommand: ParsableCommand {
             }
             let writer = try LogWriter(path: loaded.logFile)
             defer { writer.flush() }
-            let isRepeatable = ![config, loaded.secretFile?.path].contains {
-                $0.map(CredentialWatch.isStream) == true
-            }
+            let isRepeatable = ![config, loaded.secretFile?.path, loaded.proxySecretFile?.path]
+                .contains {
+                    $0.map(CredentialWatch.isStream) == true
+                }
             try NodeServer(
                 settings: loaded, writer: writer, foundsAlone: !service || loaded.isStandalone
             ).run { isRepeatable ? load() : nil }
@@ -79,7 +80,7 @@ struct ServeCommand: ParsableCommand {
     }
 }
 
-private func watchCredentials(of settings: NodeSettings, log: @escaping CredentialWatch.Log) throws
+func watchCredentials(of settings: NodeSettings, log: @escaping CredentialWatch.Log) throws
     -> CredentialWatch
 {
     do {
@@ -206,7 +207,7 @@ private struct NodeServer {
         reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
     ) throws -> RuntimeStatusSource {
         do {
-            try credentials.start(for: runtime, reload: reload)
+            try credentials.start(publish: { runtime.use($0) }, reload: reload)
             let source = RuntimeStatusSource(
                 runtime: runtime, credentials: credentials,
                 folder: try FolderMeter(path: settings.dataDirectory) { runtime.measured($0) },

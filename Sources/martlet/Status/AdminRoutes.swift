@@ -7,6 +7,7 @@ import Primitives
 protocol StatusSource: Sendable {
     /// What the node knows of its cluster at this moment.
     func report() async throws -> StatusReport
+    func readiness() async throws -> Readiness
     /// What the cluster did in the last ten minutes.
     func history() async throws -> HistoryReport
     /// What the node counts, as a page for Prometheus.
@@ -15,6 +16,10 @@ protocol StatusSource: Sendable {
     ///
     /// - Returns: Why the request is refused; `nil` when it was sent on.
     func request(_ wish: ClusterWish) async throws -> String?
+}
+
+extension StatusSource {
+    func readiness() async throws -> Readiness { Readiness(try await report()) }
 }
 
 /// What `POST /departures` takes.
@@ -111,7 +116,7 @@ struct AdminRoutes: Sendable {
             // Probes and Prometheus may use any name of the host.
             case "livez": return Self.json(Liveness(), .ok)
             case "readyz":
-                let readiness = Readiness(try await source.report())
+                let readiness = try await source.readiness()
                 return Self.json(readiness, readiness.ready ? .ok : .unavailable)
             case "metrics":
                 return HTTPResponse(

@@ -11,9 +11,13 @@ struct Readiness: Codable, Equatable, Sendable {
     var warnings: [String]
 
     init(_ report: StatusReport) {
-        missing = report.missing
+        self.init(missing: report.missing, warnings: report.warnings)
+    }
+
+    init(missing: [String], warnings: [String]) {
+        self.missing = missing
         ready = missing.isEmpty
-        warnings = report.warnings
+        self.warnings = warnings
     }
 }
 

@@ -1,0 +1,24 @@
+import Journal
+import Node
+import Primitives
+
+/// The disk of a proxy's event loop. Without replicas its WAL has only opening and closing records, which are discarded.
+struct NullDisk: JournalDisk {
+    func files() -> [JournalFile] { [] }
+
+    func read(_ file: JournalFile) -> [UInt8] { [] }
+
+    static func makeCore(_ settings: LoopSettings, now: Moment, seed: UInt64) throws -> LoopCore {
+        let recovery = try Journal.recover(
+            from: NullDisk(), settings: settings.journal, bootID: 0, seed: seed, now: now)
+        return try LoopCore(
+            settings: settings, recovery: recovery, disk: NullDisk(), bootID: 0, seed: seed,
+            now: now)
+    }
+
+    static func complete(_ request: DiskRequest, of shell: LoopShell, now: Moment) {
+        shell.needsEndOfTurn = true
+        shell.core.diskCompleted(.done, now: now)
+        if case .createSegment = request { shell.core.segmentMade(.done, now: now) }
+    }
+}

@@ -1,0 +1,17 @@
+/// Why a node refuses a proxy's link. The numbers continue those of ``HandshakeFailure``: append only.
+package enum ProxyRefusal: UInt8, Sendable {
+    case disabled = 32
+    case wrongSecret = 33
+    case noPassword = 34
+    case featureVersion = 35
+
+    var text: String {
+        switch self {
+        case .disabled: "proxy.secret is not set on the node"
+        case .wrongSecret: "proxy.secret differs between the proxy and the node"
+        case .noPassword: "the node has a security.password, and the proxy has none"
+        case .featureVersion:
+            "the node is still starting, or its cluster has not reached feature version 12"
+        }
+    }
+}

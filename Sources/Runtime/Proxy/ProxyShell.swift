@@ -1,0 +1,139 @@
+import EventLoop
+import Gossip
+import Node
+import Primitives
+
+/// The shell of a ``ProxyCore``, in place of a node's ``HomeShell`` and ``Listeners``. Confined to the proxy's loop.
+///
+/// Links to members are of kind `bulk`; links to seeds, which carry only control frames, of kind `consensus`.
+final class ProxyShell {
+    /// A client that connected while the proxy did not serve.
+    private final class HeldClient {
+        var socket: AcceptedSocket?
+        let since = SystemClock.now().boot
+
+        init(_ socket: consuming AcceptedSocket) { self.socket = consume socket }
+    }
+
+    /// Lets an application start at the same moment as its proxy.
+    private static let holdMilliseconds = 2000
+
+    private unowned let shell: LoopShell
+    private var core: ProxyCore
+    private var effects: [ProxyCore.Effect] = []
+    private var listener: TCPListener?
+    private var held: [HeldClient] = []
+
+    init(shell: LoopShell) {
+        self.shell = shell
+        let configuration = shell.context.configuration
+        core = ProxyCore(
+            seeds: configuration.seeds, timeoutMilliseconds: configuration.proxyTimeoutMilliseconds)
+    }
+
+    func listen(on address: Address) throws(StartError) {
+        listener = try Listeners.open(
+            "plain", address, on: shell.loop, { [unowned self] in shell.acceptFailed($0) },
+            onSocket: { [unowned self] in accepted($0) })
+    }
+
+    func closeListener() { listener?.close() }
+
+    func status(now: Instant) -> ProxyStatus {
+        var status = core.status(now: now)
+        if shell.isDisconnecting { status.obstacle = "the proxy is stopping" }
+        return status
+    }
+
+    func tick(now: Instant) {
+        core.tick(now: now, into: &effects)
+        while let first = held.first,
+            core.isServing || now.milliseconds(since: first.since) >= Self.holdMilliseconds
+        {
+            held.removeFirst()
+            if let socket = first.socket.take() { admitOrRefuse(socket) }
+        }
+    }
+
+    func linkChanged(_ link: OutgoingLink, now: Moment) {
+        core.linkChanged(link.peer.node, isUp: link.isUp, now: now.boot, into: &effects)
+        guard link.kind == .bulk else { return }
+        shell.core.linkChanged(
+            link.peer.node, .bulk, isUp: link.isUp, applyLevel: link.applyLevel, now: now)
+        shell.context.log(.info, "\(link.subject) is \(link.isUp ? "up" : "down")")
+    }
+
+    func received(_ message: CoreMessage, now: Moment) {
+        core.received(message, now: now.boot, into: &effects)
+    }
+
+    func received(_ frame: PeerFrame, over link: OutgoingLink) {
+        guard frame.type == .home else { return shell.received(frame, from: link.peer.node) }
+        let now = shell.eventTime().boot
+        do throws(DecodingFailure) {
+            try core.frameReceived(from: link.peer.node, body: frame.body, now: now, into: &effects)
+        } catch {
+            shell.linkFailed(link.subject, "it sent an unreadable \(error.what)", now: now)
+        }
+    }
+
+    /// Returns whether there was nothing to do.
+    func carryOutEffects(now: Moment) -> Bool {
+        guard !effects.isEmpty else { return true }
+        var taken: [ProxyCore.Effect] = []
+        swap(&taken, &effects)
+        for effect in taken {
+            switch effect {
+            case .frame(let node, let frame): link(to: node)?.send(frame)
+            case .links(let members, let seeds):
+                keepLinks(to: members, .bulk)
+                keepLinks(to: seeds, .consensus)
+            case .deliver(let message):
+                if case .leaderHints(let hints) = message {
+                    for hint in hints { link(to: hint.leader)?.retryAtOnce() }
+                }
+                shell.deliver(message, from: .home, now: now)
+            case .disconnectClients: disconnectClients(now: now)
+            case .log(let level, let text): shell.context.log(level, text)
+            }
+        }
+        return false
+    }
+
+    private func link(to node: NodeID) -> OutgoingLink? {
+        shell.links.first { $0.peer.node == node }
+    }
+
+    private func keepLinks(to peers: [PeerLink], _ kind: LinkKind) {
+        for link in shell.links
+        where link.kind == kind && !peers.contains(where: { $0.hasSameEnd(as: link.peer) }) {
+            link.close()
+            shell.links.removeAll { $0 === link }
+        }
+        for peer in peers where link(to: peer.node) == nil {
+            shell.links.append(OutgoingLink(shell: shell, peer: peer, kind: kind))
+        }
+    }
+
+    private func accepted(_ socket: consuming AcceptedSocket) {
+        let limit = shell.core.descriptorPlan.clientCount(
+            of: shell.context.configuration.limits.clientCount)
+        guard !core.isServing, held.count < limit else { return admitOrRefuse(socket) }
+        held.append(HeldClient(socket))
+    }
+
+    private func admitOrRefuse(_ socket: consuming AcceptedSocket) {
+        guard let obstacle = core.obstacle else { return shell.accepted(socket, .plain, for: nil) }
+        socket.refuse("-LOADING \(obstacle)\r\n")
+    }
+
+    /// Closes each connection once its requests so far are answered.
+    private func disconnectClients(now: Moment) {
+        shell.needsEndOfTurn = true
+        for case let client? in shell.clients where !client.isHalfClosed {
+            client.connection.onReceive = { _, _ in }
+            client.connection.onEndOfInput = nil
+            shell.core.clientHalfClosed(client.id, now: now)
+        }
+    }
+}

@@ -1,0 +1,41 @@
+import EventLoop
+import HTTP
+import Node
+import Primitives
+import Runtime
+
+/// Answers a proxy's metrics listener.
+struct ProxyStatusSource: StatusSource {
+    let runtime: ProxyRuntime
+    let name: String
+    let tasks: TaskThread
+    let startedAt = SystemClock.now()
+
+    /// A failover leaves the proxy ready: its application must not be taken out of service for one.
+    func readiness() async throws -> Readiness {
+        let status = try await status()
+        return Readiness(
+            missing: status.obstacle.map { [$0] } ?? [],
+            warnings: status.unreachable.map { "node \($0.label) at \($0.address) is unreachable" })
+    }
+
+    func metrics() async throws -> String {
+        let report: LoopReport = try await RuntimeStatusSource.answer(on: tasks) {
+            runtime.metrics($0)
+        }
+        guard let process = ProcessMeasures.current(startMilliseconds: startedAt.wallMilliseconds)
+        else { throw RuntimeStatusSource.NoAnswer() }
+        return MetricsText.page(
+            ofProxy: try await status(), report, process, name: name, version: Martlet.version)
+    }
+
+    func report() throws -> StatusReport { throw noAdminAPI }
+    func history() throws -> HistoryReport { throw noAdminAPI }
+    func request(_ wish: ClusterWish) throws -> String? { throw noAdminAPI }
+
+    private var noAdminAPI: HTTPRefusal { HTTPRefusal(.notFound, "a proxy has no admin API") }
+
+    private func status() async throws -> ProxyStatus {
+        try await RuntimeStatusSource.answer(on: tasks) { runtime.status($0) }
+    }
+}

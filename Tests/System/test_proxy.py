@@ -1,0 +1,252 @@
+"""`martlet proxy` serves like a standalone port, outlives any node, and is admitted only with its own secret."""
+import re
+import signal
+import subprocess
+
+import harness
+import proxies
+import pytest
+import redis
+import yaml
+from certificates import Authority
+from proxies import metric
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+OK = b"+OK\r\n"
+SMALL = ("cluster.shards=4", "journal.segment-size=1mb")
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    # With two event loops, half of the shards are on another thread than the proxy's connection.
+    with harness.cluster(3, (*harness.CALM, *SMALL, proxies.SECRET, "proxy.timeout=2s", "node.loops=2")) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def proxy(nodes):
+    with proxies.running(nodes, f"cluster.seeds=localhost:{nodes.nodes[0]['peer_port']}") as made:
+        yield made
+
+
+def client_of(proxy, **options):
+    return redis.Redis("127.0.0.1", proxy.port, socket_timeout=60, retry=Retry(NoBackoff(), 0), decode_responses=True, **options)
+
+
+def wait_metric(server, name, value):
+    harness.wait_until(lambda: metric(server, name) == value, 10, lambda: f"{name} is {value}, not {metric(server, name)}")
+
+
+def run(*words, **options):
+    return subprocess.run([harness.MARTLET, *words], capture_output=True, text=True, timeout=60, **options)
+
+
+@pytest.mark.parametrize("database", range(4))
+def test_commands_reach_each_database(nodes, proxy, database):
+    client = client_of(proxy, db=database, protocol=2 + database % 2)
+    assert client.flushdb()
+    pipeline = client.pipeline(transaction=False)
+    for _ in range(100):
+        pipeline.incrby("count", database + 1)
+    assert pipeline.execute() == [(database + 1) * step for step in range(1, 101)]
+    assert harness.client_of(nodes, 2, db=database).get("count") == str(100 * (database + 1))
+    assert (client.dbsize(), client.keys(), list(client.scan_iter())) == (1, ["count"], ["count"])
+    large = "0123456789" * 150_000
+    assert client.set("large", large) and client.getdel("large") == large
+    assert client.wait(1, 0) >= 1
+    assert client.flushall() and client.dbsize() == 0
+
+
+def test_transactions(nodes, proxy):
+    with proxy.connect() as client:
+        for is_disturbed, expected in ((False, b"*1\r\n:1\r\n"), (True, b"*-1\r\n")):
+            assert client.run("WATCH", "watched") == OK
+            if is_disturbed:
+                harness.client_of(nodes, 1).incr("watched")
+            assert [client.run("MULTI"), client.run("INCR", "watched"), client.run("EXEC")] == [OK, b"+QUEUED\r\n", expected]
+
+
+def test_scripts(proxy):
+    client = client_of(proxy)
+    digest = client.script_load("return redis.call('incrby', KEYS[1], ARGV[1])")
+    assert [client_of(proxy, db=database).evalsha(digest, 1, "sum", 7) for database in range(4)] == [7] * 4
+    assert client.eval("return 1", 0) == 1
+    assert client_of(proxy, db=1).evalsha("e0e1f9fabfc9d4800c877a703b823ac0578ff8db", 0) == 1
+    assert client.function_load("#!lua name=lib\nredis.register_function('two', function() return 2 end)") == "lib"
+    assert client.fcall("two", 0) == 2
+    assert client.script_flush() and client.script_exists(digest) == [False]
+
+
+@pytest.mark.parametrize("database", range(2))
+def test_blocking_pop(nodes, proxy, database):
+    with proxy.connect() as client:
+        client.run("SELECT", database)
+        assert client.run("BLPOP", "jobs", 0.01) == b"*-1\r\n"
+        client.send("BLPOP", "jobs", 0)
+        wait_metric(proxy.admin, "martlet_proxy_blocked_clients", 1)
+        harness.client_of(nodes, 3, db=database).rpush("jobs", "job")
+        assert client.reply() == harness.request(["jobs", "job"])
+
+
+def test_pubsub(nodes, proxy):
+    with proxy.connect() as subscriber:
+        subscriber.run("PSUBSCRIBE", "news.*")
+        for number, publisher in enumerate([client_of(proxy), harness.client_of(nodes, 1)] * 4):
+            assert publisher.publish(f"news.{number}", "text") == 1
+            assert subscriber.reply() == harness.request(["pmessage", "news.*", f"news.{number}", "text"])
+
+
+def test_users(nodes, proxy):
+    with proxy.connect() as admin, proxy.connect() as client:
+        assert admin.run("ACL", "SETUSER", "shop", "nonsense").startswith(b"-ERR Error in ACL SETUSER")
+        assert admin.run("ACL", "SETUSER", "shop", "on", ">word", "~shop:*", "+@all") == OK
+        assert client.run("AUTH", "shop", "wrong").startswith(b"-WRONGPASS")
+        assert client.run("AUTH", "shop", "word") == client.run("SET", "shop:1", 1) == OK
+        assert client.run("GET", "other").startswith(b"-NOPERM")
+        assert b"can't access" in client.run("EVAL", "return redis.call('get', 'other')", 0)
+        harness.client_of(nodes, 2).execute_command("ACL", "SETUSER", "shop", "-get")
+        harness.wait_until(lambda: client.run("GET", "shop:1").startswith(b"-NOPERM"), 5, "the node's change arrives")
+        assert admin.run("ACL", "DELUSER", "shop", "nobody") == b":1\r\n"
+        assert client.is_closed(30)
+
+
+def test_info_config_and_health(nodes, proxy):
+    client = client_of(proxy)
+    expected = {"role": "master", "redis_mode": "standalone", "loading": 0, "tcp_port": proxy.port, "martlet_disk": "ok"}
+    assert expected.items() <= client.info("everything").items()
+    assert client.config_set("slowlog-max-len", 77)
+    changed = {"slowlog-max-len": "77"}
+    assert client.config_get("slowlog-max-len") == changed
+    harness.wait_until(lambda: harness.client_of(nodes, 3).config_get("slowlog-max-len") == changed, 5, "nodes have it")
+    assert run("health", "--connect", f"127.0.0.1:{proxy.admin['admin_port']}").returncode == 0
+    wait_metric(proxy.admin, 'martlet_proxy_nodes{state="reachable"}', 3)
+    assert proxy.status("/topology") == 404
+    assert [path.name for path in proxy.path.iterdir()] == ["log"]
+
+
+def test_tls(nodes, tmp_path):
+    with proxies.running(nodes, *Authority(tmp_path).settings("required")) as secure, secure.connect() as plaintext:
+        assert b"TLS" in plaintext.run("PING")
+        assert client_of(secure, ssl=True, ssl_cert_reqs="none").set("secure", 1)
+
+
+@pytest.mark.parametrize(("ending", "status"), [(signal.SIGTERM, 0), (signal.SIGKILL, -signal.SIGKILL)])
+def test_departed_proxy_takes_no_job_and_is_forgotten(nodes, proxy, ending, status):
+    with proxies.running(nodes) as other, other.connect() as worker:
+        for node in nodes.nodes:
+            wait_metric(node, 'martlet_proxies{state="connected"}', 2)
+        worker.send("BLPOP", "left", 0)
+        wait_metric(other.admin, "martlet_proxy_blocked_clients", 1)
+        other.process.send_signal(ending)
+        assert other.process.wait(30) == status
+    for node in nodes.nodes:
+        wait_metric(node, 'martlet_proxies{state="connected"}', 1)
+        wait_metric(node, 'martlet_proxies{state="departed"}', 0)
+    client = client_of(proxy)
+    assert client.rpush("left", "job") == 1 and client.lpop("left") == "job"
+
+
+def test_stop_answers_every_executed_request(nodes, proxy):
+    with proxies.running(nodes) as other, other.connect() as client:
+        client.send_raw(harness.request(["PING"]) + harness.request(["INCR", "stopping"]) * 300)
+        assert client.reply() == b"+PONG\r\n"
+        other.process.terminate()
+        assert [client.reply() for _ in range(300)] == [b":%d\r\n" % count for count in range(1, 301)]
+        assert client.is_closed(30) and other.process.wait(30) == 0
+
+
+def wait_refused(proxy, reason):
+    harness.wait_until(lambda: reason in proxy.log(), 10, proxy.log)
+    assert proxy.status() == 503
+
+
+def test_wrong_secret(nodes):
+    with proxies.running(nodes, f"proxy.secret=file:{nodes.path}/secret", until="/livez") as proxy, proxy.connect() as client:
+        wait_refused(proxy, "proxy.secret differs")
+        assert client.run("PING").startswith(b"-LOADING")
+
+
+def test_proxies_are_off_by_default():
+    with harness.cluster(1, SMALL) as nodes, proxies.running(nodes, f"proxy.secret=file:{nodes.path}/secret", until="/livez") as proxy:
+        wait_refused(proxy, "proxy.secret is not set")
+
+
+def test_password_second_secret_and_sharded_database(tmp_path):
+    (tmp_path / "secrets").write_text(f"a-secret-before-the-rotation\n{proxies.SECRET.split('=')[1]}\n")
+    password = "security.password=word"
+    with harness.cluster(1, (*SMALL, f"proxy.secret=file:{tmp_path}/secrets", password, "plain.database0=sharded")) as nodes:
+        with proxies.running(nodes, password) as proxy, proxy.connect() as client:
+            assert client.run("GET", "a").startswith(b"-NOAUTH")
+            assert client.run("AUTH", "word") == client.run("MSET", "a", 1, "b", 2) == OK
+            assert harness.client_of(nodes, 1, password="word").mget("a", "b") == ["1", "2"]
+        with proxies.running(nodes, until="/livez") as proxy:
+            wait_refused(proxy, "the proxy has none")
+
+
+@pytest.mark.parametrize(("words", "message"), [
+    ("proxy", "cluster.seeds: found no value"),
+    ("proxy", "proxy.secret: found no value"),
+    ("proxy --node.loops=2", "a setting for nodes"),
+    ("proxy --listen.plain=0.0.0.0:6379", "without a password"),
+    ("serve --cluster.secret=0123456789abcdef --proxy.secret=0123456789abcdef", "a different secret"),
+])
+def test_invalid_settings(words, message):
+    done = run(*words.split(), "--check")
+    assert done.returncode == 78 and message in done.stderr, done.stderr
+
+
+def test_sidecar_example_is_valid_in_the_image(tmp_path):
+    image = re.findall(r"(MARTLET_\w+)=(\S+)", (harness.ROOT / "deploy/Containerfile").read_text())
+    pod = yaml.safe_load((harness.ROOT / "deploy/sidecar/deployment.yaml").read_text())["spec"]["template"]["spec"]
+    sidecar = pod["initContainers"][0]
+    for item in pod["volumes"][0]["secret"]["items"]:
+        (tmp_path / item["path"]).write_text("0123456789abcdef")
+    own = [(entry["name"], entry["value"].replace(sidecar["volumeMounts"][0]["mountPath"], str(tmp_path))) for entry in sidecar["env"]]
+    done = run(*sidecar["args"], "--check", env=dict(image + own))
+    assert done.returncode == 0, done.stderr
+
+
+def test_connections_survive_the_loss_of_each_node():
+    with harness.cluster(3, (*SMALL, proxies.SECRET)) as nodes, proxies.running(nodes) as proxy:
+        with proxy.connect() as client, proxy.connect() as worker:
+            for victim in (1, 2, 3):
+                worker.send("BLPOP", "jobs", 0)
+                wait_metric(proxy.admin, "martlet_proxy_blocked_clients", 1)
+                nodes.kill(victim)
+                for database in (3, 2, 1, 0):
+                    assert [client.run("SELECT", database), client.run("INCR", "count")] == [OK, b":%d\r\n" % victim]
+                assert client.run("RPUSH", "jobs", victim) == b":1\r\n"
+                assert worker.reply() == harness.request(["jobs", victim])
+                assert proxy.status() == 200
+                nodes.restart(victim)
+                nodes.wait_ready()
+
+
+def test_subscribers_stay_after_a_gap_only_on_request():
+    with (harness.cluster(1, (*SMALL, proxies.SECRET)) as nodes,
+          proxies.running(nodes, "proxy.timeout=1h") as strict, strict.connect() as dropped,
+          proxies.running(nodes, "proxy.timeout=1h", "proxy.keep-subscribers=true") as lenient, lenient.connect() as kept):
+        for subscriber in (dropped, kept):
+            subscriber.run("SUBSCRIBE", "news")
+        nodes.kill(1)
+        assert dropped.is_closed(30)
+        nodes.restart(1)
+        nodes.wait_ready()
+        harness.wait_until(lambda: harness.client_of(nodes, 1).publish("news", "text"), 10, "the proxy has resubscribed")
+        assert kept.reply() == harness.request(["message", "news", "text"])
+
+
+def test_stale_metadata_stops_the_service_until_a_quorum_returns():
+    with harness.cluster(2, (*SMALL, proxies.SECRET)) as nodes, proxies.running(nodes, "proxy.timeout=2s") as proxy:
+        with proxy.connect() as client:
+            assert client.run("SET", "key", 1) == OK
+            # Node 1 still answers the proxy, but cannot know that its users are current.
+            nodes.pause(2)
+            proxy.wait_for(status=503)
+            assert client.is_closed(30) and proxy.status("/livez") == 200
+        with proxy.connect() as client:
+            assert client.run("PING").startswith(b"-LOADING the proxy's metadata is stale")
+        nodes.resume(2)
+        proxy.wait_for()
+        assert client_of(proxy).get("key") == "1"
