@@ -7,7 +7,7 @@
 #     docker compose -f deploy/compose.yaml up --detach --wait
 #     docker compose -f deploy/compose.yaml --profile monitoring up --detach      # and Prometheus, on port 9090
 #
-# From this machine, ordinary Redis clients reach the nodes on ports 6379, 6380 and 6381. Redis Cluster clients
+# From this machine, ordinary Redis clients reach the nodes on ports 6379, 6380 and 6381. Redis Cluster and Sentinel clients
 # belong into the network of the containers: they are sent from one node to the other by name.
 
 x-server: &server
@@ -31,6 +31,7 @@ x-settings: &settings
   MARTLET_CLUSTER_BOOTSTRAP: manual
   MARTLET_CLUSTER_SEEDS: martlet-1:17000,martlet-2:17000,martlet-3:17000
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
+  MARTLET_LISTEN_SENTINEL: "[::]:26379"
   # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/capacity.md, Memory.
   MARTLET_LIMITS_MAX_MEMORY: 600mb
   MARTLET_SECURITY_PASSWORD: ${PASSWORD:?is what clients must give; see the top of compose.yaml}

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The rows of the commands that operate a node or the cluster (Redis: "Server management").
 enum AdminCommands {
     private static let special =
@@ -124,5 +126,12 @@ enum AdminCommands {
             since: "5.0.0", group: .server, complexity: "O(1)", flags: [.readonly, .fast],
             differs: "Draws Martlet's bird for every version.",
             body: .session(.lolwut)),
+        Command(
+            "ROLE", "Returns the replication role.",
+            since: "2.8.12", group: .server, complexity: "O(1)",
+            flags: [.noScript, .loading, .stale, .fast], categories: [.admin, .dangerous],
+            level: ApplyLevel.failover,
+            differs: "Every node is a master with offset 0 and no replicas.",
+            body: .session(.role)),
     ]
 }

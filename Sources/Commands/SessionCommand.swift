@@ -31,6 +31,7 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     /// `MEMORY`, but for its subcommand on a key.
     case memory
     case lolwut
+    case role
     case multi
     case exec
     case discard

@@ -87,6 +87,7 @@ final class HomeShell {
         }
         core.tick(now: now, into: &effects)
         proxies.publish(from: core, now: now.boot, into: &effects)
+        shell.listeners?.sentinel.tick()
         guard let socket = shell.listeners?.packets,
             nameWatch.tick(names, now: now.boot, where: socket.canReach)
         else { return }
@@ -199,6 +200,8 @@ final class HomeShell {
     }
 
     func measured(_ folder: FolderMeasures) { core.folder = folder }
+
+    func sentinelView(now: Instant) -> SentinelView { core.sentinelView(now: now) }
 
     /// - Returns: Why the request is refused; `nil` when it was sent on.
     func request(_ wish: ClusterWish) -> String? {

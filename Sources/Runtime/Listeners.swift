@@ -9,6 +9,9 @@ final class Listeners {
     let packets: UDPSocket
     /// What clients are told of the loops' ports; empty where they have none.
     let advertisedLoopPorts: [UInt16]
+    let sentinel = SentinelServer()
+    /// `nil` without a Sentinel port.
+    let advertisedSentinel: Address?
 
     /// Connections are handed to `accept`, with the number of the loop whose port they came by, and packets to `receive`. `fail` is called when nothing can be
     /// accepted for the moment.
@@ -38,6 +41,14 @@ final class Listeners {
             plain = try Self.open("plain", address, on: loop, fail) { accept($0, .plain, nil) }
         }
         var all = [peer, cluster] + (plain.map { [$0] } ?? [])
+        if let address = configuration.sentinelListen {
+            let server = sentinel
+            let listener = try Self.open("sentinel", address, on: loop, fail) { server.accept($0) }
+            all.append(listener)
+            advertisedSentinel = configuration.sentinelAdvertise ?? listener.boundAddress
+        } else {
+            advertisedSentinel = nil
+        }
         let clusterAddress = cluster.boundAddress ?? configuration.clusterListen
         let (step, told) = (configuration.loopPortStep, configuration.advertised.cluster.port)
         advertisedLoopPorts = try Self.loopPorts(
@@ -64,8 +75,11 @@ final class Listeners {
         return ports.map { UInt16($0) }
     }
 
-    /// Accepts no more; what is connected stays.
-    func close() { for listener in all { listener.close() } }
+    /// Accepts no more; what is connected stays, except on the Sentinel port.
+    func close() {
+        for listener in all { listener.close() }
+        sentinel.close()
+    }
 
     /// The addresses that others are told, with the ports that were opened in place of 0.
     func advertised(_ addresses: AdvertisedAddresses) -> AdvertisedAddresses {

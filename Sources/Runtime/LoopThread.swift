@@ -82,6 +82,7 @@ struct LoopThread: Sendable {
                 fail: { shellReference.shell?.acceptFailed($0) },
                 accept: { shellReference.shell?.accepted($0, $1, for: $2) },
                 receive: { shellReference.shell?.home?.received(packet: $0, from: $1) })
+            opened.sentinel.owner = shellReference
             let core = try makeHome(opened, now: now)
             nodeID = core.nodeID
             context.recoveryMeter.identify(core.nodeID, cluster: core.clusterID)
@@ -129,6 +130,9 @@ struct LoopThread: Sendable {
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
+        settings.sentinelAddress = listeners.advertisedSentinel
+        settings.masterDownMilliseconds = max(
+            settings.masterDownMilliseconds, 2 * configuration.raft.electionMilliseconds)
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,

@@ -15,10 +15,13 @@ struct NameWatch {
 
     init(_ configuration: NodeConfiguration) {
         let advertised = configuration.advertised
-        let own = [
+        var own = [
             ("advertise.peer", advertised.peer), ("advertise.cluster", advertised.cluster),
             ("advertise.plain", advertised.plain), ("advertise.admin", advertised.admin),
         ]
+        if let address = configuration.sentinelAdvertise {
+            own.append(("advertise.sentinel", address))
+        }
         names = (configuration.seeds.map { ("cluster.seeds", $0) } + own).filter {
             SocketAddress($0.1) == nil
         }

@@ -12,6 +12,10 @@ package struct NodeConfiguration: Sendable {
     package var clusterListen: Address
     /// `nil`: this node opens none.
     package var plainListen: Address?
+    package var sentinelListen: Address?
+    /// What clients are told instead of ``sentinelListen``.
+    package var sentinelAdvertise: Address?
+    package var sentinel = SentinelSettings()
     /// How far the ports of the loops are from that of the cluster listener and from each other; 0: they have none.
     package var loopPortStep = 0
     /// What other nodes and clients are told. Port 0 stands for the port that was opened.

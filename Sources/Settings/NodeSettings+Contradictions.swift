@@ -56,6 +56,7 @@ extension NodeSettings {
             ("admin", adminListen, adminAdvertise),
         ]
         if let plainListen { listeners.append(("plain", plainListen, plainAdvertise)) }
+        if let sentinelListen { listeners.append(("sentinel", sentinelListen, sentinelAdvertise)) }
         for (index, listener) in listeners.enumerated() {
             for other in listeners[..<index] where collide(listener.listen, other.listen) {
                 refuse(

@@ -30,6 +30,7 @@ package struct NodeSettings: Equatable, Sendable {
     package var peerListen = Address(host: "127.0.0.1", port: 17000)
     package var adminListen = Address(host: "127.0.0.1", port: 7080)
     package var metricsListen: Address?
+    package var sentinelListen: Address?
 
     /// For the listeners without an advertised address of their own.
     package var advertisedHost: String?
@@ -38,6 +39,10 @@ package struct NodeSettings: Equatable, Sendable {
     package var plainAdvertise: Address?
     package var peerAdvertise: Address?
     package var adminAdvertise: Address?
+    package var sentinelAdvertise: Address?
+
+    package var sentinelMasterName = "mymaster"
+    package var sentinelPassword: String?
 
     package var clusterName = "martlet"
     /// What the nodes of a cluster prove to each other; `nil` in a cluster that has no other node.
@@ -100,6 +105,10 @@ package struct NodeSettings: Equatable, Sendable {
     package var peerAddress: Address { peerAdvertise ?? advertised(peerListen) }
     /// Where the admin listener is reached.
     package var adminAddress: Address { adminAdvertise ?? advertised(adminListen) }
+    /// Where clients reach the Sentinel port, if there is one.
+    package var sentinelAddress: Address? {
+        sentinelListen.map { sentinelAdvertise ?? advertised($0) }
+    }
 
     /// How others reach a listener, as long as nothing else is said of it. One on loopback they don't.
     func advertised(_ listener: Address) -> Address {

@@ -8,8 +8,10 @@ extension Setting {
     /// All settings, in the order in which files and documentation show them. A key without a
     /// section stands first, because TOML has no way back out of a section.
     package static let all: [Setting] =
-        top + node + listen + advertise + plain + cluster + security + tls + limits + raft + journal
-        + proxy + log
+        [
+            top, node, listen, advertise, plain, sentinel, cluster, security, tls, limits, raft,
+            journal, proxy, log,
+        ].flatMap { $0 }
 
     /// What each section is about.
     package static func summary(ofSection section: String) -> String {
@@ -21,6 +23,7 @@ extension Setting {
                 + "containers, wildcards)."
         case "cluster": "The cluster to bootstrap or join. Use the same values on every node."
         case "plain": "The standalone port, for clients without cluster support."
+        case "sentinel": "The Sentinel port (listen.sentinel). Use the same values on every node."
         case "security": "Authentication."
         case "tls":
             "Client TLS, on the regular ports. Reloaded on SIGHUP; see docs/security.md."
@@ -106,6 +109,12 @@ extension Setting {
             leaders. A non-loopback address requires security.password.
             """),
         Setting(
+            "listen.sentinel", .optionalListener(\.sentinelListen),
+            """
+            The Sentinel port, usually 26379: directs Redis Sentinel clients to a live node's standalone port. \
+            See docs/sentinel.md.
+            """),
+        Setting(
             "listen.peer", .listener(\.peerListen),
             """
             Node-to-node traffic (TCP and UDP), encrypted with keys derived from cluster.secret.
@@ -134,6 +143,23 @@ extension Setting {
             """)
     ]
 
+    private static let sentinel: [Setting] = [
+        Setting(
+            "sentinel.master-name",
+            .text(
+                \.sentinelMasterName, lengths: 1...128,
+                characters: "letters, digits, '.', '_' and '-'"),
+            "The master name that Sentinel clients ask for."),
+        Setting(
+            "sentinel.password", .secret(\.sentinelPassword, lengths: 1...512),
+            absence: "none: Sentinel clients need no password",
+            example: "\"file:/etc/martlet/sentinel-password\"",
+            """
+            Password of the Sentinel port, which is read-only and serves no data. Independent of \
+            security.password.
+            """),
+    ]
+
     private static let advertise: [Setting] = [
         Setting(
             "advertise.host", .optionalHost(\.advertisedHost),
@@ -151,6 +177,11 @@ extension Setting {
             absence: "advertise.host and the port of listen.plain",
             example: "\"node1.example.org:6379\"",
             "Advertised address of the standalone port."),
+        Setting(
+            "advertise.sentinel", .optionalAddress(\.sentinelAdvertise),
+            absence: "advertise.host and the port of listen.sentinel",
+            example: "\"node1.example.org:26379\"",
+            "Advertised address of the Sentinel port."),
         Setting(
             "advertise.peer", .optionalAddress(\.peerAdvertise),
             absence: "advertise.host and the port of listen.peer",
@@ -339,7 +370,7 @@ extension Setting {
         Setting(
             "limits.max-clients", .integer(\.limits.clientCount, 1...Int(UInt32.max)),
             """
-            Maximum connections across both client ports (Redis: maxclients). Lowered, with a warning, to fit \
+            Maximum connections across all client ports (Redis: maxclients). Lowered, with a warning, to fit \
             the file descriptor limit.
             """),
         Setting(

@@ -49,6 +49,12 @@ package enum DirectoryCommand: Equatable, Sendable {
     case confirmSplit(child: GroupID)
     /// What `ACL SETUSER` and `DELUSER` do. Proposed only at the level ``ApplyLevel/users``.
     case changeUsers(UserChange)
+    // These need ``ApplyLevel/failover``.
+
+    /// Records a node's Sentinel port, or that it has none.
+    case setSentinel(NodeID, Address?)
+    /// Names a new Sentinel master, unless ``SentinelRoster/epoch`` has moved on.
+    case switchMaster(to: NodeID, after: UInt64)
 
     /// The ``ApplyLevel`` that brought the command.
     package var level: UInt16 {
@@ -57,6 +63,7 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .describeNode, .leaveNode, .keepNode, .cancelMove, .addReplica: ApplyLevel.growth
         case .splitShard, .confirmSplit: ApplyLevel.splits
         case .changeUsers: ApplyLevel.users
+        case .setSentinel, .switchMaster: ApplyLevel.failover
         default: ApplyLevel.first
         }
     }
@@ -94,6 +101,8 @@ package enum DirectoryCommand: Equatable, Sendable {
         case splitShard = 20
         case confirmSplit = 21
         case changeUsers = 22
+        case setSentinel = 23
+        case switchMaster = 24
     }
 
     package func encode() -> [UInt8] {
@@ -184,6 +193,15 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .changeUsers(let change):
             bytes.append(Kind.changeUsers.rawValue)
             change.encode(into: &bytes)
+        case .setSentinel(let node, let address):
+            bytes.append(Kind.setSentinel.rawValue)
+            bytes.append(littleEndian: node.rawValue)
+            bytes.append(address == nil ? 0 : 1)
+            if let address { bytes.append(address) }
+        case .switchMaster(let node, let epoch):
+            bytes.append(Kind.switchMaster.rawValue)
+            bytes.append(littleEndian: node.rawValue)
+            bytes.append(littleEndian: epoch)
         }
         return bytes
     }
@@ -263,6 +281,16 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .confirmSplit:
             self = .confirmSplit(child: GroupID(try reader.read(UInt32.self, "shard")))
         case .changeUsers: self = .changeUsers(try UserChange(reading: &reader))
+        case .setSentinel:
+            let node = NodeID(try reader.read(UInt64.self, "node"))
+            switch try reader.read(UInt8.self, "Sentinel flag") {
+            case 0: self = .setSentinel(node, nil)
+            case 1: self = .setSentinel(node, try reader.readAddress("Sentinel address"))
+            default: throw DecodingFailure(what: "Sentinel flag", offset: reader.offset)
+            }
+        case .switchMaster:
+            let node = NodeID(try reader.read(UInt64.self, "node"))
+            self = .switchMaster(to: node, after: try reader.read(UInt64.self, "Sentinel epoch"))
         }
         try reader.expectEnd("end of directory command")
     }

@@ -137,6 +137,7 @@ extension DirectoryState {
         nodes[node] = nil
         departures[node] = nil
         parameterChanges[node] = nil
+        sentinels.setAddress(nil, of: node)
         removedNodes = (removedNodes + [node]).sorted()
         return changed()
     }

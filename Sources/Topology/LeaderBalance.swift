@@ -22,6 +22,14 @@ struct LeaderBalance {
 
     func fullness(_ node: Int) -> Double { Double(loads[node]) / weights[node] }
 
+    /// Gives a shard's leadership to `node`, and excludes it from later transfers.
+    mutating func pin(_ shard: Int, to node: Int) {
+        loads[shards[shard].leader] -= shards[shard].cost
+        loads[node] += shards[shard].cost
+        shards[shard].leader = node
+        shards[shard].homes = []
+    }
+
     /// Applies the shortest chain of transfers that takes a leadership from a busy node, by way of others if need be, to one
     /// that is less busy. All shards of a chain cost the same, so that only its ends change.
     ///

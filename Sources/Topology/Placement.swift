@@ -42,6 +42,7 @@ package enum Placement {
 
     /// Leadership transfers that spread the leaders over the live nodes by their weights. None unless they bring two
     /// nodes closer, so that a balanced cluster stays as it is. A shard that is being copied keeps its leader.
+    /// Database 0 goes to the Sentinel master first, and stays there.
     ///
     /// - Parameters:
     ///   - directory: Says which nodes have a replica of each shard.
@@ -74,12 +75,21 @@ package enum Placement {
         let current = LeaderBalance(
             weights: directory.nodes.values.map(\.labels.weight), shards: shards)
         var planned = current
+        var pinned: Int?
+        if let shard = directory.databaseZeroShard.flatMap({ ids.firstIndex(of: $0) }),
+            let master = directory.sentinels.master, directory.nodes[master]?.labels.weight != 0,
+            let node = directory.nodes.index(of: master), shards[shard].homes.contains(node)
+        {
+            planned.pin(shard, to: node)
+            pinned = shard
+        }
         for _ in 0..<max(limit, improvementLimit) {
             guard planned.improve() else { break }
         }
         let moving = shards.indices.filter { planned.shards[$0].leader != shards[$0].leader }
             .sorted { left, right in
-                (current.fullness(shards[right].leader), left)
+                if left == pinned || right == pinned { return right != pinned }
+                return (current.fullness(shards[right].leader), left)
                     < (current.fullness(shards[left].leader), right)
             }
         return moving.prefix(limit).map { shard in

@@ -11,6 +11,7 @@ spec:
   ports:
     - {name: plain, port: 6379}
     - {name: cluster, port: 7000}
+    - {name: sentinel, port: 26379}
     - {name: peer, port: 17000}
     - {name: peer-udp, port: 17000, protocol: UDP}
     - {name: metrics, port: 7081}
@@ -28,3 +29,5 @@ spec:
     - {name: plain, port: 6379}
     # Redis Cluster clients.
     - {name: cluster, port: 7000}
+    # Redis Sentinel clients.
+    - {name: sentinel, port: 26379}

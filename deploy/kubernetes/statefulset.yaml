@@ -44,6 +44,7 @@ spec:
           ports:
             - {name: plain, containerPort: 6379}
             - {name: cluster, containerPort: 7000}
+            - {name: sentinel, containerPort: 26379}
             - {name: peer, containerPort: 17000}
             - {name: peer-udp, containerPort: 17000, protocol: UDP}
             - {name: metrics, containerPort: 7081}
@@ -54,6 +55,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: MARTLET_ADVERTISE_HOST, value: $(POD_NAME).martlet.$(POD_NAMESPACE).svc}
             - {name: MARTLET_NODE_NAME, value: $(POD_NAME)}
+            - {name: MARTLET_LISTEN_SENTINEL, value: "[::]:26379"}
             # The nodes that bootstrap the cluster. It stays like this when there are more replicas later.
             - name: MARTLET_CLUSTER_SEEDS
               value: "martlet-0.martlet.$(POD_NAMESPACE).svc:17000,\

@@ -17,6 +17,8 @@ struct DirectoryProposals: Sendable {
     var movesAt: Instant?
     var levelsAt: Instant?
     var plannedAt: Instant?
+    var sentinelAt: Instant?
+    var masterAt: Instant?
 }
 
 /// Since when this node leads group 0.

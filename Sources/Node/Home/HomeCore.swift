@@ -48,6 +48,7 @@ package struct HomeCore: ~Copyable {
     var ownDeparture: OwnDeparture?
     var slowNodes = SlowNodes()
     var slowLead = SlowLead()
+    var masterWatch: MasterWatch
     /// How long the disk takes, by loop, in milliseconds.
     var diskDelays = SortedMap<Int, Int>()
     /// What the data takes in memory: of each loop of this node, and of each node, with the time when it said so.
@@ -166,6 +167,7 @@ package struct HomeCore: ~Copyable {
         nextMinuteAt = now.boot.advanced(milliseconds: settings.minuteMilliseconds)
         nextComparisonAt = now.boot
         growth = GrowthWatch(now: now.boot)
+        masterWatch = MasterWatch(downAfterMilliseconds: settings.masterDownMilliseconds)
         nextRegistrationAt = now.boot
         quarantines = Array(repeating: [], count: settings.loopCount)
         loopActivities = Array(repeating: LoopActivity(), count: settings.loopCount)
@@ -214,6 +216,7 @@ package struct HomeCore: ~Copyable {
         continueDraining(now: now.boot, into: &effects)
         continueLeaving(now: now.boot, into: &effects)
         tellAbsences(now: now.boot, into: &effects)
+        watchMaster(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
         updateLinks(into: &effects)
@@ -295,6 +298,7 @@ package struct HomeCore: ~Copyable {
         case .propose(let command):
             if ledDirectory != nil { propose(command, into: &effects) }
         case .removed: stopAsRemoved(into: &effects)
+        case .masterHeartbeat: masterWatch.heard(from: node)
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
         case .question(let number): send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
@@ -327,6 +331,7 @@ package struct HomeCore: ~Copyable {
             let former = directory
             directory = state
             acknowledgeChanges(since: former, into: &effects)
+            followMaster(into: &effects)
             if state.nodes[nodeID] != nil {
                 growth.leavesInOrder = state.departures[nodeID]?.isOrderly == true
             }

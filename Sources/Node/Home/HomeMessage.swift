@@ -25,6 +25,8 @@ package enum HomeMessage: Equatable, Sendable {
     /// To be answered at once: the sender measures how long it takes.
     case question(UInt64)
     case answer(UInt64)
+    /// From the Sentinel master, while it can serve. Needs ``ApplyLevel/failover``.
+    case masterHeartbeat
     /// How long other nodes take to answer the sender and, at the end, how long its own disk takes; whether it finds itself
     /// slow; and what its data takes in memory, `nil` from earlier versions. `refused` lists the nodes whose links it refuses.
     /// `isCopy` is ``HomeCore/isOnCopyProbation``, from ``ApplyLevel/failover`` on.
@@ -61,6 +63,7 @@ package enum HomeMessage: Equatable, Sendable {
         case logEnds = 15
         case hasChange = 16
         case loopPorts = 17
+        case masterHeartbeat = 32
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -104,6 +107,7 @@ package enum HomeMessage: Equatable, Sendable {
             bytes.append(Kind.propose.rawValue)
             bytes += command.encode()
         case .removed: bytes.append(Kind.removed.rawValue)
+        case .masterHeartbeat: bytes.append(Kind.masterHeartbeat.rawValue)
         case .running(let start):
             bytes.append(Kind.running.rawValue)
             start.encode(into: &bytes)
@@ -204,6 +208,7 @@ package enum HomeMessage: Equatable, Sendable {
             let payload = try reader.readBytes(reader.remainingByteCount, "directory command")
             self = .propose(try DirectoryCommand(decoding: payload))
         case .removed: self = .removed
+        case .masterHeartbeat: self = .masterHeartbeat
         case .running: self = .running(try ProcessStart(reading: &reader))
         case .question: self = .question(try reader.read(UInt64.self, "number"))
         case .answer: self = .answer(try reader.read(UInt64.self, "number"))

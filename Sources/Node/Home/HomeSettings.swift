@@ -28,6 +28,10 @@ package struct HomeSettings: Sendable {
     package var loopCount = 1
     /// Where clients reach each of them; empty where they have no ports of their own.
     package var loopPorts: [UInt16] = []
+    /// Where clients reach the Sentinel port, if there is one.
+    package var sentinelAddress: Address?
+    /// How long the Sentinel master may be silent before it is replaced.
+    package var masterDownMilliseconds = 600
     package var gossip = GossipSettings()
     package var labels = NodeLabels()
     package var growth = GrowthSettings()

@@ -2,6 +2,9 @@ import Commands
 
 /// The errors that a node answers itself, and no command.
 extension CommandError {
+    static let helloWithoutAuthentication = CommandError(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
+    )
     static let noAuth = CommandError("NOAUTH Authentication required.")
     static let crossSlot = CommandError(
         "CROSSSLOT Keys in request don't hash to the same slot")

@@ -84,6 +84,7 @@ extension LoopCore {
             CommandReplies.help(
                 request, from: CommandTable.standard, into: &services.connections.writer)
         case .lolwut: try lolwut(request)
+        case .role: role()
         case .multi, .exec, .discard, .unwatch: try changeTransaction(command, index)
         case .client: try ownClient(request, index, now: now)
         case .wait: try answerWait(request, index)
@@ -142,9 +143,7 @@ extension LoopCore {
             }
         }
         guard given != nil || services.connections[index].isAuthenticated else {
-            throw CommandError(
-                "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
-            )
+            throw .helloWithoutAuthentication
         }
         if let given { enter(given, index) }
         services.connections[index].version = version
@@ -219,6 +218,14 @@ extension LoopCore {
     private mutating func setReadOnly(_ isReadOnly: Bool, _ index: SessionIndex) {
         services.connections[index].changeClient { $0.isReadOnly = isReadOnly }
         services.connections.writer.ok()
+    }
+
+    /// Every node accepts writes, so a Sentinel client may stay on a former master.
+    private mutating func role() {
+        services.connections.writer.array(3)
+        services.connections.writer.bulk("master")
+        services.connections.writer.integer(0)
+        services.connections.writer.array(0)
     }
 
     private mutating func time(_ now: Moment) {

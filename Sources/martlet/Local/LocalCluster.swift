@@ -83,7 +83,8 @@ struct LocalCluster {
                     peerPort: state.peerPort(node.number),
                     clusterPort: state.clusterPort(node.number),
                     plainPort: state.plainPort(node.number),
-                    adminPort: state.adminPort(node.number), dir: nodeFolder(node.number))
+                    adminPort: state.adminPort(node.number),
+                    sentinelPort: state.sentinelPort(node.number), dir: nodeFolder(node.number))
             })
     }
 
@@ -237,6 +238,10 @@ struct LocalCluster {
             throw CommandFailure(.settings, error.description)
         }
         var flags = state.flags
+        // Not in node.toml, which older releases must still be able to read.
+        if settings.sentinelListen == nil, let port = state.sentinelPort(number) {
+            flags.append("--listen.sentinel=127.0.0.1:\(port)")
+        }
         if settings.maxMemoryByteCount == nil {
             let limit = AvailableMemory.current().dataLimit(
                 settings.limits, loopCount: settings.loopCount,

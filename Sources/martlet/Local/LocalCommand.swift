@@ -7,8 +7,9 @@ struct LocalCommand: ParsableCommand {
         abstract: "Run a cluster of processes on this machine.",
         discussion: """
             Each node is a detached `martlet serve` process with its data directory and log under --dir. With \
-            base port P, node i has standalone port P+39+i, cluster port P+i-1, admin port P+79+i and peer port \
-            P+9999+i. Unless limits.max-memory is set, nodes get equal shares of the host's memory.
+            base port P, node i has standalone port P+39+i, cluster port P+i-1, admin port P+79+i, peer port \
+            P+9999+i and Sentinel port P+10039+i. \
+            Unless limits.max-memory is set, nodes get equal shares of the host's memory.
             """,
         subcommands: [
             Start.self, Add.self, Status.self, Kill.self, Pause.self, Resume.self, Restart.self,

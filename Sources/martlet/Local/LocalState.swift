@@ -19,6 +19,7 @@ struct LocalState: Codable, Equatable, Sendable {
     static let plainPortOffset = 40
     static let adminPortOffset = 80
     static let peerPortOffset = 10_000
+    static let sentinelPortOffset = 10_040
     static let basePorts = 1024...(65535 - peerPortOffset - maximumNodeCount)
 
     var version = 1
@@ -26,17 +27,25 @@ struct LocalState: Codable, Equatable, Sendable {
     /// Flags that every node is started with, beside its file.
     var flags: [String]
     var nodes: [Node]
+    /// Absent in clusters created by older releases, which keep their ports.
+    var hasSentinel: Bool?
 
     init(basePort: Int, nodeCount: Int, flags: [String]) {
         self.basePort = basePort
         self.flags = flags
         nodes = (1...nodeCount).map { Node(number: $0) }
+        hasSentinel =
+            basePort + Self.sentinelPortOffset + Self.maximumNodeCount <= 65536
+            && !flags.contains { $0.hasPrefix("--listen.sentinel=") }
     }
 
     func clusterPort(_ number: Int) -> Int { basePort + number - 1 }
     func plainPort(_ number: Int) -> Int { clusterPort(number) + Self.plainPortOffset }
     func adminPort(_ number: Int) -> Int { clusterPort(number) + Self.adminPortOffset }
     func peerPort(_ number: Int) -> Int { clusterPort(number) + Self.peerPortOffset }
+    func sentinelPort(_ number: Int) -> Int? {
+        hasSentinel == true ? clusterPort(number) + Self.sentinelPortOffset : nil
+    }
 }
 
 /// What every verb of `martlet local` writes under `--json`. The keys are an interface.
@@ -58,6 +67,7 @@ struct LocalReport: Codable, Equatable, Sendable {
         var clusterPort: Int
         var plainPort: Int
         var adminPort: Int
+        var sentinelPort: Int?
         var dir: String
         /// Only from `status`, and only while the node is starting or catching up.
         var progress: StatusReport.Progress?
@@ -71,6 +81,7 @@ struct LocalReport: Codable, Equatable, Sendable {
             case clusterPort = "cluster_port"
             case plainPort = "plain_port"
             case adminPort = "admin_port"
+            case sentinelPort = "sentinel_port"
             case dir
             case progress
         }
@@ -86,6 +97,7 @@ struct LocalReport: Codable, Equatable, Sendable {
             try container.encode(clusterPort, forKey: .clusterPort)
             try container.encode(plainPort, forKey: .plainPort)
             try container.encode(adminPort, forKey: .adminPort)
+            try container.encode(sentinelPort, forKey: .sentinelPort)
             try container.encode(dir, forKey: .dir)
             try container.encodeIfPresent(progress, forKey: .progress)
         }
@@ -96,13 +108,15 @@ struct LocalReport: Codable, Equatable, Sendable {
     /// The same for people.
     var text: String {
         var table = TextTable([
-            "NODE", "STATE", "PID", "ID", "CLUSTER", "STANDALONE", "PEER", "ADMIN", "DIRECTORY",
+            "NODE", "STATE", "PID", "ID", "CLUSTER", "STANDALONE", "PEER", "ADMIN", "SENTINEL",
+            "DIRECTORY",
         ])
         for node in nodes {
             table.add([
                 "\(node.number)", node.state.rawValue, node.pid.map { "\($0)" } ?? "-",
                 node.id ?? "-", "127.0.0.1:\(node.clusterPort)", "127.0.0.1:\(node.plainPort)",
-                "127.0.0.1:\(node.peerPort)", "127.0.0.1:\(node.adminPort)", node.dir,
+                "127.0.0.1:\(node.peerPort)", "127.0.0.1:\(node.adminPort)",
+                node.sentinelPort.map { "127.0.0.1:\($0)" } ?? "-", node.dir,
             ])
         }
         let progress = nodes.compactMap { node in

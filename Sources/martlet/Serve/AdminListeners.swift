@@ -47,6 +47,7 @@ final class AdminListeners {
     ) throws {
         guard servers[purpose] == nil else { return }
         let names = ListenerNames([
+            settings.sentinelAddress ?? settings.adminAddress,
             settings.adminAddress, settings.clusterAddress, settings.plainAddress,
             settings.peerAddress,
         ])

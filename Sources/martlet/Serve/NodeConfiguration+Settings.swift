@@ -16,6 +16,10 @@ extension NodeConfiguration {
                 name: settings.nodeName),
             clusterName: settings.clusterName, log: log)
         plainListen = settings.plainListen
+        sentinelListen = settings.sentinelListen
+        sentinelAdvertise = settings.sentinelAddress
+        sentinel.masterName = settings.sentinelMasterName
+        sentinel.password = settings.sentinelPassword.map { Array($0.utf8) }
         loopPortStep = settings.loopPortStep
         if settings.isPlainDatabaseZeroSharded { plainDatabaseZero = .sharded }
         seeds = settings.seeds

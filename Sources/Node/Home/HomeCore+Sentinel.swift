@@ -1,0 +1,120 @@
+import Gossip
+package import Primitives
+import Topology
+
+/// Chooses the node that Sentinel clients use. Any node can serve them, so no consistency guarantee depends on the choice.
+extension HomeCore {
+    package func sentinelView(now: Instant) -> SentinelView {
+        let roster = directory.sentinels
+        var view = SentinelView(node: nodeID)
+        // Until the cluster has chosen a master, which needs its level, each node names itself.
+        let master = roster.master ?? nodeID
+        if let address = standaloneAddress(of: master) {
+            let isUp =
+                master == nodeID
+                ? canServeAsMaster(now: now) : hasCaughtUpDirectory && verdict(on: master) == .up
+            view.master = SentinelView.Instance(node: master, address: address, isDown: !isUp)
+        }
+        for (node, address) in roster.addresses where node != nodeID {
+            view.peers.append(
+                SentinelView.Instance(
+                    node: node, address: address, isDown: absentNodes.contains(node)))
+        }
+        view.epoch = roster.epoch
+        view.downAfterMilliseconds = settings.masterDownMilliseconds
+        view.quorum = (ownReports[.directory]?.status.configuration.voters.count ?? 0) / 2 + 1
+        view.hasQuorum = hasReportingLeader(.directory, now: now)
+        return view
+    }
+
+    /// Called when the directory has changed.
+    mutating func followMaster(into effects: inout [HomeEffect]) {
+        let master = directory.sentinels.master
+        guard masterWatch.follow(master), let master else { return }
+        proposals.masterAt = nil
+        if hasCaughtUpDirectory {
+            effects.append(.log(.info, "the Sentinel master is node \(label(master))"))
+        }
+    }
+
+    mutating func watchMaster(now: Instant, into effects: inout [HomeEffect]) {
+        guard directory.level >= ApplyLevel.failover, hasCaughtUpDirectory else { return }
+        if directory.sentinels.addresses[nodeID] != settings.sentinelAddress,
+            directory.nodes[nodeID] != nil, isDue(proposals.sentinelAt, now: now)
+        {
+            proposals.sentinelAt = now
+            _ = submit(.setSentinel(nodeID, settings.sentinelAddress), into: &effects)
+        }
+        guard !directory.sentinels.addresses.isEmpty else { return }
+        masterWatch.tick(now: now)
+        if directory.sentinels.master == nodeID, masterWatch.takeHeartbeat(now: now),
+            canServeAsMaster(now: now)
+        {
+            masterWatch.heard(from: nodeID)
+            for link in links { send(.masterHeartbeat, to: link.node, into: &effects) }
+        }
+        guard ledDirectory != nil, needsNewMaster, isDue(proposals.masterAt, now: now),
+            let successor = nextMaster(now: now)
+        else { return }
+        proposals.masterAt = now
+        propose(.switchMaster(to: successor, after: directory.sentinels.epoch), into: &effects)
+    }
+
+    private var hasCaughtUpDirectory: Bool { progresses[.directory]?.currentAt != nil }
+
+    private var needsNewMaster: Bool {
+        guard let master = directory.sentinels.master else { return canChooseFirstMaster }
+        return verdict(on: master) == .down || directory.departures[master] != nil
+            || standaloneAddress(of: master) == nil
+    }
+
+    /// The leader of database 0 gets some time to register its port, which saves a leadership transfer.
+    private var canChooseFirstMaster: Bool {
+        guard let shard = directory.databaseZeroShard else { return directory.isFormed }
+        guard let node = leader(of: shard)?.node else { return false }
+        return directory.sentinels.addresses[node] != nil
+            || masterWatch.verdict(isConnected: true) == .down
+    }
+
+    private func verdict(on master: NodeID) -> MasterWatch.Verdict {
+        let isStopping = master == nodeID ? drain != nil : gossip.member(master)?.status == .left
+        if isStopping { return .down }
+        return masterWatch.verdict(isConnected: master == nodeID || linkBook.open[master] != nil)
+    }
+
+    /// False on a node that is starting, stopping or cut off. Leader reports outlast an election.
+    private func canServeAsMaster(now: Instant) -> Bool {
+        guard drain == nil, standing == .serves, hasCaughtUpDirectory else { return false }
+        return hasReportingLeader(.directory, now: now)
+            || hasReportingLeader(directory.databaseZeroShard ?? .directory, now: now)
+    }
+
+    private func hasReportingLeader(_ group: GroupID, now: Instant) -> Bool {
+        leaderReports[group].map { isFresh($0, now) } ?? false
+    }
+
+    private func standaloneAddress(of node: NodeID) -> Address? {
+        let address = node == nodeID ? settings.addresses.plain : directory.nodes[node]?.plain
+        return address?.port == 0 ? nil : address
+    }
+
+    /// Prefers the leader of database 0, then a healthy node, then one with a replica of it, then this node, which is certainly alive.
+    private func nextMaster(now: Instant) -> NodeID? {
+        let shard = directory.databaseZeroShard
+        let shardLeader = shard.flatMap { leader(of: $0)?.node }
+        let record = shard.flatMap { directory.shards[$0] }
+        func rank(_ node: NodeID) -> Int {
+            var rank = slowNodes.contains(node) || laggingNodes.contains(node) ? 0 : 4
+            if node == shardLeader { rank += 8 }
+            if record?.replica(on: node) != nil { rank += 2 }
+            return node == nodeID ? rank + 1 : rank
+        }
+        return directory.sentinels.addresses.keys.filter { node in
+            guard node != directory.sentinels.master, directory.departures[node] == nil,
+                standaloneAddress(of: node) != nil
+            else { return false }
+            if node == nodeID { return canServeAsMaster(now: now) }
+            return linkBook.open[node] != nil && gossip.member(node)?.status == .alive
+        }.max { rank($0) < rank($1) }
+    }
+}

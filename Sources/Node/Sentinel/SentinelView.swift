@@ -1,0 +1,24 @@
+package import Primitives
+
+/// What a node currently tells Sentinel clients.
+package struct SentinelView: Equatable, Sendable {
+    /// A master or a sentinel.
+    package struct Instance: Equatable, Sendable {
+        package var node: NodeID
+        package var address: Address
+        package var isDown = false
+    }
+
+    package var node: NodeID
+    /// With its standalone port; `nil` if there is none to name.
+    package var master: Instance?
+    /// The other sentinels.
+    package var peers: [Instance] = []
+    package var epoch: UInt64 = 0
+    package var downAfterMilliseconds = 0
+    /// The size of a majority of the metadata voters, which a change of master needs.
+    package var quorum = 1
+    package var hasQuorum = true
+
+    var isMasterUp: Bool { master?.isDown == false }
+}
