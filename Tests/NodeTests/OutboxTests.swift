@@ -18,7 +18,7 @@ import Testing
     private func request(_ number: UInt32) -> ForwardItem {
         .request(
             of: channel, ForwardNumber(attempt: 0, number: number),
-            at: KeyLocation(sharded: SlotID(1)), version: .two, .first, touchesKeys: true)
+            at: KeyLocation(sharded: SlotID(1)), version: .two, .first, touchesKeys: true, nil)
     }
 
     @Test("requests to a node leave in one frame, when the turn ends") func collected() {

@@ -113,6 +113,37 @@ class Writer(threading.Thread):
             count += 1
 
 
+class Incrementer(threading.Thread):
+    """Increments a counter through a standalone port, and never retries."""
+
+    def __init__(self, port: int, database: int, stop: threading.Event) -> None:
+        super().__init__(daemon=True)
+        self.client = redis.Redis("127.0.0.1", port, database, socket_timeout=10, retry=Retry(NoBackoff(), 0))
+        self.stop = stop
+        self.count = self.errors = 0
+        self.client.set("quickstart:count", 0)
+        self.start()
+
+    def run(self) -> None:
+        while not self.stop.is_set():
+            try:
+                self.client.incr("quickstart:count")
+                self.count += 1
+            except redis.RedisError:
+                self.errors += 1
+                time.sleep(0.01)
+
+
+def report_increments(clients: list[Incrementer]) -> bool:
+    """Returns whether the failover went unnoticed."""
+    for client in clients:
+        client.join()
+    count, errors = sum(client.count for client in clients), sum(client.errors for client in clients)
+    wrong = sum(abs(int(client.client.get("quickstart:count")) - client.count) for client in clients)
+    say(f"Standalone clients, without retries: {count} increments, {errors} errors, {wrong} lost or doubled")
+    return count > 0 and not errors and not wrong
+
+
 def progress(writers, seconds):
     """Shows how the load goes for a while."""
     end = time.monotonic() + seconds
@@ -186,6 +217,9 @@ def demonstrate(cluster):
         writer.longest_gap = 0.0
 
     shard, victim = busiest_leader(cluster)
+    say("Adding a standalone client for each of the 16 databases, on the nodes that will survive …")
+    ports = [node["plain_port"] for node in cluster.nodes if node is not victim]
+    incrementers = [Incrementer(ports[database % len(ports)], database, stop) for database in range(16)]
     say(f"\nkill -9 of node {victim['number']} (pid {victim['pid']}), the leader of the busiest "
         f"shard ({shard['id']}) …")
     cluster.local("kill", str(victim["number"]))
@@ -198,7 +232,8 @@ def demonstrate(cluster):
     say(f"\nLongest delay of a write: {gap * 1000:.0f} ms (before the kill: {calm * 1000:.0f} ms)")
     if errors:
         seen = ", ".join(f"{count} {name}" for name, count in sorted(errors.items()))
-        say(f"Errors that clients saw and tried again after: {seen}")
+        say(f"Cluster-aware clients were connected to the killed node, and retried after: {seen}")
+    unnoticed = report_increments(incrementers)
 
     total = sum(len(writer.acknowledged) for writer in writers)
     say(f"Reading all {total} acknowledged writes back from the two nodes that are left …")
@@ -211,7 +246,7 @@ def demonstrate(cluster):
     cluster.nodes = cluster.local("restart", str(victim["number"]))
     caught_up = catch_up(cluster, victim)
     say("It has caught up." if caught_up else f"It has NOT caught up in {CATCH_UP_SECONDS} s.")
-    return total > 0 and not missing and caught_up
+    return total > 0 and not missing and unnoticed and caught_up
 
 
 def main():

@@ -236,6 +236,9 @@ struct Session: ~Copyable, Sendable {
 
     var carriesSubrequests: Bool { subrequests != nil }
 
+    /// Whether it is a client, or carries the parts of a client's command, as opposed to the node's own requests.
+    var actsForClient: Bool { hasSocket || subrequests?.locations.isEmpty == false }
+
     /// Whether the next requests are subrequests, which concern the shard of the session's channel.
     mutating func carry(subrequests areSubrequests: Bool) {
         if areSubrequests != carriesSubrequests {

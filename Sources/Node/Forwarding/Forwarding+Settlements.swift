@@ -157,8 +157,7 @@ extension Forwarding {
     ) {
         // ``Announcements`` act for no client, and disconnect the subscribers themselves when they get an error.
         guard
-            services.connections[session].hasSocket
-                || services.connections[session].subrequests?.locations.isEmpty == false,
+            services.connections[session].actsForClient,
             let topic = topic(of: record, of: session, services)
         else {
             return fail(record, of: session, .unknownFate, using: &services)

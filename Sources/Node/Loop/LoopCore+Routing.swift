@@ -219,6 +219,13 @@ extension LoopCore {
                 return waitForLeader(replicas.shards[shard].group, for: requester, now: now)
             }
         }
+        // In the middle of an entry, WATCH would take the changes that the entry has made so far for later ones.
+        if !isWrite, replicas.isPartlyApplied(shard), !view.isPaused, !view.lacksRoom,
+            request[0].equalsIgnoringCase(text: "watch-keys")
+        {
+            return replicas.readAfterEntry(
+                request.bytes, at: location, on: shard, for: requester, using: &services)
+        }
         let disposition =
             isWrite
             ? replicas.write(

@@ -55,7 +55,7 @@ extension Replicas {
     /// Keeps a read that has met a deadline until an entry has decided about that. A long read takes this way too: a worker thread
     /// gets the state only at a position in the log.
     @inline(never)
-    private mutating func readAfterEntry(
+    mutating func readAfterEntry(
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, using services: inout LoopServices
     ) -> Disposition {
