@@ -5,7 +5,7 @@ import time
 
 import harness
 import pytest
-from bulk.replicas import Replicas
+import redis
 from harness import RawClient, request, wait_until
 
 
@@ -57,14 +57,17 @@ def nodes():
         yield cluster
 
 
-@pytest.fixture(scope="module")
-def replicas(nodes):
-    return Replicas(nodes)
+def leader(nodes):
+    """Of database 0, which is in slot 0."""
+    nodes.wait_ready()
+    with redis.Redis("127.0.0.1", nodes.nodes[0]["cluster_port"]) as client:
+        [port] = [row[2][1] for row in client.execute_command("CLUSTER", "SLOTS") if row[0] == 0]
+    return next(node for node in nodes.nodes if node["cluster_port"] == port)
 
 
 @pytest.mark.parametrize(("fault", "repair"), [("pause", "resume"), ("kill", "restart")])
-def test_clients_of_other_nodes_notice_nothing(nodes, replicas, fault, repair):
-    victim = replicas.nodes()[0]
+def test_clients_of_other_nodes_notice_nothing(nodes, fault, repair):
+    victim = leader(nodes)
     with Clients([node["plain_port"] for node in nodes.nodes if node["id"] != victim["id"]]) as clients:
         getattr(nodes, fault)(victim["number"])
         clients.wait_for_progress()
@@ -72,8 +75,8 @@ def test_clients_of_other_nodes_notice_nothing(nodes, replicas, fault, repair):
         clients.wait_for_progress()
 
 
-def test_clients_of_a_leader_outlast_its_pause(nodes, replicas):
-    victim = replicas.nodes()[0]
+def test_clients_of_a_leader_outlast_its_pause(nodes):
+    victim = leader(nodes)
     with Clients([victim["plain_port"]]) as clients:
         nodes.pause(victim["number"])
         time.sleep(5.5)  # longer than a request may otherwise take

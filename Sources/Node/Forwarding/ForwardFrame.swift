@@ -139,6 +139,7 @@ package enum ForwardFrame {
 
     /// At most what a request's item has before the request.
     private static let requestHeaderByteCount = 55
+    private static let replyHeaderByteCount = 33
 
     package static func append(closed connection: ConnectionID, to bytes: inout [UInt8]) {
         append(.closed, ChannelKey(connection: connection, group: .directory), to: &bytes)
@@ -148,12 +149,14 @@ package enum ForwardFrame {
         chunk: Range<Int>, of reply: Span<UInt8>, _ number: ForwardNumber, _ channel: ChannelKey,
         to bytes: inout [UInt8]
     ) {
-        append(.reply, channel, to: &bytes)
-        append(number, to: &bytes)
-        bytes.append(littleEndian: position(chunk.lowerBound))
-        bytes.append(littleEndian: UInt32(clamping: reply.count - chunk.upperBound))
-        bytes.append(littleEndian: UInt32(chunk.count))
-        bytes.append(copying: reply.extracting(chunk))
+        bytes.append(addingCapacity: replyHeaderByteCount + chunk.count) { item in
+            append(.reply, channel, to: &item)
+            append(number, to: &item)
+            item.append(littleEndian: position(chunk.lowerBound))
+            item.append(littleEndian: UInt32(clamping: reply.count - chunk.upperBound))
+            item.append(littleEndian: UInt32(chunk.count))
+            item.append(copying: reply.extracting(chunk))
+        }
     }
 
     /// Where in its reply a chunk begins. Behind 4 GiB the numbers begin again, with 1: only the first chunk has 0.
