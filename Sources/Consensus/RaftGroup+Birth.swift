@@ -11,6 +11,7 @@ extension RaftGroup {
     ///   - now: The present.
     package mutating func beginLife(leadersStamp: Int64?, now: Moment) {
         refusalDeadline = now.boot
+        promisedUntil = now.boot
         guard let leadersStamp else { return }
         clock.observe(stamp: leadersStamp, of: .zero, now: now)
         eagerUntil = now.boot.advanced(milliseconds: 4 * settings.electionMilliseconds)

@@ -63,7 +63,8 @@ extension RaftGroup {
             clock: clock.report(now: now), instant: now.boot)
     }
 
-    private mutating func requestVotes(
+    /// Asks the voters that have not answered yet.
+    mutating func requestVotes(
         isTransfer: Bool, now: Moment, into effects: inout [RaftEffect]
     ) {
         let request = RaftMessage.VoteRequest(
@@ -71,6 +72,7 @@ extension RaftGroup {
         let configuration = electorate
         for voter in configuration.members
         where voter.replica != replica && configuration.hasVote(voter.replica) {
+            if ballots.contains(where: { $0.replica == voter.replica }) { continue }
             if role == .preCandidate {
                 effects.append(.send(message(.preVote(request), to: voter, term: term.next)))
             } else {
@@ -129,7 +131,8 @@ extension RaftGroup {
     /// a leader as far as this replica can tell, or there may be a lease that it helped to confirm before
     /// it restarted.
     private func refusesElections(now: Moment) -> Bool {
-        role == .leader || (now.boot < refusalDeadline && !isSoleVoter)
+        let deadline = earlyElection == nil ? refusalDeadline : promisedUntil
+        return role == .leader || (now.boot < deadline && !isSoleVoter)
     }
 
     private func isUpToDate(_ request: RaftMessage.VoteRequest) -> Bool {
@@ -155,6 +158,8 @@ extension RaftGroup {
         durability.send(
             self.message(body, to: message.from, term: isGranted ? message.term : term),
             into: &effects)
+        guard message.term > term else { return }
+        orderEarlyElection(against: message.from.replica, request, now: now, into: &effects)
     }
 
     mutating func receiveVote(
@@ -259,6 +264,7 @@ extension RaftGroup {
     private mutating func becomeLeader(now: Moment, into effects: inout [RaftEffect]) {
         role = .leader
         leader = member
+        earlyElection = nil
         postponedElectionCount = 0
         let reports = ballots.filter(\.isGranted).map { $0.clock(at: now.boot) }
         clock.lead(from: reports, floor: log.lastStamp, now: now)

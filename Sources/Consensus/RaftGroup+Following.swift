@@ -29,6 +29,7 @@ extension RaftGroup {
         if !survivors.isEmpty { survivors = [] }
         resetElectionDeadline(now)
         postponedElectionCount = 0
+        earlyElection = nil
         refusalDeadline = max(
             refusalDeadline, now.boot.advanced(milliseconds: settings.electionMilliseconds))
         switch message.body {
@@ -36,6 +37,10 @@ extension RaftGroup {
             clock.observe(stamp: append.clock, of: term, now: now)
             receiveAppend(append, from: message.from, into: &effects)
         case .heartbeat(let heartbeat):
+            let requested =
+                message.promiseMilliseconds > 0 ? Int(message.promiseMilliseconds) : .max
+            let promise = min(requested, settings.electionMilliseconds)
+            promisedUntil = max(promisedUntil, now.boot.advanced(milliseconds: promise))
             clock.observe(stamp: heartbeat.clock, of: term, now: now)
             advanceCommit(toward: heartbeat.commitIndex, into: &effects)
             endAmnesiaIfCaughtUp(into: &effects)

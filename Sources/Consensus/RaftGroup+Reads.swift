@@ -35,11 +35,13 @@ extension RaftGroup {
     /// Sends a heartbeat to every follower, which begins a round.
     mutating func broadcastHeartbeat(now: Moment, into effects: inout [RaftEffect]) {
         heartbeatDue = now.boot.advanced(milliseconds: settings.heartbeatMilliseconds)
+        let (round, promise) = reads.send(at: now.boot, settings)
         let heartbeat = RaftMessage.Heartbeat(
-            commitIndex: commitIndex, clock: stamp(now: now), round: reads.send(at: now.boot))
+            commitIndex: commitIndex, clock: stamp(now: now), round: round)
         for follower in followers {
-            effects.append(
-                .send(message(.heartbeat(heartbeat), to: follower.member, term: term)))
+            var request = message(.heartbeat(heartbeat), to: follower.member, term: term)
+            request.promiseMilliseconds = promise
+            effects.append(.send(request))
         }
         confirmRounds(now: now, into: &effects)
     }
@@ -51,7 +53,9 @@ extension RaftGroup {
             if voter == replica { return latest }
             return followerPosition(voter).map { followers[$0].answeredRound } ?? 0
         }
-        if reads.confirm(confirmed) { effects.append(.readsConfirmed(through: confirmed)) }
+        if reads.confirm(confirmed, now: now.boot) {
+            effects.append(.readsConfirmed(through: confirmed))
+        }
         updateLease()
         if reads.isNextAwaited, reads.awaited.isEmpty {
             broadcastHeartbeat(now: now, into: &effects)
@@ -69,7 +73,8 @@ extension RaftGroup {
             else { return 0 }
             return followers[position].promiseMilliseconds
         }
-        leaseMilliseconds = min(leaseMilliseconds, promised * 9 / 10)
+        leaseMilliseconds = min(
+            leaseMilliseconds, min(promised, reads.confirmedPromiseMilliseconds) * 9 / 10)
     }
 }
 

@@ -70,8 +70,11 @@ package struct RaftGroup: Sendable {
     var matchedIndex: LogIndex
     var leaderSession: UInt32 = 0
     var electionDeadline: Instant
-    /// Votes are refused until then, unless the leader itself asked for the election.
+    /// Votes are refused until then, unless the leader itself asked for the election, or is suspected.
     var refusalDeadline: Instant
+    /// A lease may rely on this replica until then, so no suspicion releases its vote sooner.
+    var promisedUntil: Instant
+    var earlyElection: EarlyElection?
     var amnesia: Amnesia?
     /// Elections that this replica has left to others since it last heard of a leader.
     var postponedElectionCount = 0
@@ -160,9 +163,11 @@ package struct RaftGroup: Sendable {
         lastTick = now.boot
         electionDeadline = now.boot
         refusalDeadline = now.boot
+        promisedUntil = now.boot
         announced = Announcement(term: term, leader: nil, role: .follower)
         if !isSoleVoter {
             refusalDeadline = now.boot.advanced(milliseconds: settings.electionMilliseconds)
+            promisedUntil = refusalDeadline
             resetElectionDeadline(now)
         }
     }
@@ -241,11 +246,14 @@ package struct RaftGroup: Sendable {
             let grace = now.boot.advanced(milliseconds: 2 * settings.heartbeatMilliseconds)
             electionDeadline = max(electionDeadline, grace)
         } else if now.boot >= electionDeadline {
+            earlyElection = nil
             resetElectionDeadline(now)
             if now.boot < eagerUntil, term == log.lastTerm, log.lastIndex == log.boundaryIndex {
                 electionDeadline = now.boot
             }
             if !leavesElectionToOthers() { campaign(now: now, into: &effects) }
+        } else if earlyElection != nil {
+            continueEarlyElection(now: now, into: &effects)
         }
         announce(into: &effects)
     }

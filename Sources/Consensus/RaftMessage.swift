@@ -3,7 +3,8 @@ import Primitives
 /// What one replica of a group tells another.
 package struct RaftMessage: Equatable, Sendable {
     package var group: GroupID
-    /// In a heartbeat response, for how long after the heartbeat the sender refuses to vote. 0 if the sender doesn't
+    /// For how long after a heartbeat the follower withholds its vote. The heartbeat states what the leader needs, the response the
+    /// most that the follower grants, and the smaller one binds. 0 if the sender doesn't
     /// state it: it follows the body, and only in messages that are sent with their length.
     package var promiseMilliseconds: UInt16 = 0
     package var from: Member

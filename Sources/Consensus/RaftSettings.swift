@@ -47,4 +47,6 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
     case snapshotTermNotSaved = 7
     /// The lease follows the leader's own election timeout, whatever its followers have promised.
     case leaseIgnoresPromises = 8
+    /// A follower whose leader refuses connections votes before its promise has ended.
+    case promiseWaived = 9
 }

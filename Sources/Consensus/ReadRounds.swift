@@ -6,6 +6,7 @@ struct ReadRounds: Sendable {
     private struct Sent {
         var round: UInt64
         var instant: Instant
+        var promiseMilliseconds: Int
     }
 
     /// Rounds kept for the lease; when there are more, the oldest are not counted for it.
@@ -16,11 +17,14 @@ struct ReadRounds: Sendable {
     private(set) var confirmed: UInt64 = 0
     /// When the newest confirmed round was sent.
     private(set) var confirmedSent: Instant?
+    /// The longest promise on which that round's lease may rely.
+    private(set) var confirmedPromiseMilliseconds = 0
     /// Rounds that reads wait for, sent and not confirmed; ascending.
     private(set) var awaited: Deque<UInt64> = []
     /// Reads wait for the round after ``latest``.
     private(set) var isNextAwaited = false
     private var sent: Deque<Sent> = []
+    private var promises = PromiseRequests()
 
     /// Called when a leadership begins or ends. Skips the number that was promised to reads which are now
     /// dropped.
@@ -31,18 +35,22 @@ struct ReadRounds: Sendable {
         awaited.removeAll()
         isNextAwaited = false
         sent.removeAll()
+        promises = PromiseRequests()
     }
 
-    /// Numbers a round that is being sent.
-    mutating func send(at instant: Instant) -> UInt64 {
+    /// Numbers a round that is being sent, and chooses the promise that it requests.
+    mutating func send(at instant: Instant, _ settings: RaftSettings) -> (
+        round: UInt64, promiseMilliseconds: UInt16
+    ) {
         latest += 1
         if isNextAwaited {
             awaited.append(latest)
             isNextAwaited = false
         }
         if sent.count == Self.maxSentCount { sent.removeFirst() }
-        sent.append(Sent(round: latest, instant: instant))
-        return latest
+        let promise = promises.next(settings, now: instant)
+        sent.append(Sent(round: latest, instant: instant, promiseMilliseconds: promise.relied))
+        return (latest, promise.requested)
     }
 
     /// Promises the next round to a read.
@@ -54,11 +62,13 @@ struct ReadRounds: Sendable {
     /// A quorum has answered `round` or a later one.
     ///
     /// - Returns: Whether reads waited for it.
-    mutating func confirm(_ round: UInt64) -> Bool {
+    mutating func confirm(_ round: UInt64, now: Instant) -> Bool {
         guard round > confirmed else { return false }
         confirmed = round
+        if let confirmedSent { promises.renewed(leaseFrom: confirmedSent, now: now) }
         while let first = sent.first, first.round <= round {
             confirmedSent = first.instant
+            confirmedPromiseMilliseconds = first.promiseMilliseconds
             sent.removeFirst()
         }
         var hasReaders = false

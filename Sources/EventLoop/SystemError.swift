@@ -47,6 +47,8 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
 
     package var isAddressInUse: Bool { code == EADDRINUSE }
 
+    package var isRefused: Bool { code == ECONNREFUSED }
+
     package var description: String { "\(operation): \(reason)" }
 }
 

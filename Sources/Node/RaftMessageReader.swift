@@ -36,8 +36,12 @@ package struct RaftMessageReader: Sendable {
             }
             var reader = ByteReader(body, in: offset..<end)
             var message = try? RaftMessage(reading: &reader, keep: keep)
-            if isSized, !reader.isAtEnd, case .heartbeatResponse? = message?.body {
-                message?.promiseMilliseconds = (try? reader.read(UInt16.self, "promise")) ?? 0
+            if isSized, !reader.isAtEnd {
+                switch message?.body {
+                case .heartbeat?, .heartbeatResponse?:
+                    message?.promiseMilliseconds = (try? reader.read(UInt16.self, "promise")) ?? 0
+                default: break
+                }
             }
             offset = isSized || message == nil ? end : reader.offset
             if let message { return message }

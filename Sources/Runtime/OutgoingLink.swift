@@ -36,6 +36,8 @@ final class OutgoingLink {
     /// A name with several addresses is tried at each in turn, starting with the last one that worked.
     private var attemptCount = 0
     private var backoffMilliseconds = LinkLimits.backoffMilliseconds
+    /// Until then, a refused connection suggests that the peer's process has just ended.
+    private var probingUntil = Instant.zero
 
     init(shell: LoopShell, peer: PeerLink, kind: LinkKind) {
         self.shell = shell
@@ -155,6 +157,10 @@ final class OutgoingLink {
         }
         if let error {
             fail(error.reason, now: now)
+            if error.isRefused, now < probingUntil {
+                shell.needsEndOfTurn = true
+                shell.core.linkRefused(by: peer.node, now: shell.eventTime())
+            }
             return
         }
         connection.limitUnacknowledged(milliseconds: LinkLimits.unacknowledgedMilliseconds)
@@ -233,7 +239,12 @@ final class OutgoingLink {
         switch state {
         case .connecting(let current, _), .shakingHands(let current, _), .up(let current):
             guard current === connection else { return }
-            fail(error?.reason ?? "closed by the peer", now: SystemClock.now().boot)
+            let now = SystemClock.now().boot
+            let startsProbing = isUp && kind == .consensus && now >= probingUntil
+            fail(error?.reason ?? "closed by the peer", now: now)
+            guard startsProbing else { return }
+            probingUntil = now.advanced(milliseconds: LinkLimits.probingMilliseconds)
+            retryAtOnce()
         case .idle, .resolving, .closed: break
         }
     }
@@ -271,6 +282,8 @@ enum LinkLimits {
     /// The pause after a first failure; it doubles up to the second.
     static let backoffMilliseconds = 50
     static let backoffMaxMilliseconds = 1000
+    /// For how long after a consensus link broke refusals start early elections. Only one reconnect in this time skips the backoff.
+    static let probingMilliseconds = 1000
     /// How long sent bytes may go unacknowledged before the connection counts as broken.
     static let unacknowledgedMilliseconds = 3000
     static let noCommonSecret = "it has none of this node's current secrets"

@@ -234,6 +234,7 @@ extension World {
         calmSpeed.stallPercent = 0
         paths.weather = plan.weather
         paths.restoreAll()
+        removeFirewalls()
         workload.pace = .steady(meanPause: calmPause)
         for node in nodes.indices {
             for disk in nodes[node].disks.indices {

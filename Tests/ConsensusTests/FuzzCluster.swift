@@ -12,6 +12,8 @@ struct FuzzPlan {
     var forgetsAmnesia = false
     /// Leaders can usually read compacted entries back.
     var readsBack = false
+    /// Replicas are often told that their leader refuses connections, whether it lives or not.
+    var hasRefusals = false
 }
 
 /// What a life came to.
@@ -132,6 +134,7 @@ struct FuzzCluster {
             if random.chance(percent: 70) { write() }
             if random.chance(percent: 70) { read() }
             if random.chance(percent: disturbancePercent) { disturb() }
+            if plan.hasRefusals { refuseConnections() }
             recoverSome()
             if let doomed { crash(doomed) }
             doomed = nil
@@ -421,6 +424,14 @@ struct FuzzCluster {
             sides[position] = 1
         } else {
             doomed = position
+        }
+    }
+
+    private mutating func refuseConnections() {
+        for position in replicas.indices where random.chance(percent: 30) {
+            guard let leader = replicas[position].group?.leader else { continue }
+            let now = replicas[position].now
+            _ = replicas[position].group?.suspect(leader.node, now: now)
         }
     }
 

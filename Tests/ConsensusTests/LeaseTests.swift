@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite("The lease rests on the followers' promises") struct LeaseTests {
-    /// Replica 1 leads. Its own settings allow a lease of 2.7 s, and all replicas promise 300 ms.
+    /// Replica 1 leads. Its own settings allow a lease of 2.7 s, and it requests promises of 105 ms.
     private static func led(adjust: (inout RaftSettings) -> Void = { _ in }) -> ScriptCluster {
         var settings = RaftSettings()
         settings.leaseMilliseconds = 2700
@@ -20,7 +20,7 @@ import Testing
 
     @Test(
         "it is nine tenths of the promise, or of the shortest timeout where none is stated",
-        arguments: [(Int.max, 270), (100, 90), (0, 45)])
+        arguments: [(Int.max, 94), (100, 90), (0, 45)])
     func length(promiseLimit: Int, expected: Int) {
         let cluster = Self.led { $0.promiseLimitMilliseconds = promiseLimit }
         #expect(Self.leaseMilliseconds(cluster) == expected)

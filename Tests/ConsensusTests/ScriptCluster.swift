@@ -218,6 +218,13 @@ struct ScriptCluster {
         replicas[number - 1].group?.goOn(without: lost.map { Self.member($0).node }, now: now)
     }
 
+    /// Tells these replicas that the node of `suspect` refuses connections.
+    mutating func refuse(_ numbers: [Int], by suspect: Int) {
+        for number in numbers {
+            act(number) { group, now, _ in _ = group.suspect(Self.member(suspect).node, now: now) }
+        }
+    }
+
     /// The replica's disk is full from now on.
     mutating func fill(_ number: Int) { replicas[number - 1].group?.hindrance = .noRoom }
 

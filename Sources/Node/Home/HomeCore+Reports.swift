@@ -9,6 +9,7 @@ extension HomeCore {
         _ reports: [GroupStatus], loop: Int, now: Instant, into effects: inout [HomeEffect]
     ) {
         var hasNews = false
+        var won: [GroupStatus] = []
         for status in reports {
             let known = ownReports[status.group]?.status
             let wasLeader = known?.isLeader ?? false
@@ -19,6 +20,7 @@ extension HomeCore {
             }
             if status.isLeader {
                 adopt(status, from: nodeID, now: now)
+                if !wasLeader || known?.term != status.term { won.append(status) }
                 // The leader of group 0 waits for a settled configuration, to confirm it and go on.
                 hasNews =
                     hasNews || !wasLeader || known?.configuration != status.configuration
@@ -35,6 +37,8 @@ extension HomeCore {
             }
         }
         if hasNews { nextReportAt = now }
+        // Nodes without a replica hold their clients' requests until they learn the winner.
+        for link in links where !won.isEmpty { send(.reports(won), to: link.node, into: &effects) }
     }
 
     /// Whether a replica of this node is no member of its shard any more. The directory's word isn't enough: a plan may be

@@ -334,6 +334,11 @@ extension LoopCore {
         }
     }
 
+    /// The consensus link to a node broke, and the node has refused a new connection: its process has probably ended.
+    package mutating func linkRefused(by node: NodeID, now: Moment) {
+        replicas.suspect(node, now: now, using: &services)
+    }
+
     /// The bulk link to a node has taken all frames, as ``LoopEffect/tellWhenSent(_:)`` has asked.
     package mutating func linkIsFree(to node: NodeID, now: Moment) {
         services.outbox.linkIsFree(to: node)

@@ -81,6 +81,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case servedWithoutReceipt = "served-without-receipt"
     case waiterOutlivesSettle = "waiter-outlives-settle"
     case resumedScriptRepeatsCall = "resumed-script-repeats-call"
+    case promiseWaived = "promise-waived"
     case abortedScriptKeepsWrites = "aborted-script-keeps-writes"
     case workerWakesNobody = "worker-wakes-nobody"
     case leaseIgnoresPromises = "lease-ignores-promises"
@@ -102,6 +103,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .childHeardLate,
         ]
         let ofDrills: [Self] = [
+            .promiseWaived,
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
         ]
@@ -210,6 +212,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .waiterOutlivesSettle: "a blocked request stays queued after its settlement"
         case .resumedScriptRepeatsCall:
             "a worker thread repeats the last command of a suspended script"
+        case .promiseWaived: "a refused connection releases a vote that a lease relies on"
         case .abortedScriptKeepsWrites: "a script that meets a limit keeps its writes"
         case .workerWakesNobody: "a write that a worker thread finishes serves no blocked client"
         case .leaseIgnoresPromises: "a leader's lease follows its own election timeout"
@@ -304,6 +307,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .servedWithoutReceipt: .node(.servedWithoutReceipt)
         case .waiterOutlivesSettle: .node(.waiterOutlivesSettle)
         case .resumedScriptRepeatsCall: .node(.resumedScriptRepeatsCall)
+        case .promiseWaived: .raft(.promiseWaived)
         case .abortedScriptKeepsWrites: .node(.abortedScriptKeepsWrites)
         case .workerWakesNobody: .node(.workerWakesNobody)
         case .leaseIgnoresPromises: .raft(.leaseIgnoresPromises)

@@ -29,6 +29,8 @@ struct SimulatedNode {
     var stoppedAt: UInt64?
     /// By machine, until when no datagram of this one gets there.
     var datagramsLostUntil = SortedMap<Int, UInt64>()
+    /// By machine, until when a ``Firewall`` refuses this one's connections to it.
+    var refusedUntil = SortedMap<Int, UInt64>()
     /// What came while the process was paused, oldest first.
     var deferred: [WorldEvent] = []
     /// Whether a start is scheduled.

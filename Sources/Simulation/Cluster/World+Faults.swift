@@ -236,6 +236,9 @@ extension World {
     }
 
     private func cutLinks() {
+        if random.chance(percent: 40) {
+            return raise(random.choice(of: Firewall.allCases), around: someNode(), for: outage())
+        }
         let share = random.choice(of: [10, 30, 60])
         for id in streams.openStreams {
             guard case .link? = purpose(of: id), random.chance(percent: share) else { continue }

@@ -98,7 +98,11 @@ extension World {
         let isReached =
             paths.isOpen(from: life.node, to: peer) && paths.isOpen(from: peer, to: life.node)
             && !nodes[peer].isPaused && !nodes[life.node].isPaused
-        guard isReached, let acceptor = nodes[peer].process,
+        let isRefused = isRefused(from: life.node, to: peer)
+        if isReached, isRefused, case let link = process.links[index], link.kind == .consensus {
+            withLoop(life, link.loop) { $0.linkRefused(by: link.peer.node, now: $1) }
+        }
+        guard isReached, !isRefused, let acceptor = nodes[peer].process,
             acceptor.nodeID == process.links[index].peer.node,
             acceptor.clusterLevel <= nodes[life.node].applyLevel,
             process.clusterLevel <= nodes[peer].applyLevel
@@ -182,7 +186,8 @@ extension World {
         process.links[index].stream = nil
         process.links[index].isUp = false
         changeLink(process.links[index], isUp: false, life)
-        dialLater(life, index, after: random.time(in: .milliseconds(5)...(.milliseconds(200))))
+        let longest = process.links[index].kind == .consensus ? 10 : 200
+        dialLater(life, index, after: random.time(in: .milliseconds(5)...(.milliseconds(longest))))
     }
 
     // MARK: Streams

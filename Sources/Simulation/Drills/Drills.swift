@@ -97,7 +97,7 @@ struct Drills {
         sleep(.seconds(1))
     }
 
-    /// A leader hears no other node, perhaps while it hands over. It must not serve a value that its successor has overwritten.
+    /// A leader hears no other node, perhaps while it hands over or looks dead. It must not serve a value that its successor has overwritten.
     private func deposeLeader() {
         guard let group, let first = leader, let old = world.otherMember(of: group, than: first)
         else { return }
@@ -112,15 +112,20 @@ struct Drills {
         let others = world.nodes.indices.filter { $0 != old }
         let handsOver = world.random.chance(percent: 40)
         if handsOver { world.transfer(group, from: old, to: heir) }
-        let cuts =
+        var cuts =
             others.map { Cut(from: $0, to: old) }
             + (handsOver ? [] : others.map { Cut(from: old, to: $0) })
+        if !handsOver, world.random.chance(percent: 50) {
+            cuts = []
+            world.raise(.everything, around: old, for: .seconds(60))
+        }
         for cut in cuts { world.paths.cut(from: cut.from, to: cut.to) }
         wait("the shard has another leader") { leader != old }
         insist("SET Q new")
         send("GET Q", by: reader)
         sleep(.milliseconds(50))
         world.perform(FaultStep.restore(paths: cuts))
+        world.removeFirewalls()
         if reply(to: reader) == .bulk(Array("old".utf8)) {
             world.violate("node \(old + 1) has read a value of \(key) after it was overwritten")
         }

@@ -9,7 +9,7 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     case oneWayCut
     /// Clients lose their connections in the middle of what they do.
     case clientCut
-    /// Some connections between nodes break, while others of the same pair go on.
+    /// Some connections between nodes break, while others of the same pair go on; or a ``Firewall`` rejects those of one node.
     case linkCut
     /// Some of them stay open, and bring nothing for a while.
     case silentLinks
