@@ -9,7 +9,7 @@ extension Setting {
     /// section stands first, because TOML has no way back out of a section.
     package static let all: [Setting] =
         [
-            top, node, listen, advertise, plain, sentinel, cluster, security, tls, limits, raft,
+            top, node, listen, advertise, plain, cluster, security, tls, sentinel, limits, raft,
             journal, proxy, log,
         ].flatMap { $0 }
 
