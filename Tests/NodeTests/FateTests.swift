@@ -109,7 +109,7 @@ import Testing
         rig.deliversBulk = { from, _ in from == 0 }
         #expect(rig.run([["GET", "{b}"]], on: client) == "")
         rig.advance(milliseconds: 10_000)
-        #expect(rig.take(client).hasPrefix("-TRYAGAIN the read was lost with each leader"))
+        #expect(rig.take(client).hasPrefix("-TRYAGAIN the request was lost with each leader"))
         #expect(rig.counters(0).forwards - before == 3)
         rig.deliversBulk = { _, _ in true }
         #expect(rig.run([["GET", "{b}"]], on: client) == "$1\r\n1\r\n")

@@ -186,11 +186,12 @@ import Testing
         #expect(verdicts == [true, false, false])
     }
 
-    @Test("what is taken away arrives though its leader was deposed meanwhile") func handedOut()
+    @Test("below level 12, what is taken away arrives though its leader was deposed meanwhile")
+    func handedOut()
         throws
     {
         let rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
-        rig.link()
+        rig.link(applyLevel: ApplyLevel.longCommands)
         let client = rig.connect(2, .plain)
         for command in [["GETDEL", "key"], ["SET", "key", "new", "GET"]] {
             rig.lead(0, group: 1)

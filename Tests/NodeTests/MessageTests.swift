@@ -297,7 +297,9 @@ import Topology
         set("failover-errors", to: value)
         rig.deliversBulk = { _, _ in false }
         let writer = client(["SET", "k", "v"])
+        rig.crash(1)
         kill(0)
+        rig.advance(milliseconds: 6000)
         #expect(rig.take(writer).hasPrefix("-UNCERTAIN") == (value == "reply"))
         #expect(rig.isClosed(writer) == (value == "close"))
     }

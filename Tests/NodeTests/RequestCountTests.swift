@@ -152,9 +152,7 @@ import Testing
         rig.link()
         rig.lead(1)
         let (client, other) = (rig.connect(0, .plain), rig.connect(1))
-        rig.delivers = { from, to, message in
-            message.group != GroupID(1) || (from != 1 && to != 1)
-        }
+        rig.delivers = { _, _, message in message.group != GroupID(1) }
         #expect(rig.run([["SET", "b", "1"]], on: client) == "")
         rig.advance(milliseconds: 3000)
         #expect(rig.take(client).hasPrefix("-UNCERTAIN "))

@@ -241,13 +241,15 @@ import Topology
         "a change of functions that has missed a shard says so, and a second attempt or a list brings it there",
         arguments: [["FUNCTION", "LOAD", library], ["FUNCTION", "LIST"]])
     func secondAttempt(next: [String]) throws {
-        let rig = try rig { _, settings in settings.unknownMilliseconds = 2000 }
+        let rig = try rig { _, settings in
+            (settings.unknownMilliseconds, settings.standaloneParkMilliseconds) = (2000, 1000)
+        }
         let client = rig.connect(0, .plain)
         // Group 2's entry is overwritten by that of another leader.
         rig.delivers = { from, to, message in message.group != GroupID(2) || (from != 0 && to != 0)
         }
         #expect(rig.run([["FUNCTION", "LOAD", Self.library]], on: client) == "")
-        rig.advance(milliseconds: 3000)
+        rig.advance(milliseconds: 8000)
         #expect(rig.take(client).hasPrefix("-UNCERTAIN"))
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 2000)

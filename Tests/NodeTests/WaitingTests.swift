@@ -305,7 +305,7 @@ import Testing
         #expect(rig.take(consumer) == Self.entry("1-1", "a"))
     }
 
-    @Test("who may have been served by a leader that died is told so") func lostReply() {
+    @Test("who was served by a leader that died gets the reply from the next") func lostReply() {
         let writer = rig.connect(0, .plain)
         makeGroup(on: writer)
         let consumer = rig.connect(2, .plain)
@@ -315,7 +315,7 @@ import Testing
         rig.crash(0)
         rig.unlink(0)
         rig.advance(milliseconds: 5000)
-        #expect(rig.take(consumer).hasPrefix("-UNCERTAIN"))
+        #expect(rig.take(consumer) == Self.entry("1-1", "a"))
         let other = rig.connect(1, .plain)
         #expect(
             rig.run([["XPENDING", "s", "g"]], on: other)

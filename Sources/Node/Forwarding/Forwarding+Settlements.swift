@@ -103,6 +103,7 @@ extension Forwarding {
 
     // MARK: Verdicts
 
+    @inline(never)
     mutating func apply(
         _ verdict: Verdict, to key: ChannelKey, now: Moment, using services: inout LoopServices
     ) {

@@ -294,7 +294,8 @@ struct Forwarding: ~Copyable {
             let record = record(of: session, key.group, number, services)
         else { return }
         // An earlier read may have been answered from its shadow, which is newer than this.
-        if clients[session].channels[channel].settlement?.isDecided == true,
+        if clients[session].channels[channel].isOver,
+            clients[session].channels[channel].settlement?.isDecided == true,
             !clients[session].requests[record].isWrite
         {
             return

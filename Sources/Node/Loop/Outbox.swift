@@ -146,9 +146,9 @@ struct Outbox: Sendable {
             if !longItems.isEmpty, longItems[node]?.hasLine(for: .request(item)) ?? false {
                 return forwardInParts(item, [UInt8](copying: request), to: node)
             }
-            if requests[node] == nil { requests[node] = header }
-            item.append(request, to: &requests[node, default: []])
-            if requests[node, default: []].count >= frameByteCount { sendRequests(to: node) }
+            let place = requests.index(of: node) ?? beginRequests(to: node)
+            item.append(request, to: &requests[valueAt: place])
+            if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
         }
     }
 
@@ -178,6 +178,13 @@ struct Outbox: Sendable {
             }
         }
         sendRequests(to: node)
+    }
+
+    /// - Returns: The index of the new frame in ``requests``.
+    @inline(never)
+    private mutating func beginRequests(to node: NodeID) -> Int {
+        requests[node] = header
+        return requests.position(of: node).index
     }
 
     private var header: [UInt8] {
@@ -225,11 +232,11 @@ struct Outbox: Sendable {
         _ part: Range<Int>, of reply: Span<UInt8>, _ number: ForwardNumber,
         to address: ChannelAddress
     ) {
-        beginReplies(to: address)
+        if replies.index(of: address.origin) == nil { beginReplies(to: address) }
+        let place = replies.position(of: address.origin).index
         ForwardFrame.append(
-            chunk: part, of: reply, number, address.key,
-            to: &replies[address.origin, default: []])
-        if replies[address.origin, default: []].count >= frameByteCount {
+            chunk: part, of: reply, number, address.key, to: &replies[valueAt: place])
+        if replies[valueAt: place].count >= frameByteCount {
             sendReplies(to: address.origin)
         }
     }

@@ -216,24 +216,25 @@ enum EntryPayload {
         guard slot.rawValue < SlotID.count else {
             throw DecodingFailure(what: "slot of a command", offset: offset)
         }
-        guard let database = DatabaseID(rawValue: UInt8(header >> 56 & 0x3F)) else {
+        var (tagging, first) = (Tagging.none, start)
+        var found = DatabaseID(rawValue: UInt8(header >> 56))
+        if found == nil, let bits = Tagging(rawValue: UInt8(header >> 62)) {
+            tagging = bits
+            if bits == .explicit { first += RequestTag.byteCount }
+            if first <= start + byteCount {
+                found = DatabaseID(rawValue: UInt8(header >> 56 & 0x3F))
+            }
+        }
+        guard let database = found else {
             throw DecodingFailure(what: "database of a command", offset: offset)
         }
         let number = UInt8(header >> 48 & 0xFF)
         guard let kind = number == 0 ? .request : EntryCommandKind(rawValue: number) else {
             throw DecodingFailure(what: "kind of a command", offset: offset)
         }
-        var command = Command(
-            location: KeyLocation(slot: slot, database: database), kind: kind,
-            request: start..<start + byteCount)
-        if header >> 62 != 0 {
-            let skipped = header >> 62 == 1 ? RequestTag.byteCount : 0
-            guard let tagging = Tagging(rawValue: UInt8(header >> 62)), byteCount >= skipped else {
-                throw DecodingFailure(what: "tag of a command", offset: offset)
-            }
-            (command.tagging, command.request) = (tagging, start + skipped..<start + byteCount)
-        }
         offset = start + byteCount
-        return command
+        return Command(
+            location: KeyLocation(slot: slot, database: database), kind: kind, tagging: tagging,
+            request: first..<offset)
     }
 }

@@ -109,6 +109,24 @@ extension Replicas {
         _ payload: Span<UInt8>, _ operations: [PendingOperation], on machine: StateMachine,
         _ meter: inout ApplyMeter, using services: inout LoopServices
     ) -> Int {
+        if ahead.peek()?.note.command.tagging == EntryPayload.Tagging.none {
+            return runEqualWrites(
+                areTagged: false, row, &ahead, of: &applying, payload, operations, on: machine,
+                &meter, using: &services)
+        }
+        return runEqualWrites(
+            areTagged: true, row, &ahead, of: &applying, payload, operations, on: machine, &meter,
+            using: &services)
+    }
+
+    /// Compiled twice, so that the writes of the leader's own clients pay nothing for tags.
+    @inline(__always)
+    private func runEqualWrites(
+        areTagged: Bool, _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
+        of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
+        _ operations: [PendingOperation], on machine: StateMachine, _ meter: inout ApplyMeter,
+        using services: inout LoopServices
+    ) -> Int {
         guard services.settings.takesShortWay, !services.executor.calls.timesEach,
             let body = services.executor.table.bodies[row].write
         else { return 0 }
@@ -117,6 +135,7 @@ extension Replicas {
         if hasClients { services.executor.calls.begin() }
         applying.context.mayWait = true
         while !meter.isSpent, let (parsed, next) = ahead.peek(), next.plainRow == row,
+            (next.command.tagging != .none) == areTagged,
             parsed.byteCount <= briefByteCount,
             !hasClients || operations[applying.operation].isWrite,
             !machine.isHeard || services.settings.fault == .runWakesNobody,
@@ -125,7 +144,7 @@ extension Replicas {
         {
             ahead.skip(1)
             applying.begin(next.command)
-            let tag = applying.takeTag(of: next.command, in: payload)
+            let tag = areTagged ? applying.takeTag(of: next.command, in: payload) : .none
             let request = ahead.request(parsed, in: payload.extracting(next.command.request))
             let reply = services.connections.beginReplyInPlace(
                 hasClients ? operations[applying.operation].ticket : nil, tag: tag)

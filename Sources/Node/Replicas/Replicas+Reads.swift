@@ -268,7 +268,7 @@ extension Replicas {
         guard shardedStream(in: request, row, at: location, on: shard, using: services) == nil
         else { return }
         services.executor.prepare(&context, forReadAt: location, isLast: false)
-        context.mayWait = false
+        (context.mayWait, context.inlineWork) = (false, max(context.inlineWork, leastShadowWork))
         let reply = services.connections.beginReply(nil, tag: tag)
         services.executor.isForReceiptOnly = true
         services.read(row, request, on: machine, &context, for: nil)
@@ -359,3 +359,5 @@ extension Replicas {
 
 /// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
 private var inlineWorkWithoutLog: Int { 1 << 30 }
+/// What a shadow read may cost even where other requests go to a worker thread sooner.
+private var leastShadowWork: Int { 1 << 20 }

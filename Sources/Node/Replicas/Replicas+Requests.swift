@@ -287,8 +287,9 @@ extension Replicas {
         let (view, group, session) = (shards[shard].view, shards[shard].group, requester.session)
         guard let sequence = requester.sequence, services.connections[session].pinnedAttempt != 0,
             view.level >= ApplyLevel.failover,
-            !view.lacksRoom, !view.isHalted, !view.isPaused
+            !view.lacksRoom, !view.isHalted
         else { return nil }
+        if view.isPaused { return .leader(group) }
         if services.connections[session].roundReadCount > 0 { return .round(group) }
         if view.hasLongRequest, mustWaitForLongRequest(session, isLong: false, on: shard) {
             return .longRequest(group)
