@@ -128,6 +128,14 @@ import Topology
     func replacement(seed: UInt64) throws {
         let world = HomeWorld(seedCount: 3, extraCount: 1, seed: seed)
         for index in 0..<3 { try world.start(index) }
+        // Without links of a known level, a leader that registers first raises the level alone.
+        for node in (0..<3).compactMap(world.node) {
+            for index in 0..<3 where world.node(index) != node {
+                world.act(on: index) { home, _, _ in
+                    home.noteOldRelease(of: node, applyLevel: ApplyLevel.first)
+                }
+            }
+        }
         world.run(milliseconds: 8000)
         try world.start(3)
         world.run(milliseconds: 8000)
