@@ -143,9 +143,13 @@ def catch_up(release):
             wait_until(lambda: client.pipeline(transaction=False).set("first", 2).execute(raise_on_error=False) == [True], 30, "a leader")
             for key, value in values.items():
                 client.set(key, value)
-        for number, program in (1, MARTLET), (2, MARTLET), (3, old):
-            harness.MARTLET = program
+        harness.MARTLET = MARTLET
+        for number in (1, 2):
             nodes.restart(number)
+        # Entries that a node is still replaying would be sent from memory.
+        wait_until(lambda: client_of(nodes, 1).pipeline(transaction=False).set("replayed", 1).execute(raise_on_error=False) == [True], 30, "a leader")
+        harness.MARTLET = old
+        nodes.restart(3)
         harness.MARTLET = MARTLET
         nodes.wait_ready()
         assert client_of(nodes, 1).pipeline(transaction=False).set("last", 1).wait(2, 60_000).execute() == [True, 2]
