@@ -97,7 +97,7 @@ extension Connections {
     }
 
     /// The same without a call, for a read and for a run of writes.
-    @inline(__always)
+    @inline(always)
     mutating func endReplyInPlace(_ reply: consuming OpenReply, into outbox: inout Outbox) {
         let (destination, index, sequence) = reply.end()
         if writer.isTooLong { replaceTooLongReply() }
