@@ -42,6 +42,11 @@ struct ClusterView: Sendable {
         node == nodeID || applyLevels[node] ?? 0 >= level
     }
 
+    func levelText(_ level: UInt16, for what: String) -> String {
+        "level \(level) is needed for \(what), and the cluster has level \(directory.level): "
+            + "it rises once every server runs this release and hold-level is off (see martlet cluster status)"
+    }
+
     /// Whether nothing is known that keeps the cluster below a level.
     func mayRise(to level: UInt16) -> Bool {
         directory.parameters["hold-level"] != "yes"

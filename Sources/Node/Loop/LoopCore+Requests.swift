@@ -564,6 +564,24 @@ extension LoopCore {
             services.connections.isOver(reason, for: index, now: now)
         }
     }
+
+    /// Refuses a command that some node may not know, unless the cluster is just getting its level.
+    mutating func waitForLevel(
+        _ level: UInt16, of row: Int, for requester: Requester, now: Moment
+    ) -> Disposition {
+        // Another node has seen the level already, or this one knows no cluster yet.
+        guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
+        else { return waitForLeader(.directory, for: requester, now: now) }
+        let command = services.executor.table.commands[row]
+        let waited = services.connections.waitedMilliseconds(
+            requester.session, for: .leader(.directory), now: now)
+        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: level) {
+            return .wait(.leader(.directory))
+        }
+        return services.refuse(
+            requester,
+            CommandError("ERR " + services.cluster.levelText(level, for: "'\(command.fullName)'")))
+    }
 }
 
 /// For a larger request, waiting for its key is a small part of the cost.

@@ -490,29 +490,6 @@ extension LoopCore {
         return services.refuse(requester, isKnown ? .clusterDown : replicas.startError)
     }
 
-    /// Refuses a command that some node may not know, unless the cluster is just getting its level.
-    mutating func waitForLevel(
-        _ level: UInt16, of row: Int, for requester: Requester, now: Moment
-    ) -> Disposition {
-        // Another node has seen the level already, or this one knows no cluster yet.
-        guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
-        else { return waitForLeader(.directory, for: requester, now: now) }
-        let command = services.executor.table.commands[row]
-        let waited = services.connections.waitedMilliseconds(
-            requester.session, for: .leader(.directory), now: now)
-        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: level) {
-            return .wait(.leader(.directory))
-        }
-        return services.refuse(
-            requester,
-            CommandError("ERR " + levelText(level, for: "'\(command.fullName)'")))
-    }
-
-    func levelText(_ level: UInt16, for what: String) -> String {
-        "level \(level) is needed for \(what), and the cluster has level \(services.cluster.directory.level): "
-            + "it rises once every server runs this release and hold-level is off (see martlet cluster status)"
-    }
-
     /// Refuses a request that came over a channel: its client's node sends it again.
     ///
     /// - Returns: `false` for another request.

@@ -124,7 +124,8 @@ extension LoopCore {
         if values.contains(where: { $0.name == "requirepass" }) {
             guard request.count == 4 else { throw failure("requirepass", "it must be set alone") }
             guard services.cluster.directory.level >= ApplyLevel.users else {
-                throw failure("requirepass", levelText(ApplyLevel.users, for: "users"))
+                throw failure(
+                    "requirepass", services.cluster.levelText(ApplyLevel.users, for: "users"))
             }
             let rule =
                 request[3].isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + request.copy(3)
@@ -227,7 +228,9 @@ extension LoopCore {
             ScriptTerms(workLimit: limit).supported(at: services.cluster.directory.level).workLimit
                 != limit
         else { return }
-        throw failure(parameter.name, levelText(ApplyLevel.longCommands, for: "so high a limit"))
+        throw failure(
+            parameter.name,
+            services.cluster.levelText(ApplyLevel.longCommands, for: "so high a limit"))
     }
 
     /// Refuses rules for eviction that this cluster can't follow.
@@ -237,7 +240,8 @@ extension LoopCore {
         else { return }
         let directory = services.cluster.directory
         if directory.isFormed, directory.level < ApplyLevel.eviction {
-            throw failure(parameter.name, levelText(ApplyLevel.eviction, for: "eviction"))
+            throw failure(
+                parameter.name, services.cluster.levelText(ApplyLevel.eviction, for: "eviction"))
         }
         guard case .databaseRules = parameter.kind else { return }
         do throws(EvictionRules.Failure) {
