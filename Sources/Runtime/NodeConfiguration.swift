@@ -33,7 +33,7 @@ package struct NodeConfiguration: Sendable {
     /// A proxy uses the first. A node accepts all, and no proxy if there are none.
     package var proxySecrets: [[UInt8]] = []
     package var proxyTimeoutMilliseconds = 10_000
-    package var proxyKeepsSubscribers = false
+    package var proxyLossyPatterns: [String] = []
     /// Whether a new node without seeds becomes a cluster of its own.
     package var foundsAlone = true
     /// Whether bootstrap waits for `martlet cluster init`.

@@ -66,7 +66,7 @@ package struct NodeSettings: Equatable, Sendable {
     package var proxySecret: String?
     package var proxySecretFile: SecretFile?
     package var proxyTimeoutMilliseconds = 10_000
-    package var proxyKeepsSubscribers = false
+    package var proxyLossyChannels: String? = "*.pidbox *.celeryev* rq:pubsub:*"
 
     package var limits = NodeLimits()
     /// What ``NodeLimits/memoryByteCount`` is to be; `nil`: it follows from the machine's memory.

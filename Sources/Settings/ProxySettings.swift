@@ -17,10 +17,10 @@ extension Setting {
             long it keeps the state of a disconnected proxy.
             """),
         Setting(
-            "proxy.keep-subscribers", .flag(\.proxyKeepsSubscribers),
+            "proxy.lossy-channels", .optionalText(\.proxyLossyChannels),
             """
-            On a proxy: keep subscribers connected through a failover, although they may miss messages. \
-            Recommended for Celery, whose workers restart their consumer after a disconnect.
+            On a proxy: glob patterns, separated by spaces, or "off". Subscribers of these channels stay connected \
+            through a failover, although they may miss messages. The default names Celery's and RQ's control channels.
             """),
     ]
 
@@ -36,6 +36,11 @@ extension Setting {
 }
 
 extension NodeSettings {
+    package var proxyLossyPatterns: [String] {
+        guard let text = proxyLossyChannels, text != "off" else { return [] }
+        return text.split(whereSeparator: \.isWhitespace).map(String.init)
+    }
+
     /// A proxy uses the first; a node accepts all.
     package var proxySecrets: [String] {
         proxySecret.map { [$0] + (proxySecretFile?.others ?? []) } ?? []

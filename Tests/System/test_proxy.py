@@ -223,18 +223,21 @@ def test_connections_survive_the_loss_of_each_node():
                 nodes.wait_ready()
 
 
-def test_subscribers_stay_after_a_gap_only_on_request():
+def test_only_subscribers_of_lossy_channels_stay_after_a_gap():
     with (harness.cluster(1, (*SMALL, proxies.SECRET)) as nodes,
-          proxies.running(nodes, "proxy.timeout=1h") as strict, strict.connect() as dropped,
-          proxies.running(nodes, "proxy.timeout=1h", "proxy.keep-subscribers=true") as lenient, lenient.connect() as kept):
+          proxies.running(nodes, "proxy.timeout=1h") as default, default.connect() as dropped, default.connect() as worker,
+          proxies.running(nodes, "proxy.timeout=1h", "proxy.lossy-channels=other new?") as lenient, lenient.connect() as kept):
         for subscriber in (dropped, kept):
             subscriber.run("SUBSCRIBE", "news")
+        for subscriber in (dropped, worker):
+            subscriber.run("PSUBSCRIBE", "/0.celery.pidbox")
         nodes.kill(1)
         assert dropped.is_closed(30)
         nodes.restart(1)
         nodes.wait_ready()
         harness.wait_until(lambda: harness.client_of(nodes, 1).publish("news", "text"), 10, "the proxy has resubscribed")
         assert kept.reply() == harness.request(["message", "news", "text"])
+        assert worker.run("PING") == harness.request(["pong", ""])
 
 
 def test_stale_metadata_stops_the_service_until_a_quorum_returns():

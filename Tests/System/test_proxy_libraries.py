@@ -1,6 +1,4 @@
 """Job queues that are given only the proxy's URL notice no node failure. tools/failover runs the same for longer."""
-import functools
-
 import harness
 import pytest
 from failover import experiment, servers
@@ -9,8 +7,7 @@ from failover import experiment, servers
 @pytest.fixture(scope="module")
 def outcomes(tmp_path_factory):
     schedule = experiment.faults(18 if harness.LONG else 3, seed=1)
-    martlet = functools.partial(servers.martlet, keeps_subscribers=True)
-    return experiment.run(martlet, tmp_path_factory.mktemp("failover"), schedule, outage=2)
+    return experiment.run(servers.martlet, tmp_path_factory.mktemp("failover"), schedule, outage=2)
 
 
 @pytest.mark.parametrize("library", experiment.LIBRARIES)

@@ -19,8 +19,8 @@ package struct LoopSettings: Sendable {
     package var founderCount = 0
     /// The client address of a proxy, which is not in the metadata; `nil` on a node.
     package var proxyListener: Address?
-    /// Whether subscribers that may have missed a message stay connected; only in a proxy.
-    package var keepsSubscribers = false
+    /// Empty on a node.
+    package var lossyChannels = LossyChannels([])
     /// Whether the process started on a copy of its data directory.
     package var isDataCopied = false
     /// Requests that are longer than two parts of this size reach the log in parts, and replies that are longer than one

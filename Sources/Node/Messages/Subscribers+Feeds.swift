@@ -89,6 +89,7 @@ extension Subscribers {
         guard services.settings.fault != .silentGap else { return }
         let concerned = topics(of: group, services.cluster).filter {
             $0.kind != .prefix && $0.name != Tracker.channel
+                && !services.settings.lossyChannels.contains($0.name.span)
         }
         let count = disconnect(missing: concerned.flatMap(\.topic.members), using: &services)
         guard count > 0 else { return }
@@ -103,7 +104,6 @@ extension Subscribers {
     private mutating func disconnect(
         missing members: [SessionIndex], using services: inout LoopServices
     ) -> Int {
-        if services.settings.keepsSubscribers { return 0 }
         let before = services.statistics.gapDisconnections
         // The last one of a topic leaves it most cheaply.
         for index in members.reversed() where services.connections[index].takesRequests {
@@ -171,7 +171,7 @@ extension Subscribers {
             close(group, isRefused: true, now: now, using: &services)
             feeds[group].nextTerm = Term(record.number)
             if record.number == 0 { noteGap(in: group, using: &services) }
-        case .doubt:
+        case .doubt where !services.settings.lossyChannels.contains(name):
             let kind = TopicKind(rawValue: record.detail) ?? .channel
             var members =
                 topics[kind].index(of: name).map { topics[kind, valueAt: $0].members } ?? []

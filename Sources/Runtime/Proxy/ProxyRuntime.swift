@@ -66,7 +66,7 @@ extension LoopThread {
         let id = NodeID(max(SystemRandom.number(), 1))
         var settings = makeSettings(id)
         settings.proxyListener = context.configuration.plainListen
-        settings.keepsSubscribers = context.configuration.proxyKeepsSubscribers
+        settings.lossyChannels = LossyChannels(context.configuration.proxyLossyPatterns)
         settings.preparesScripts = false
         let shell: LoopShell
         do {

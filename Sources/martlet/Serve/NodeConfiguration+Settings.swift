@@ -25,7 +25,7 @@ extension NodeConfiguration {
         seeds = settings.seeds
         proxySecrets = settings.proxySecrets.map { Array($0.utf8) }
         proxyTimeoutMilliseconds = settings.proxyTimeoutMilliseconds
-        proxyKeepsSubscribers = settings.proxyKeepsSubscribers
+        proxyLossyPatterns = settings.proxyLossyPatterns
         isBootstrapManual = settings.isBootstrapManual
         shardCount = settings.shardCount
         replicaCount = settings.replicaCount

@@ -9,10 +9,9 @@ import redis
 
 
 @contextlib.contextmanager
-def martlet(_path, keeps_subscribers=False):
+def martlet(_path):
     """Yields the nodes, and a function from a database to an application's environment."""
-    settings = ["proxy.keep-subscribers=true"] if keeps_subscribers else []
-    with harness.cluster(3, [proxies.SECRET]) as nodes, proxies.running(nodes, *settings) as proxy:
+    with harness.cluster(3, [proxies.SECRET]) as nodes, proxies.running(nodes) as proxy:
         yield nodes, lambda database: {"FAILOVER_URL": f"redis://127.0.0.1:{proxy.port}/{database}", "FAILOVER_SENTINELS": ""}
 
 
