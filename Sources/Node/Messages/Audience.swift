@@ -180,7 +180,11 @@ struct Audience {
             let place = listeners[index].topics.insert(kind, name, 0).index
             listeners[index].topics[kind, valueAt: place] = Int(UInt32(clamping: record.number))
         case .start:
-            start(index, from: Term(record.number))
+            if record.detail == 1 {
+                startLate(index)
+            } else {
+                start(index, from: Term(record.number))
+            }
             // The loop may not know of it.
             if let (slot, term) = lastSplit {
                 listeners[index].feed.add(.split, number: term.rawValue, name: slot.bytes)
@@ -213,6 +217,23 @@ struct Audience {
                     kind, detail: record.detail, channel: bytes.extracting(record.name),
                     text: bytes.extracting(record.text), work: &work)
             }
+        }
+    }
+
+    /// Starts a feed with a doubt for each message that its subscribers have missed since this term began, if that was recently.
+    private mutating func startLate(_ index: Int) {
+        listeners[index].isStarted = true
+        let isRecent = listeners[index].heardAt.milliseconds(since: openedAt) < FeedTimes.backlog
+        listeners[index].feed.add(.started, detail: isRecent && backlog == nil ? 1 : 0)
+        guard let backlog else { return }
+        let bytes = backlog.span
+        var (offset, work) = (0, 0)
+        while let record = FeedRecord(bytes, at: offset) {
+            offset = record.end
+            guard record.kind == .message || record.kind == .doubt else { continue }
+            _ = listeners[index].offer(
+                .doubt, detail: record.detail, channel: bytes.extracting(record.name), text: Span(),
+                work: &work)
         }
     }
 

@@ -42,6 +42,7 @@ struct FeedRecord {
         /// `number` clients listen to the topic `name`, whose ``TopicKind`` is `detail`.
         case want = 1
         /// All topics are told. If `number` isn't 0, the loop has missed nothing before that term, and wants all of it.
+        /// With `detail` 1 it wants a ``doubt`` for each message of a new term so far; older releases ignore that.
         case start = 2
         /// To be answered by ``synced``.
         case sync = 3
@@ -52,7 +53,7 @@ struct FeedRecord {
 
         // From it.
 
-        /// `number` is 1 if nothing was missed since the feed before.
+        /// `number` is 1 if nothing was missed since the feed before. `detail` is 1 if the new term had too many messages to list.
         case started = 16
         /// All up to the ``sync`` with `number` is in force. Without anything new it is a sign of life.
         case synced = 17
@@ -191,6 +192,8 @@ enum FeedTimes {
     static let backlog = 2000
     /// How long a loop doesn't ask again after a refusal.
     static let retry = 10
+    /// A subscription that has waited so long for a leader is checked for missed messages: many clients don't await the confirmation.
+    static let lateChange = 50
 }
 
 extension ConnectionID {

@@ -87,7 +87,7 @@ struct Feeds {
     /// Opens the feed at a leader, with the topics that concern it and how many clients listen to each.
     mutating func open(
         _ group: GroupID, at target: ForwardTarget,
-        topics: [(kind: TopicKind, name: [UInt8], count: Int)], now: Instant
+        topics: [(kind: TopicKind, name: [UInt8], count: Int)], isLate: Bool, now: Instant
     ) {
         lastAttempt &+= 1
         self[group].target = target
@@ -98,7 +98,7 @@ struct Feeds {
         for (kind, name, count) in topics {
             tell(group, .want, detail: kind.rawValue, number: UInt64(count), name: name)
         }
-        tell(group, .start, number: self[group].nextTerm?.rawValue ?? 0)
+        tell(group, .start, detail: isLate ? 1 : 0, number: self[group].nextTerm?.rawValue ?? 0)
     }
 
     /// Closes the feed, to be opened again. `isRefused` if the leader knows of it no more.

@@ -31,8 +31,10 @@ extension Subscribers {
         }
         guard let target, feeds.mayOpen(group, now: now) else { return }
         let wanted = topics(of: group, services.cluster).filter { $0.topic.wantedCount > 0 }
+        let isLate = feeds[group].nextTerm == nil && markLateChanges(of: group, now: now)
         feeds.open(
             group, at: target, topics: wanted.map { ($0.kind, $0.name, $0.topic.wantedCount) },
+            isLate: isLate,
             now: now)
     }
 
@@ -158,6 +160,12 @@ extension Subscribers {
             if record.number == 0, feeds[group].nextTerm != nil {
                 noteGap(in: group, using: &services)
             }
+            if record.detail == 1 {
+                let lossy = services.settings.lossyChannels
+                disconnect(
+                    missing: lateSubscribers(of: group) { !lossy.contains($1.span) },
+                    using: &services)
+            }
             feeds[group].isStarted = true
             feeds[group].nextTerm = nil
             // Keys may have changed since the last feed.
@@ -175,8 +183,12 @@ extension Subscribers {
             let kind = TopicKind(rawValue: record.detail) ?? .channel
             var members =
                 topics[kind].index(of: name).map { topics[kind, valueAt: $0].members } ?? []
+            let channel = [UInt8](copying: name)
+            members += lateSubscribers(of: group) { $0 == kind && $1 == channel }
             for place in patterns(matching: name, kind, using: &services) {
+                let pattern = topics[.pattern].items[place].name
                 members += topics[.pattern, valueAt: place].members
+                members += lateSubscribers(of: group) { $0 == .pattern && $1 == pattern }
             }
             disconnect(missing: members, using: &services)
         case .changed:

@@ -51,6 +51,8 @@ struct Subscribers: ~Copyable {
         var groups: [GroupID] = []
         var number: UInt64 = 0
         let askedAt: Instant
+        /// Whether it has waited for a leader, while others may have published.
+        var isLate = false
     }
 
     private let addressOnly = AddressOnly()
@@ -278,6 +280,29 @@ struct Subscribers: ~Copyable {
         for index in changes.indices where changes[index].groups.contains(parent) {
             changes[index].groups.append(child)
         }
+    }
+
+    /// Marks the subscriptions that have waited long for the group's feed to open, and tells whether there are any.
+    mutating func markLateChanges(of group: GroupID, now: Instant) -> Bool {
+        var hasMarked = false
+        for index in changes.indices
+        where changes[index].isAdding && changes[index].kind != .prefix
+            && changes[index].groups.contains(group)
+            && now.milliseconds(since: changes[index].askedAt) >= FeedTimes.lateChange
+        {
+            (changes[index].isLate, hasMarked) = (true, true)
+        }
+        return hasMarked
+    }
+
+    /// The clients with such a subscription to a topic that `isMissed`.
+    func lateSubscribers(of group: GroupID, where isMissed: (TopicKind, [UInt8]) -> Bool)
+        -> [SessionIndex]
+    {
+        changes.filter { change in
+            change.isLate && change.groups.contains(group)
+                && change.names.contains { isMissed(change.kind, $0) }
+        }.map(\.ticket.session.index)
     }
 
     /// Whether a change waits for the leader of the group.
