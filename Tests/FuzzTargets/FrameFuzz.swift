@@ -100,6 +100,8 @@ enum FrameFuzz {
             case .closed, .reply, .keepalive, .busy, .position: return
             case .settle(let key, let range):
                 ForwardFrame.append(.settle, body: body.span.extracting(range), key, to: &bytes)
+            case .receipt(let key, let range):
+                ForwardFrame.append(.receipt, body: body.span.extracting(range), key, to: &bytes)
             case .verdict(let key, let range):
                 ForwardFrame.append(.verdict, body: body.span.extracting(range), key, to: &bytes)
             case .wishes(let place), .news(let place):

@@ -91,11 +91,85 @@ import Testing
         #expect(rig.take(worker) == "*2\r\n$1\r\nq\r\n$3\r\njob\r\n")
     }
 
+    @Test("a burst of large replies is recovered, whichever node leads next", arguments: [1, 2])
+    func burst(node: Int) throws {
+        let rig = try makeRig { $1.processByteLimit = 4 << 30 }
+        rig.advance(milliseconds: 300)
+        let script = "return string.rep(redis.call('incr','n'), 5000000)"
+        let replies = run(
+            Array(repeating: ["EVAL", script, "0"], count: 4), on: rig.connect(node, .plain),
+            of: rig, losing: .replies)
+        let isComplete =
+            replies
+            == (1...4).map {
+                "$5000000\r\n" + String(repeating: "\($0)", count: 5_000_000) + "\r\n"
+            }.joined()
+        #expect(isComplete, "\(replies.prefix(60))")
+    }
+
+    @Test("large replies displace no small ones, and a burst is released early") func largeReplies()
+    {
+        var log = ReceiptLog()
+        log.large.expire(now: .zero, baseShare: 1000, byteLimit: 2000)
+        let replies = [10, 1000, 1000, 1000].map { [UInt8](repeating: 7, count: $0) }
+        for (number, reply) in replies.enumerated() {
+            log.add(
+                reply.span, for: RequestTag(attempt: 5, number: UInt32(number), isRESP3: false),
+                at: LogIndex(1))
+        }
+        let verdict = log.verdicts(for: [
+            SettleQuery(pin: AttemptPin(attempt: 5, term: .zero), firstNumber: 0)
+        ])[0]
+        #expect(
+            verdict.receipts.values == [
+                .reply(replies[0]), .executed, .reply(replies[2]), .reply(replies[3]),
+            ])
+        log.large.expire(
+            now: Instant.zero.advanced(milliseconds: LargeReplies.burstMilliseconds),
+            baseShare: 1000, byteLimit: 2000)
+        #expect(log.large.byteCount == 1000)
+    }
+
+    @Test("a verdict waits for all parts of a reply from one node") func parts() {
+        var settlement = Settlement(isLinkLost: true, now: .zero)
+        var verdict = Verdict(attempt: 5, floor: .zero)
+        verdict.receipts[0] = .sentAhead
+        for (offset, node) in [(0, 1), (1, 2), (2, 1), (1, 1), (2, 1)] {
+            let early = settlement.decide(by: verdict)
+            #expect(early == nil)
+            settlement.receive(
+                ReceiptPart(
+                    attempt: 5, number: 0, offset: offset, replyByteCount: 3, bytes: [UInt8(offset)]
+                ), from: NodeID(UInt64(node)), now: .zero)
+        }
+        let whole = settlement.decide(by: verdict)
+        #expect(whole?.receipts.values == [.reply([0, 1, 2])])
+    }
+
+    @Test(
+        "a SUBSCRIBE that waits for a hung leader is disconnected only if it has missed a message",
+        arguments: ["SUBSCRIBE news", "PSUBSCRIBE new?"])
+    func lateSubscription(command: String) throws {
+        let rig = try makeRig()
+        let (early, late, quiet) = (
+            rig.connect(1, .plain), rig.connect(1, .plain), rig.connect(1, .plain)
+        )
+        _ = rig.run(words("SUBSCRIBE early"), on: early)
+        rig.crash(0)
+        _ = rig.run(words(command), on: late)
+        _ = rig.run(words("SUBSCRIBE quiet"), on: quiet)
+        rig.advance(milliseconds: 1000)
+        #expect(rig.run(words("PUBLISH news missed"), on: rig.connect(2, .plain)) == ":0\r\n")
+        rig.advance(milliseconds: 1500)
+        #expect(rig.isClosed(late))
+        #expect(!rig.isClosed(quiet) && rig.take(quiet).hasSuffix("quiet\r\n:1\r\n"))
+    }
+
     @Test("a reply that is too long to keep is uncertain, and its write is not repeated")
     func tooLong() throws {
         let rig = try makeRig()
         let client = rig.connect(1, .plain)
-        let script = "redis.call('incr','n') return string.rep('x', \(ReceiptLog.replyByteLimit))"
+        let script = "redis.call('incr','n') return string.rep('x', \(LargeReplies.baseByteLimit))"
         #expect(
             run([["EVAL", script, "0"]], on: client, of: rig, losing: .replies).hasPrefix(
                 "-UNCERTAIN"))
@@ -131,19 +205,23 @@ import Testing
     @Test("receipts beyond the limit raise the floor, below which nothing is sent again")
     func floor() {
         var log = ReceiptLog()
-        let reply = [UInt8](repeating: 7, count: 1 << 20)
+        // With its header, a record has 256 bytes. Each entry leaves 1 MiB of them.
+        let reply = [UInt8](repeating: 7, count: 240)
         for number in 1...20 {
-            log.add(
-                reply.span, for: RequestTag(attempt: 5, number: UInt32(number), isRESP3: false),
-                at: LogIndex(UInt64(number)))
+            for attempt in [UInt64](repeating: 4, count: 4095) + [5] {
+                log.add(
+                    reply.span,
+                    for: RequestTag(attempt: attempt, number: UInt32(number), isRESP3: false),
+                    at: LogIndex(UInt64(number)))
+            }
         }
         let verdict = log.verdicts(for: [
             SettleQuery(pin: AttemptPin(attempt: 5, term: .zero), firstNumber: 0)
         ])[0]
-        #expect(verdict.floor == LogIndex(5))
-        #expect(verdict.receipts.keys == Array(6...20))
+        #expect(verdict.floor == LogIndex(4))
+        #expect(verdict.receipts.keys == Array(4...20))
         #expect(
-            verdict.outcomes(of: [.init(number: 5, kind: .write, since: LogIndex(4))]) == [.unknown]
+            verdict.outcomes(of: [.init(number: 3, kind: .write, since: LogIndex(2))]) == [.unknown]
         )
         #expect(
             verdict.outcomes(of: [.init(number: 21, kind: .write, since: LogIndex(5))]) == [.resend]

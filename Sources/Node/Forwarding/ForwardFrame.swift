@@ -64,6 +64,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 17 settle  UInt32 byte count · ``SettleQuery``
 /// 18 verdict  UInt32 byte count · ``Verdict``
 /// 19 position  UInt32 byte count · UInt64 the shard's applied index; the connection is 0
+/// 20 receipt  UInt32 byte count · ``ReceiptPart``
 /// ```
 ///
 /// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
@@ -96,6 +97,7 @@ package enum ForwardFrame {
         case settle = 17
         case verdict = 18
         case position = 19
+        case receipt = 20
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -224,7 +226,7 @@ package enum ForwardFrame {
         append(.busy, channel, to: &bytes)
     }
 
-    /// `kind` is `settle`, `verdict` or `position`.
+    /// `kind` is `settle`, `verdict`, `receipt` or `position`.
     package static func append(
         _ kind: Kind, body: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
     ) {
@@ -288,6 +290,7 @@ package struct ForwardReader {
         case busy(GroupID)
         case settle(ChannelKey, bytes: Range<Int>)
         case verdict(ChannelKey, bytes: Range<Int>)
+        case receipt(ChannelKey, bytes: Range<Int>)
         case position(GroupID, bytes: Range<Int>)
     }
 
@@ -327,6 +330,7 @@ package struct ForwardReader {
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
         case .settle: return .settle(channel, bytes: try readBytes())
         case .verdict: return .verdict(channel, bytes: try readBytes())
+        case .receipt: return .receipt(channel, bytes: try readBytes())
         case .position: return .position(channel.group, bytes: try readBytes())
         case .request, .subrequest, .again, .replica, .shadow:
             let occasion: ForwardOccasion =

@@ -177,7 +177,7 @@ extension Forwarding {
         let group = clients[session].channels[channel].group
         let attempt = clients[session].channels[channel].attempt
         clients[session].channels[channel].isOver = true
-        clients[session].channels[channel].settlement?.isDecided = true
+        clients[session].channels[channel].settlement?.end()
         var open: [Int] = []
         var lastBarrier = -1
         for record in clients[session].requests.indices

@@ -104,15 +104,27 @@ extension Forwarding {
     // MARK: Verdicts
 
     @inline(never)
+    mutating func receive(
+        _ part: ReceiptPart, for key: ChannelKey, from node: NodeID, now: Moment,
+        _ services: borrowing LoopServices
+    ) {
+        guard let session = client(key, services),
+            let channel = clients[session].channel(to: key.group),
+            clients[session].channels[channel].pin?.attempt == part.attempt
+        else { return }
+        clients[session].channels[channel].lastReplyAt = now.boot
+        clients[session].channels[channel].settlement?.receive(part, from: node, now: now.boot)
+    }
+
+    @inline(never)
     mutating func apply(
         _ verdict: Verdict, to key: ChannelKey, now: Moment, using services: inout LoopServices
     ) {
         guard let session = client(key, services),
             let channel = clients[session].channel(to: key.group),
             clients[session].channels[channel].pin?.attempt == verdict.attempt,
-            let settlement = clients[session].channels[channel].settlement, !settlement.isDecided
+            let verdict = clients[session].channels[channel].settlement?.decide(by: verdict)
         else { return }
-        clients[session].channels[channel].settlement?.isDecided = true
         var (records, sent): ([Int], [Verdict.Sent]) = ([], [])
         for index in clients[session].requests.indices {
             let record = clients[session].requests[index]
@@ -149,7 +161,9 @@ extension Forwarding {
             case .cutOff: cutOff(record, of: session, using: &services)
             }
         }
-        if settlement.isLinkLost { giveUp(channel, of: session, now: now, using: &services) }
+        if clients[session].channels[channel].settlement?.isLinkLost == true {
+            giveUp(channel, of: session, now: now, using: &services)
+        }
     }
 
     /// Answers a client's `PUBLISH` with 0, once the subscribers that may have missed it are disconnected.

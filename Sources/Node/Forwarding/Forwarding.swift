@@ -274,6 +274,10 @@ struct Forwarding: ~Copyable {
                 apply(
                     try Verdict(decoding: frame.body, in: bytes), to: key, now: now,
                     using: &services)
+            case .receipt(let key, let bytes):
+                receive(
+                    try ReceiptPart(decoding: frame.body, in: bytes), for: key, from: node,
+                    now: now, services)
             case .position(let group, let bytes):
                 var reader = ByteReader(frame.body, in: bytes)
                 positions[group] = LogIndex(try reader.read(UInt64.self, "position"))

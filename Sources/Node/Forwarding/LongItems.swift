@@ -7,13 +7,24 @@ struct LongItems: Sendable {
     enum Item: Sendable {
         case request(ForwardItem)
         case reply(ForwardNumber, to: ChannelAddress)
+        /// A reply that precedes its verdict.
+        case receipt(attempt: UInt64, number: UInt32, to: ChannelAddress)
+        /// It is not split, so it has its bytes here.
+        case verdict([UInt8], to: ChannelAddress)
 
-        /// Whether the two must arrive in their order: what one connection asks, or the replies to one channel.
+        private var settled: ChannelAddress? {
+            switch self {
+            case .receipt(_, _, let address), .verdict(_, let address): address
+            case .request, .reply: nil
+            }
+        }
+
+        /// Whether the two must arrive in their order: what one connection asks, the replies to one channel, or its settlement.
         func isInLine(with other: Self) -> Bool {
             switch (self, other) {
             case (.request(let one), .request(let other)): one.connection == other.connection
             case (.reply(_, let one), .reply(_, let other)): one.isSameChannel(as: other)
-            case (.request, .reply), (.reply, .request): false
+            default: settled.flatMap { other.settled?.isSameChannel(as: $0) } ?? false
             }
         }
     }

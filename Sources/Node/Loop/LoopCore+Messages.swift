@@ -141,7 +141,7 @@ extension LoopCore {
                     from: ChannelAddress(
                         key: key, origin: origin, incarnation: reader.incarnation, attempt: 0),
                     now: now)
-            case .reply, .refusal, .waits, .sharded, .news, .busy, .verdict, .position:
+            case .reply, .refusal, .waits, .sharded, .news, .busy, .verdict, .receipt, .position:
                 services.statistics.badFrames += 1
             }
         }

@@ -249,19 +249,33 @@ struct Outbox: Sendable {
 
     /// Sends the next parts of long requests and replies, if the link has taken the ones before.
     private mutating func sendLongItems(to node: NodeID) {
-        guard bulkLinks[node] != nil, var long = longItems[node], !long.isLinkBusy else { return }
-        for _ in 0..<partsAtOnce {
-            guard let part = long.next(byteCount: settings.partByteCount) else { break }
+        let isOwn = node == settings.nodeID
+        guard isOwn || bulkLinks[node] != nil, var long = longItems[node], !long.isLinkBusy else {
+            return
+        }
+        var room = partsAtOnce * settings.partByteCount
+        while room > 0, let part = long.next(byteCount: settings.partByteCount) {
+            room -= max(part.range.count, min(settings.partByteCount, leastPartCost))
             switch part.item {
             case .request(let item): send(part.range, of: part.bytes, item, to: node)
             case .reply(let number, let address):
                 add(part.range, of: part.bytes.span, number, to: address)
                 sendReplies(to: address.origin)
+            case .receipt(let attempt, let number, let address):
+                let receipt = ReceiptPart(
+                    attempt: attempt, number: number, offset: part.range.lowerBound,
+                    replyByteCount: part.bytes.count, bytes: part.bytes[part.range])
+                send(.receipt, receipt.encode(), to: address)
+                sendReplies(to: address.origin)
+            case .verdict(let bytes, let address):
+                room -= bytes.count
+                send(.verdict, bytes, to: address)
+                sendReplies(to: address.origin)
             }
         }
-        long.isLinkBusy = !long.isEmpty
+        long.isLinkBusy = !long.isEmpty && !isOwn
         longItems[node] = long.isEmpty ? nil : long
-        if !long.isEmpty { effects.append(.tellWhenSent(node)) }
+        if long.isLinkBusy { effects.append(.tellWhenSent(node)) }
     }
 
     /// Forgets the replies to a former process. Its successor would ignore their frame, and all that is added to it.
@@ -285,7 +299,23 @@ struct Outbox: Sendable {
             refusalFrom: number, of: address.key, to: &replies[address.origin, default: []])
     }
 
-    /// Sends a `verdict` or a `position`.
+    /// Sends a verdict. Its long replies go ahead of it, as fast as the link takes them.
+    mutating func send(_ verdict: Verdict, to address: ChannelAddress) {
+        let node = address.origin.node
+        // A repeated query is answered by the verdict that is on its way.
+        guard longItems[node]?.hasLine(for: .verdict([], to: address)) != true else { return }
+        var verdict = verdict
+        let ahead = verdict.takeReplies(beyond: settings.partByteCount / 4)
+        if ahead.isEmpty { return send(.verdict, verdict.encode(), to: address) }
+        guard node == settings.nodeID || bulkLinks[node] != nil else { return }
+        for (number, bytes) in ahead {
+            longItems[node, default: LongItems()].add(
+                .receipt(attempt: verdict.attempt, number: number, to: address), bytes)
+        }
+        longItems[node, default: LongItems()].add(.verdict(verdict.encode(), to: address), [])
+    }
+
+    /// Sends a `verdict`, a `receipt` or a `position`.
     mutating func send(_ kind: ForwardFrame.Kind, _ body: [UInt8], to address: ChannelAddress) {
         beginReplies(to: address)
         ForwardFrame.append(
@@ -397,6 +427,8 @@ private let frameByteCount = 2 << 20
 private let reservedByteCount = 64 << 10
 /// How many parts of long requests and replies are given to a link before it has sent them.
 private let partsAtOnce = 4
+/// What a short part counts for among them, in bytes.
+private let leastPartCost = 4 << 10
 /// A link that is further behind with news loses its feeds, so that it fills no memory.
 private let newsByteLimit = 64 << 20
 /// How much is kept of replies to a node without a link to it; past that they are lost.

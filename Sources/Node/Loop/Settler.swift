@@ -76,7 +76,7 @@ struct Settler {
         for (shard, items) in ready {
             let verdicts = replicas.shards[shard].local.receipts.verdicts(for: items.map(\.query))
             for (item, verdict) in zip(items, verdicts) {
-                services.outbox.send(.verdict, verdict.encode(), to: item.address)
+                services.outbox.send(verdict, to: item.address)
             }
         }
     }
@@ -91,7 +91,7 @@ struct Settler {
     ) {
         guard now.milliseconds(since: lastTickAt) >= 100 else { return }
         lastTickAt = now
-        trimReceipts(of: replicas, now: now)
+        trimReceipts(of: replicas, loopCount: services.settings.loopCount, now: now)
         guard services.cluster.directory.level >= ApplyLevel.failover else { return }
         for shard in replicas.shards.indices
         where replicas.shards[shard].isLeader && replicas.shards[shard].isOfShard {
@@ -106,26 +106,40 @@ struct Settler {
         }
     }
 
-    /// The largest log gives way first, so that a busy shard doesn't displace the receipts of one that is failing over.
-    private func trimReceipts(of replicas: borrowing Replicas, now: Instant) {
-        var total = 0
-        for shard in replicas.shards.indices {
-            replicas.shards[shard].local.receipts.expire(now: now)
-            total += replicas.shards[shard].local.receipts.sealedByteCount
-        }
-        guard total > ReceiptLog.byteLimit else { return }
+    private func trimReceipts(of replicas: borrowing Replicas, loopCount: Int, now: Instant) {
         let locals = replicas.shards.indices.map { replicas.shards[$0].local }
-        while total > ReceiptLog.byteLimit,
-            let largest = locals.max(by: {
-                $0.receipts.sealedByteCount < $1.receipts.sealedByteCount
-            })
-        {
-            total -= largest.receipts.sealedByteCount
-            largest.receipts.dropOldest()
-            total += largest.receipts.sealedByteCount
+        let largeLimit = max(
+            LargeReplies.baseByteLimit,
+            min(replicas.scriptHeadroom.limit(beside: []), largeByteLimit) / loopCount)
+        let share =
+            LargeReplies.baseByteLimit / max(1, locals.count { $0.receipts.large.byteCount > 0 })
+        for local in locals {
+            local.receipts.expire(now: now)
+            local.receipts.large.expire(now: now, baseShare: share, byteLimit: largeLimit)
+        }
+        trim(
+            locals, to: ReceiptLog.byteLimit, size: { $0.receipts.sealedByteCount },
+            drop: { $0.receipts.dropOldest() })
+        trim(
+            locals, to: largeLimit, size: { $0.receipts.large.byteCount },
+            drop: { $0.receipts.large.dropOldest() })
+    }
+
+    /// The largest gives way first, so that a busy shard doesn't displace the receipts of one that is failing over.
+    private func trim(
+        _ locals: [LocalShardState], to limit: Int, size: (LocalShardState) -> Int,
+        drop: (LocalShardState) -> Void
+    ) {
+        var total = locals.reduce(0) { $0 + size($1) }
+        while total > limit, let largest = locals.max(by: { size($0) < size($1) }) {
+            total -= size(largest)
+            drop(largest)
+            total += size(largest)
         }
     }
 }
 
 /// A node that still wants the answer has asked again by then.
 private let abandonedMilliseconds = 5000
+/// For a node's ``LargeReplies``, if it has the memory to spare.
+private let largeByteLimit = 512 << 20

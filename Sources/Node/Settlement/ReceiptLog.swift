@@ -6,8 +6,10 @@ import RESP
 /// What a replica remembers of a tagged request.
 enum Receipt: Equatable, Sendable {
     case reply([UInt8])
-    /// It was executed, but its reply was too long to keep.
+    /// It was executed, but its long reply is no longer kept.
     case executed
+    /// Only in a ``Verdict``: the reply precedes it, as ``ReceiptPart``s.
+    case sentAhead
     /// It was blocked, and its wait ended without any effect.
     case dropped
 }
@@ -18,7 +20,6 @@ enum Receipt: Equatable, Sendable {
 struct ReceiptLog: ~Copyable {
     /// For all shards of an event loop together.
     static var byteLimit: Int { 16 << 20 }
-    static var replyByteLimit: Int { 4 << 20 }
     static var retentionMilliseconds: Int { 30_000 }
 
     private struct Chunk {
@@ -35,8 +36,10 @@ struct ReceiptLog: ~Copyable {
     private var openedAt = Instant.zero
     private(set) var floor = LogIndex.zero
     private(set) var sealedByteCount = 0
+    /// Their records only say that they were executed.
+    var large = LargeReplies()
 
-    /// Forgets everything: the state now comes from a snapshot at `index`.
+    /// Forgets the records: the state now comes from a snapshot at `index`.
     mutating func reset(floor index: LogIndex) {
         (sealed, sealedByteCount, floor) = ([], 0, index)
         open = ByteBuffer()
@@ -44,10 +47,14 @@ struct ReceiptLog: ~Copyable {
 
     @inline(__always)
     mutating func add(_ reply: Span<UInt8>, for tag: RequestTag, at index: LogIndex) {
-        guard reply.count <= Self.replyByteLimit else {
-            return add(executedMarker, Span(), for: tag, at: index)
-        }
+        guard reply.count <= recordByteLimit else { return add(large: reply, for: tag, at: index) }
         add(UInt32(truncatingIfNeeded: reply.count), reply, for: tag, at: index)
+    }
+
+    @inline(never)
+    private mutating func add(large reply: Span<UInt8>, for tag: RequestTag, at index: LogIndex) {
+        large.add(reply, attempt: tag.attempt, number: tag.number, now: present)
+        add(executedMarker, Span(), for: tag, at: index)
     }
 
     /// Adds the reply that has just been written.
@@ -78,7 +85,7 @@ struct ReceiptLog: ~Copyable {
         sealed.append(
             Chunk(bytes: [UInt8](copying: open.span), lastIndex: lastIndex, sealedAt: present))
         openedAt = present
-        if open.count > 2 * chunkByteCount { open = ByteBuffer() } else { open.truncate(to: 0) }
+        open.truncate(to: 0)
         while sealedByteCount > Self.byteLimit { dropOldest() }
     }
 
@@ -126,6 +133,12 @@ struct ReceiptLog: ~Copyable {
         }
         for chunk in sealed { scan(chunk.bytes.span) }
         scan(open.span)
+        for reply in large.replies {
+            guard let position = positions[reply.attempt],
+                reply.number >= queries[position].firstNumber
+            else { continue }
+            verdicts[position].receipts[reply.number] = .reply(reply.bytes)
+        }
         return verdicts
     }
 }
@@ -134,6 +147,7 @@ extension RequestTag {
     var version: RESPVersion { isRESP3 ? .three : .two }
 }
 
+private var recordByteLimit: Int { 256 }
 private var chunkByteCount: Int { 30 << 10 }
 private var executedMarker: UInt32 { .max - 1 }
 private var droppedMarker: UInt32 { .max }

@@ -41,12 +41,23 @@ extension AttemptPin {
 /// The answer to a ``SettleQuery``.
 ///
 /// Encoding: `UInt64` attempt · `UInt64` floor, then for each receipt `UInt32` number · `UInt8` 0 (followed by `UInt32` length ·
-/// reply), 1 (executed) or 2 (dropped).
+/// reply), 1 (executed), 2 (dropped) or 3 (sent ahead).
 struct Verdict: Sendable {
     var attempt: UInt64
     /// See ``ReceiptLog/floor``.
     var floor: LogIndex
     var receipts = SortedMap<UInt32, Receipt>()
+
+    /// Takes out the replies that don't fit into `byteLimit` together, to be sent ahead.
+    mutating func takeReplies(beyond byteLimit: Int) -> [(number: UInt32, bytes: [UInt8])] {
+        var taken: [(number: UInt32, bytes: [UInt8])] = []
+        var room = byteLimit
+        for case (let number, .reply(let bytes)) in receipts {
+            if bytes.count <= room { room -= bytes.count } else { taken.append((number, bytes)) }
+        }
+        for reply in taken { receipts[reply.number] = .sentAhead }
+        return taken
+    }
 }
 
 extension Verdict {
@@ -62,6 +73,7 @@ extension Verdict {
                 receipts[number] = .reply(Array(bytes[try reader.skip(Int(length), "reply")]))
             case 1: receipts[number] = .executed
             case 2: receipts[number] = .dropped
+            case 3: receipts[number] = .sentAhead
             default: throw DecodingFailure(what: "kind of a receipt", offset: reader.offset - 1)
             }
         }
@@ -79,8 +91,41 @@ extension Verdict {
                 bytes.append(sized: reply)
             case .executed: bytes.append(1)
             case .dropped: bytes.append(2)
+            case .sentAhead: bytes.append(3)
             }
         }
         return bytes
+    }
+}
+
+/// A part of a reply that is sent ahead of its ``Verdict``.
+///
+/// Encoding: `UInt64` attempt · `UInt32` number · `UInt32` offset · `UInt32` length of the whole reply · the part.
+struct ReceiptPart: Sendable {
+    var attempt: UInt64
+    var number: UInt32
+    var offset: Int
+    var replyByteCount: Int
+    var bytes: ArraySlice<UInt8>
+}
+
+extension ReceiptPart {
+    init(decoding frame: [UInt8], in range: Range<Int>) throws(DecodingFailure) {
+        var reader = ByteReader(frame, in: range)
+        attempt = try reader.read(UInt64.self, "attempt")
+        number = try reader.read(UInt32.self, "number of a receipt")
+        offset = Int(try reader.read(UInt32.self, "offset"))
+        replyByteCount = Int(try reader.read(UInt32.self, "length of a reply"))
+        bytes = frame[reader.offset..<range.upperBound]
+    }
+
+    func encode() -> [UInt8] {
+        var encoded: [UInt8] = []
+        encoded.append(littleEndian: attempt)
+        encoded.append(littleEndian: number)
+        encoded.append(littleEndian: UInt32(offset))
+        encoded.append(littleEndian: UInt32(replyByteCount))
+        encoded += bytes
+        return encoded
     }
 }

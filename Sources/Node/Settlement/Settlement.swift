@@ -6,9 +6,13 @@ struct Settlement: Sendable {
     /// Whether replies of the former leader can no longer be expected.
     var isLinkLost: Bool
     /// Whether a verdict has come. Requests that it left open wait for the former leader.
-    var isDecided = false
+    private(set) var isDecided = false
     private var asked: (target: ForwardTarget, term: Term, at: Instant)?
     private var pauseMilliseconds = 100
+    /// The replies that were sent ahead of the verdict.
+    private var replies = SortedMap<UInt32, [UInt8]>()
+    /// Replicas may format a reply differently, so all its parts must come from one node.
+    private var partial: (node: NodeID, number: UInt32, bytes: [UInt8])?
 
     init(isLinkLost: Bool, now: Instant) { (self.isLinkLost, startedAt) = (isLinkLost, now) }
 
@@ -21,4 +25,31 @@ struct Settlement: Sendable {
         asked = (target, term, now)
         return true
     }
+
+    mutating func receive(_ part: ReceiptPart, from node: NodeID, now: Instant) {
+        guard !isDecided else { return }
+        asked?.at = now
+        if part.offset == 0 { partial = (node, part.number, []) }
+        guard partial?.node == node, partial?.number == part.number,
+            partial?.bytes.count == part.offset
+        else { return }
+        partial?.bytes += part.bytes
+        if partial?.bytes.count == part.replyByteCount {
+            replies[part.number] = partial.take()?.bytes
+        }
+    }
+
+    /// Returns the verdict with the replies that were sent ahead of it, or `nil` if one was lost and it must be asked for again.
+    mutating func decide(by verdict: Verdict) -> Verdict? {
+        guard !isDecided else { return nil }
+        var whole = verdict
+        for (number, receipt) in verdict.receipts where receipt == .sentAhead {
+            guard let bytes = replies[number] else { return nil }
+            whole.receipts[number] = .reply(bytes)
+        }
+        end()
+        return whole
+    }
+
+    mutating func end() { (isDecided, replies, partial) = (true, SortedMap(), nil) }
 }

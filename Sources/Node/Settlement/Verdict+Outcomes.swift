@@ -37,7 +37,7 @@ extension Verdict {
             // A shadow read is newer than the original, so it may be newer than a later read that has been answered.
             case (.reply?, .read) where precedesAnswer: return .unknown
             case (.reply(let reply)?, _): return .deliver(reply)
-            case (.executed?, _): return .unknown
+            case (.executed?, _), (.sentAhead?, _): return .unknown
             case (nil, .message): return .cutOff
             case (nil, .write) where request.since < floor: return .unknown
             case (nil, _), (.dropped?, _): return isSuffix ? .resend : .unknown
