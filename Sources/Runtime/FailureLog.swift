@@ -14,6 +14,9 @@ package struct FailureLog {
 
     package init() {}
 
+    /// The next failure of `subject` is logged at once.
+    mutating func forget(_ subject: String) { lines[subject] = nil }
+
     /// What to log now about `subject`, if anything.
     package mutating func text(about subject: String, _ what: String, now: Instant) -> String? {
         if let line = lines[subject],

@@ -21,6 +21,9 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
     case refused(UInt8)
     case proxy(ProxyRefusal)
 
+    /// The ``code``s for incompatible releases.
+    static let versionCodes: [UInt8] = [2, 3]
+
     /// Told to the other end. The numbers go over the wire: append only.
     var code: UInt8 {
         switch self {
@@ -81,7 +84,7 @@ extension HandshakeFailure: CustomStringConvertible {
         }
     }
 
-    private static func refusal(_ code: UInt8) -> String {
+    static func refusal(_ code: UInt8) -> String {
         switch code {
         case 1: "it could not read this node's handshake"
         case 2: "no common protocol version"

@@ -162,6 +162,7 @@ struct LoopThread: Sendable {
         settings.durability = configuration.durability
         settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.raft = configuration.raft
+        settings.scaleLeaderWaits(electionMilliseconds: configuration.raft.electionMilliseconds)
         settings.growth = configuration.growth
         settings.limits = configuration.limits
         // The loops share it equally.

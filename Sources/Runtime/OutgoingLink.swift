@@ -186,7 +186,7 @@ final class OutgoingLink {
             applyLevel = agreement.applyLevel
         } catch {
             _ = connection.send(output.span)
-            fail("\(error)", now: SystemClock.now().boot)
+            fail("\(error)", in: error, now: SystemClock.now().boot)
             switch error {
             case .turnedAway(.oldCopy): shell.mailboxes[0].post(.refused(by: peer.node))
             case .noCommonApplyLevel(let ours, let theirs) where theirs.upperBound < ours.lowerBound:
@@ -249,11 +249,15 @@ final class OutgoingLink {
         }
     }
 
-    private func fail(_ what: String, now: Instant) {
+    private func fail(_ what: String, in handshake: HandshakeFailure? = nil, now: Instant) {
         if !isUp { attemptCount += 1 }
         disconnect()
         state = .idle(retryAt: now.advanced(milliseconds: backoffMilliseconds))
         backoffMilliseconds = min(backoffMilliseconds * 2, LinkLimits.backoffMaxMilliseconds)
+        if let proxy = shell.proxy {
+            return proxy.linkFailed(
+                self, what, refusal: handshake.map { NodeRefusal($0) }, now: now)
+        }
         shell.linkFailed(subject, what, now: now)
     }
 

@@ -10,12 +10,12 @@ extension NodeSettings {
                     location: origin(key).location(of: key + place), found: found,
                     expected: expected))
         }
+        checkProxySecret(refuse)
         if isProxy {
             checkAsProxy(origin: origin, refuse)
             checkTLS(refuse)
             return problems
         }
-        checkProxySecret(refuse)
         checkCluster(refuse)
         checkListeners(refuse)
         checkTiming(refuse)
@@ -129,7 +129,7 @@ extension NodeSettings {
         }
     }
 
-    private func collide(_ left: Address, _ right: Address) -> Bool {
+    func collide(_ left: Address, _ right: Address) -> Bool {
         guard left.port == right.port else { return false }
         return left.host == right.host || HostKind(left.host) == .wildcard
             || HostKind(right.host) == .wildcard

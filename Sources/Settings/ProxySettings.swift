@@ -7,8 +7,8 @@ extension Setting {
             absence: "none: the node accepts no proxies",
             example: "\"file:/etc/martlet/proxy-secret\"",
             """
-            Shared secret of proxies and nodes; must differ from cluster.secret. Grants access to all data and \
-            users. With "file:PATH", nodes also accept secrets on later lines. Read at startup.
+            Shared secret of proxies and nodes; must differ from cluster.secret and security.password. Grants \
+            access to all data and users. With "file:PATH", nodes also accept secrets on later lines. Read at startup.
             """),
         Setting(
             "proxy.timeout", .milliseconds(\.proxyTimeoutMilliseconds, 2000...3_600_000),
@@ -26,7 +26,10 @@ extension Setting {
 
     /// Whether `martlet proxy` accepts this setting.
     package var appliesToProxy: Bool {
-        if ["limits.max-memory", "limits.entry-cache"].contains(key) { return false }
+        let dataLimits = [
+            "limits.max-memory", "limits.entry-cache", "limits.eviction-policy", "limits.databases",
+        ]
+        if dataLimits.contains(key) { return false }
         return ["proxy", "tls", "limits", "log"].contains(section)
             || [
                 "node.name", "cluster.seeds", "listen.plain", "listen.metrics", "security.password",
@@ -47,6 +50,11 @@ extension NodeSettings {
     }
 
     func checkProxySecret(_ refuse: Refusal) {
+        if proxySecrets.contains(where: { $0 == password }) {
+            refuse(
+                "proxy.secret", "", "the value of security.password",
+                "a different secret, so that a client cannot bypass ACLs as a proxy")
+        }
         let clusterSecrets = secret.map { [$0] + (secretFile?.others ?? []) } ?? []
         guard proxySecrets.contains(where: { clusterSecrets.contains($0) }) else { return }
         refuse(
@@ -65,6 +73,9 @@ extension NodeSettings {
         if proxySecret == nil { refuse("proxy.secret", "", "no value", "the nodes' proxy.secret") }
         guard let plainListen else {
             return refuse("listen.plain", "", "\"off\"", "the address for the proxy's clients")
+        }
+        if let metricsListen, collide(metricsListen, plainListen) {
+            refuse("listen.metrics", "", "\(metricsListen)", "another port than listen.plain's")
         }
         if HostKind(plainListen.host) != .loopback, password == nil, !isInsecure {
             refuse(

@@ -25,6 +25,7 @@ BUCKETS = "martlet_disk_sync_duration_seconds_bucket"
 CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletServerDown": {'up{job="martlet", instance="a"}': Value(1, 0)},
     "MartletNotReady": {"martlet_ready": Value(1, 0)},
+    "MartletProxyNotReady": {"martlet_proxy_ready": Value(1, 0)},
     "MartletServerUnheard": {'martlet_peers{state="dead"}': Value(0, 1)},
     "MartletNoLeader": {"martlet_refusals_total": Rise(0, 1)},
     # The server hands its work over and refuses nothing: only the state tells.

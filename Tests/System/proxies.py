@@ -33,6 +33,9 @@ class Proxy:
         assert self.process.poll() is None, self.log()
         return harness.admin(self.admin, path)[0]
 
+    def readiness(self):
+        return harness.admin(self.admin, "/readyz")[1].decode()
+
     def wait_for(self, path="/readyz", status=200):
         harness.wait_until(lambda: self.status(path) == status, 20, lambda: f"{path} is {status}\n{self.log()}")
 

@@ -120,7 +120,8 @@ def metric_names(nodes):
     panels = json.loads((DEPLOY / "grafana/martlet.json").read_text())["panels"]
     asked = [rule["expr"] for rule in rules] + [target["expr"] for panel in panels for target in panel["targets"]]
     for expression in asked:
-        for name in re.findall(r"\bmartlet_\w+", expression):
+        # test_proxy.py checks the names of a proxy's metrics.
+        for name in re.findall(r"\bmartlet_(?!proxy_)\w+", expression):
             assert {name, name.removesuffix("_bucket")} & known, f"{name} of {expression}"
     assert all(rule["annotations"]["description"] for rule in rules)
 

@@ -1,7 +1,10 @@
 """`martlet proxy` serves like a standalone port, outlives any node, and is admitted only with its own secret."""
+import contextlib
 import re
+import select
 import signal
 import subprocess
+import time
 
 import harness
 import proxies
@@ -123,12 +126,30 @@ def test_info_config_and_health(nodes, proxy):
     wait_metric(proxy.admin, 'martlet_proxy_nodes{state="reachable"}', 3)
     assert proxy.status("/topology") == 404
     assert [path.name for path in proxy.path.iterdir()] == ["log"]
+    assert "WAL" not in proxy.log() and "security.password" not in proxy.log()
+    with proxy.connect() as raw:
+        assert b"This is a proxy" in raw.run("MEMORY", "DOCTOR")
+
+
+def test_settings_of_the_nodes_are_reported():
+    settings = ("limits.eviction-policy=allkeys-lru", "limits.max-memory=8mb", "durability=periodic")
+    with harness.cluster(1, (*SMALL, proxies.SECRET, *settings)) as nodes, proxies.running(nodes) as proxy:
+        client = client_of(proxy)
+        assert {"maxmemory": 8 << 20, "maxmemory_policy": "allkeys-lru"}.items() <= client.info().items()
+        assert client.config_get("maxmemory*", "appendfsync") == harness.client_of(nodes, 1).config_get("maxmemory*", "appendfsync")
+        assert client.config_set("maxmemory-policy", "noeviction") and client.info()["maxmemory_policy"] == "noeviction"
 
 
 def test_tls(nodes, tmp_path):
-    with proxies.running(nodes, *Authority(tmp_path).settings("required")) as secure, secure.connect() as plaintext:
+    authority = Authority(tmp_path)
+    authority.issue("server", days=3)
+    with proxies.running(nodes, *authority.settings("required")) as secure, secure.connect() as plaintext:
         assert b"TLS" in plaintext.run("PING")
         assert client_of(secure, ssl=True, ssl_cert_reqs="none").set("secure", 1)
+        assert "certificate expires within 3 days" in secure.log()
+        assert metric(secure.admin, "martlet_proxy_tls_certificate_days") == 2
+        alerted = re.findall(r"martlet_proxy_\w+", (harness.ROOT / "deploy/prometheus/alerts.yml").read_text())
+        assert alerted and all(metric(secure.admin, name) is not None for name in alerted)
 
 
 @pytest.mark.parametrize(("ending", "status"), [(signal.SIGTERM, 0), (signal.SIGKILL, -signal.SIGKILL)])
@@ -158,13 +179,26 @@ def test_stop_answers_every_executed_request(nodes, proxy):
 
 def wait_refused(proxy, reason):
     harness.wait_until(lambda: reason in proxy.log(), 10, proxy.log)
-    assert proxy.status() == 503
+    assert proxy.status() == 503 and reason in proxy.readiness()
 
 
 def test_wrong_secret(nodes):
     with proxies.running(nodes, f"proxy.secret=file:{nodes.path}/secret", until="/livez") as proxy, proxy.connect() as client:
         wait_refused(proxy, "proxy.secret differs")
-        assert client.run("PING").startswith(b"-LOADING")
+        assert re.match(rb"-LOADING .*proxy.secret differs", client.run("PING"))
+
+
+def test_refusal_by_one_member_fails_readiness(tmp_path):
+    secret = tmp_path / "secret"
+    secret.write_text(proxies.SECRET.split("=")[1])
+    with harness.cluster(3, (*SMALL, f"proxy.secret=file:{secret}")) as nodes, proxies.running(nodes) as proxy:
+        secret.write_text("the-secret-of-other-proxies")
+        nodes.kill(3)
+        nodes.restart(3)
+        wait_refused(proxy, "proxy.secret differs")
+        assert metric(proxy.admin, "martlet_proxy_ready") == 0 and client_of(proxy).ping()
+        nodes.kill(3)
+        proxy.wait_for()
 
 
 def test_proxies_are_off_by_default():
@@ -182,6 +216,9 @@ def test_password_second_secret_and_sharded_database(tmp_path):
             assert harness.client_of(nodes, 1, password="word").mget("a", "b") == ["1", "2"]
         with proxies.running(nodes, until="/livez") as proxy:
             wait_refused(proxy, "the proxy has none")
+        with proxies.running(nodes, "security.password=typo") as proxy:
+            assert "security.password differs" in proxy.readiness()
+            harness.wait_until(lambda: "security.password differs" in proxy.log(), 10, proxy.log)
 
 
 @pytest.mark.parametrize(("words", "message"), [
@@ -189,6 +226,10 @@ def test_password_second_secret_and_sharded_database(tmp_path):
     ("proxy", "proxy.secret: found no value"),
     ("proxy --node.loops=2", "a setting for nodes"),
     ("proxy --listen.plain=0.0.0.0:6379", "without a password"),
+    ("proxy --limits.eviction-policy=allkeys-lru", "a setting for nodes"),
+    ("proxy --listen.metrics=127.0.0.1:6379", "another port"),
+    ("proxy --security.password=0123456789abcdef --proxy.secret=0123456789abcdef", "a different secret"),
+    ("serve --security.password=0123456789abcdef --proxy.secret=0123456789abcdef", "a different secret"),
     ("serve --cluster.secret=0123456789abcdef --proxy.secret=0123456789abcdef", "a different secret"),
 ])
 def test_invalid_settings(words, message):
@@ -201,7 +242,7 @@ def test_sidecar_example_is_valid_in_the_image(tmp_path):
     pod = yaml.safe_load((harness.ROOT / "deploy/sidecar/deployment.yaml").read_text())["spec"]["template"]["spec"]
     sidecar = pod["initContainers"][0]
     for item in pod["volumes"][0]["secret"]["items"]:
-        (tmp_path / item["path"]).write_text("0123456789abcdef")
+        (tmp_path / item["path"]).write_text("0123456789abcdef" + item["path"])
     own = [(entry["name"], entry["value"].replace(sidecar["volumeMounts"][0]["mountPath"], str(tmp_path))) for entry in sidecar["env"]]
     done = run(*sidecar["args"], "--check", env=dict(image + own))
     assert done.returncode == 0, done.stderr
@@ -221,6 +262,22 @@ def test_connections_survive_the_loss_of_each_node():
                 assert proxy.status() == 200
                 nodes.restart(victim)
                 nodes.wait_ready()
+
+
+def test_requests_wait_longer_with_a_longer_election_timeout(nodes):
+    with proxies.running(nodes, "proxy.timeout=1h") as proxy, contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(harness.RawClient("127.0.0.1", port, 60)) for port in (proxy.port, nodes.nodes[0]["plain_port"])]
+        assert [client.run("SET", "patient", 0) for client in clients] == [OK, OK]
+        with contextlib.ExitStack() as outage:
+            for victim in (2, 3):
+                nodes.pause(victim)
+                outage.callback(nodes.resume, victim)
+            sent_at = time.monotonic()
+            for client in clients:
+                client.send("INCR", "patient")
+            # A slow machine can only lengthen the wait, which is 5 s by default and 10 s here.
+            select.select([client.socket for client in clients], [], [], 7)
+            assert time.monotonic() - sent_at >= 7
 
 
 def test_only_subscribers_of_lossy_channels_stay_after_a_gap():

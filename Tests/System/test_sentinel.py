@@ -90,6 +90,11 @@ def test_invalid_requests_end_the_connection(calm, data):
         assert client.reply().startswith(b"-ERR Protocol error") and client.is_closed(30)
 
 
+def test_failover_says_how_to_move_the_master(calm):
+    with connect(calm.nodes[0]) as client:
+        assert b"restart its node" in client.run("SENTINEL", "FAILOVER", "mymaster")
+
+
 def test_subscriptions_are_limited(calm):
     with connect(calm.nodes[0]) as client:
         assert [client.run("SUBSCRIBE", number)[:1] for number in range(129)] == [b"*"] * 128 + [b"-"]

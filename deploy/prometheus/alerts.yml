@@ -22,6 +22,15 @@ groups:
           description: >-
             martlet health or /readyz gives the reason. Fault tolerance may be reduced until the node is ready.
 
+      - alert: MartletProxyNotReady
+        expr: martlet_proxy_ready == 0 or martlet_proxy_leaderless_shards > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Proxy {{ $labels.instance }} cannot serve all shards"
+          description: >-
+            Its /readyz and its log name the nodes that refuse it or that it cannot reach.
+
       - alert: MartletServerUnheard
         expr: sum by (instance) (martlet_peers{state=~"dead|unknown"}) > 0
         for: 5m
@@ -156,7 +165,7 @@ groups:
             packet loss. On high-latency networks, raise raft.election-timeout.
 
       - alert: MartletCertificateExpires
-        expr: martlet_tls_certificate_days < 14
+        expr: martlet_tls_certificate_days < 14 or martlet_proxy_tls_certificate_days < 14
         for: 10m
         labels: {severity: warning}
         annotations:

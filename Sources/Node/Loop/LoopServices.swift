@@ -8,7 +8,8 @@ import RESP
 /// the components above it (docs/internals/architecture.md).
 struct LoopServices: ~Copyable {
     private let addressOnly = AddressOnly()
-    let settings: LoopSettings
+    /// Constant on a node; a proxy takes over ``InheritedSettings``.
+    var settings: LoopSettings
     var connections: Connections
     var executor: CommandExecutor
     var outbox: Outbox

@@ -77,9 +77,9 @@ package struct LoopSettings: Sendable {
     /// How long a request waits for a leader to be known.
     package var parkMilliseconds = 1000
     /// The same on the standalone port, once the shard has had a leader.
-    package var standaloneParkMilliseconds = 5000
+    package var standaloneParkMilliseconds = shortestLeaderWaitMilliseconds
     /// How long a proposal's fate is followed before its client is told that it is unknown.
-    package var unknownMilliseconds = 5000
+    package var unknownMilliseconds = shortestLeaderWaitMilliseconds
     /// The highest apply level that the node knows. The simulator has older releases.
     package var applyLevel = ApplyLevel.newest
     /// A bug planted to see the simulator find it; never set outside it.
@@ -89,7 +89,15 @@ package struct LoopSettings: Sendable {
         self.nodeID = nodeID
         self.journal = journal
     }
+
+    /// Lets requests outlast an election with one split vote: each round takes up to two timeouts.
+    package mutating func scaleLeaderWaits(electionMilliseconds: Int) {
+        unknownMilliseconds = max(shortestLeaderWaitMilliseconds, 5 * electionMilliseconds)
+        standaloneParkMilliseconds = unknownMilliseconds
+    }
 }
+
+private let shortestLeaderWaitMilliseconds = 5000
 
 /// Bugs of the loop core that the simulator must be able to find.
 package enum NodeFault: String, CaseIterable, Sendable {

@@ -294,6 +294,12 @@ extension LoopCore {
 
     // MARK: Effects
 
+    /// Replaces a proxy's defaults. As on a node, `CONFIG SET` takes precedence.
+    package mutating func inherit(_ inherited: InheritedSettings, now: Moment) {
+        inherited.apply(to: &services.settings)
+        adoptParameters(now: now)
+    }
+
     /// Takes over the directory's parameters.
     mutating func adoptParameters(now: Moment) {
         adoptNodeNumber()

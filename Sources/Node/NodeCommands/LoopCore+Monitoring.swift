@@ -94,6 +94,9 @@ extension LoopCore {
         case (.memoryStatistics, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
             memory.writeStatistics(into: &services.connections.writer)
+        case (.memoryFindings, _) where services.settings.proxyListener != nil:
+            services.connections.writer.verbatim(
+                "This is a proxy, which holds no data. Run MEMORY DOCTOR on a node.\n")
         case (.memoryFindings, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
             services.connections.writer.verbatim(memory.findingsText(by: replicas.memory.rules))

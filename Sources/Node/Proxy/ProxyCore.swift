@@ -13,6 +13,7 @@ package struct ProxyCore: Sendable {
         case links(members: [PeerLink], seeds: [PeerLink])
         /// For the proxy's event loop.
         case deliver(CoreMessage)
+        case inherit(InheritedSettings)
         /// The metadata has become stale, so the clients' permissions may have been revoked.
         case disconnectClients
         case log(LogLevel, String)
@@ -30,6 +31,11 @@ package struct ProxyCore: Sendable {
     private var connected: [NodeID] = []
     /// The last status of each connected member.
     private var statuses = SortedMap<NodeID, ProxyUpdate.Status>()
+    /// Kept while a member is down, so that its failure changes no setting.
+    private var settings = SortedMap<NodeID, InheritedSettings>()
+    private var refusals = SortedMap<NodeID, NodeRefusal>()
+    /// The connected members with another `security.password`.
+    private var passwordWarnings = SortedMap<NodeID, String>()
     private var leaders = SortedMap<GroupID, LeaderHint>()
     private var changes = SortedMap<UInt64, (node: NodeID, since: Instant)>()
     private var usesSeeds = false
@@ -50,16 +56,33 @@ package struct ProxyCore: Sendable {
     /// Why the proxy does not serve; `nil` if it does.
     package var obstacle: String? {
         if isServing { return nil }
+        let refused = (members + seeds).compactMap { refusal(by: $0) }.first
+        if statuses.isEmpty, let refused { return refused }
         if !directory.isFormed { return "the proxy has no cluster metadata yet" }
         if statuses.isEmpty { return "the proxy cannot reach any node's peer address" }
         return "the proxy's metadata is stale: no node with a quorum has confirmed it"
+            + (refused.map { "; \($0)" } ?? "")
     }
 
     package func status(now: Instant) -> ProxyStatus {
         let reachable = directory.nodes.keys.filter { isReachable($0, now: now) }
+        var obstacles = obstacle.map { [$0] } ?? []
+        var warnings = passwordWarnings.values
+        for member in members where !reachable.contains(member.node) {
+            let text =
+                refusal(by: member) ?? "node \(member.label) at \(member.address) is unreachable"
+            if obstacles.contains(text) { continue }
+            // A live node keeps its leaderships, so no failover will bring its shards back.
+            if refusals[member.node]?.needsOperator == true {
+                obstacles.append(text)
+            } else {
+                warnings.append(text)
+            }
+        }
         return ProxyStatus(
-            obstacle: obstacle, epoch: directory.epoch, reachableCount: reachable.count,
-            unreachable: members.filter { !reachable.contains($0.node) },
+            obstacles: obstacles, warnings: warnings, epoch: directory.epoch,
+            reachableCount: reachable.count,
+            unreachableCount: directory.nodes.count - reachable.count,
             leaderlessCount: directory.shards.keys.count { group in
                 !(leaders[group].map { reachable.contains($0.leader) } ?? false)
             })
@@ -96,10 +119,18 @@ package struct ProxyCore: Sendable {
     ) {
         connected.removeAll { $0 == node }
         statuses[node] = nil
+        refusals[node] = nil
+        passwordWarnings[node] = nil
         for (ticket, change) in changes where change.node == node { giveUp(ticket, into: &effects) }
         guard isUp else { return }
         connected.append(node)
         send(.poll(sentAt: now), to: node, into: &effects)
+    }
+
+    /// Returns whether `refusal` is a new one. It is `nil` if the node did not answer.
+    package mutating func linkFailed(_ node: NodeID, refusal: NodeRefusal?) -> Bool {
+        defer { refusals[node] = refusal }
+        return refusal != nil && refusal != refusals[node]
     }
 
     /// Handles a message that the event loop has addressed to its home. Its periodic reports have no reader.
@@ -131,6 +162,15 @@ package struct ProxyCore: Sendable {
             // Confirms this epoch, or announces one that appeared during the fetch.
             nextFetchAt = now
             send(.poll(sentAt: now), to: node, into: &effects)
+        case .settings(let inherited):
+            guard directory.nodes[node] != nil else { return }
+            settings[node] = inherited
+            inheritSettings(into: &effects)
+        case .passwordDiffers:
+            guard let member = directory.nodes[node] else { return }
+            let text = "security.password differs between the proxy and the node at \(member.peer)"
+            passwordWarnings[node] = text
+            effects.append(.log(.warning, text))
         case .changed(let ticket, let epoch, let count):
             finish(ticket, .parametersChanged(ticket: ticket, epoch: epoch, count: count), &effects)
         case .refused(let ticket, let text):
@@ -171,7 +211,21 @@ package struct ProxyCore: Sendable {
             usesSeeds = false
         }
         effects.append(.deliver(isFirst ? .usersAreCurrent(state) : .directory(state)))
+        for node in settings.keys where state.nodes[node] == nil {
+            settings[node] = nil
+            inheritSettings(into: &effects)
+        }
         updateLinks(into: &effects)
+    }
+
+    private func inheritSettings(into effects: inout [Effect]) {
+        if let merged = InheritedSettings(merging: settings.values) {
+            effects.append(.inherit(merged))
+        }
+    }
+
+    private func refusal(by peer: PeerLink) -> String? {
+        refusals[peer.node].map { "the node at \(peer.address) refuses the proxy: \($0.reason)" }
     }
 
     private var members: [PeerLink] {
@@ -180,7 +234,10 @@ package struct ProxyCore: Sendable {
         }
     }
 
-    private func updateLinks(into effects: inout [Effect]) {
+    private mutating func updateLinks(into effects: inout [Effect]) {
+        for node in refusals.keys where !usesSeeds && directory.nodes[node] == nil {
+            refusals[node] = nil
+        }
         effects.append(.links(members: members, seeds: usesSeeds ? seeds : []))
     }
 

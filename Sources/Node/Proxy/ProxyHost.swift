@@ -7,8 +7,11 @@ import Topology
 package struct ProxyHost: Sendable {
     /// The home core addresses the outcomes of relayed changes to this loop number, which no event loop has.
     package static let loopNumber = -1
+    /// For a proxy whose `security.password` is not this node's.
+    package static var passwordWarning: PeerFrame { ProxyUpdate.passwordDiffers.frame }
 
     private let password: PasswordDigest?
+    private let inherited: InheritedSettings
     /// The subscribed proxies, each with the time in its last poll.
     private var subscribers = SortedMap<NodeID, Instant>()
     /// What all subscribers have been told.
@@ -17,7 +20,10 @@ package struct ProxyHost: Sendable {
     private var changes = SortedMap<UInt64, (proxy: NodeID, ticket: UInt64)>()
     private var lastTicket: UInt64 = 0
 
-    package init(_ settings: LoopSettings) { password = UserTable(settings).setting }
+    package init(_ settings: LoopSettings) {
+        password = UserTable(settings).setting
+        inherited = InheritedSettings(settings)
+    }
 
     /// Handles the body of a proxy's control frame.
     package mutating func receive(
@@ -30,7 +36,10 @@ package struct ProxyHost: Sendable {
         switch request {
         case .poll(let sentAt):
             let isNew = subscribers[proxy] == nil
-            if isNew { refresh(from: home, now: now, into: &effects) }
+            if isNew {
+                refresh(from: home, now: now, into: &effects)
+                effects.append(.frame(to: proxy, ProxyUpdate.settings(inherited).frame))
+            }
             subscribers[proxy] = sentAt
             let frame = status(of: home, isNew ? leaders.values : [], polledAt: sentAt, now: now)
             effects.append(.frame(to: proxy, frame))

@@ -90,6 +90,10 @@ enum ProxyUpdate: Sendable {
     case directory([UInt8])
     case changed(ticket: UInt64, epoch: UInt64, count: Int?)
     case refused(ticket: UInt64, String)
+    /// Precedes the first status on a link.
+    case settings(InheritedSettings)
+    /// The proxy's `security.password` is not the node's.
+    case passwordDiffers
 
     /// Wire format: append only.
     private enum Kind: UInt8 {
@@ -97,6 +101,8 @@ enum ProxyUpdate: Sendable {
         case directory = 2
         case changed = 3
         case refused = 4
+        case settings = 5
+        case passwordDiffers = 6
     }
 
     var frame: PeerFrame {
@@ -121,6 +127,10 @@ enum ProxyUpdate: Sendable {
             bytes.append(Kind.refused.rawValue)
             bytes.append(littleEndian: ticket)
             bytes.append(sized: text)
+        case .settings(let settings):
+            bytes.append(Kind.settings.rawValue)
+            settings.encode(into: &bytes)
+        case .passwordDiffers: bytes.append(Kind.passwordDiffers.rawValue)
         }
         return PeerFrame(type: .home, body: bytes)
     }
@@ -146,6 +156,8 @@ enum ProxyUpdate: Sendable {
         case .refused:
             let ticket = try reader.read(UInt64.self, "ticket")
             self = .refused(ticket: ticket, try reader.readText("error"))
+        case .settings: self = .settings(try InheritedSettings(reading: &reader))
+        case .passwordDiffers: self = .passwordDiffers
         case nil: throw DecodingFailure(what: "proxy update", offset: 0)
         }
     }

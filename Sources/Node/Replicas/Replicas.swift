@@ -139,7 +139,9 @@ struct Replicas: ~Copyable {
         snapshots = SnapshotManager(services.settings)
         logLoader = LogLoader(cacheByteCount: services.settings.limits.entryCacheByteCount)
         for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
-        for line in recovery.report.lines { services.outbox.log(.info, line) }
+        for line in recovery.report.lines where services.settings.proxyListener == nil {
+            services.outbox.log(.info, line)
+        }
         for line in recovery.report.damageLines { services.outbox.log(.error, line) }
         if journal.mayHaveLostGroups, !recovery.report.damages.isEmpty {
             loseChildrenToDamage(using: &services)

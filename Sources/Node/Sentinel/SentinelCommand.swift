@@ -25,6 +25,11 @@ enum SentinelCommand: String {
         let found: SentinelCommand
         if name == "sentinel" || name == "client" {
             guard request.count > 1 else { throw .wrongArgumentCount(name) }
+            if name == "sentinel", request.keyword(1) == "failover" {
+                throw CommandError(
+                    "ERR SENTINEL FAILOVER is not supported: every node accepts writes, and a master that stops hands over by itself. To move the master, restart its node"
+                )
+            }
             guard let command = Self(rawValue: name + "|" + request.keyword(1)) else {
                 throw UnknownCommand.subcommandError(for: request, container: name)
             }

@@ -67,12 +67,13 @@ final class ProxyRouter {
             proxy: peer.node, loop: shell.index, number: number, applyLevel: agreement.applyLevel,
             host: connection.remoteAddress?.host ?? "an unknown address",
             isDiscovery: peer.kind != .bulk)
-        try checkPassword(of: peer, at: route.host)
+        let hasSamePassword = try checkPassword(of: peer, at: route.host)
         var handshake = handshake
         var admission: [UInt8] = []
         handshake.admit(into: &admission)
         links[number] = ProxyLink(
             shell: shell, route: route, connection: connection, seal: seal, admission: admission)
+        if !hasSamePassword { links[number]?.send(ProxyHost.passwordWarning) }
         shell.mailboxes[0].post(.proxyLink(.announce(isUp: true), route))
     }
 
@@ -116,15 +117,19 @@ final class ProxyRouter {
     }
 
     /// A forgotten password would open the cluster to the proxy's clients. A different one is normal during a rotation.
-    private func checkPassword(of peer: LinkIdentity, at host: String) throws(HandshakeFailure) {
+    /// Returns whether it is the same.
+    private func checkPassword(of peer: LinkIdentity, at host: String) throws(HandshakeFailure)
+        -> Bool
+    {
         func matches(_ password: [UInt8]?) -> Bool {
             secrets.contains { $0.mark(ofPassword: password) == peer.passwordMark }
         }
-        if matches(shell.context.configuration.password) { return }
+        if matches(shell.context.configuration.password) { return true }
         if matches(nil) { throw .proxy(.noPassword) }
         shell.linkFailed(
             "a proxy at \(host)", "its security.password differs from this node's",
             now: SystemClock.now().boot)
+        return false
     }
 
     private func linkToFlush(_ route: ProxyRoute) -> ProxyLink? {

@@ -23,6 +23,7 @@ final class ProxyShell {
     private var effects: [ProxyCore.Effect] = []
     private var listener: TCPListener?
     private var held: [HeldClient] = []
+    private var failures = FailureLog()
 
     init(shell: LoopShell) {
         self.shell = shell
@@ -41,7 +42,7 @@ final class ProxyShell {
 
     func status(now: Instant) -> ProxyStatus {
         var status = core.status(now: now)
-        if shell.isDisconnecting { status.obstacle = "the proxy is stopping" }
+        if shell.isDisconnecting { status.obstacles = ["the proxy is stopping"] }
         return status
     }
 
@@ -61,6 +62,13 @@ final class ProxyShell {
         shell.core.linkChanged(
             link.peer.node, .bulk, isUp: link.isUp, applyLevel: link.applyLevel, now: now)
         shell.context.log(.info, "\(link.subject) is \(link.isUp ? "up" : "down")")
+    }
+
+    func linkFailed(_ link: OutgoingLink, _ what: String, refusal: NodeRefusal?, now: Instant) {
+        if core.linkFailed(link.peer.node, refusal: refusal) { failures.forget(link.subject) }
+        let reason = refusal.map { "refused: \($0.reason)" } ?? what
+        guard let text = failures.text(about: link.subject, reason, now: now) else { return }
+        shell.context.log(.warning, text)
     }
 
     func received(_ message: CoreMessage, now: Moment) {
@@ -93,6 +101,9 @@ final class ProxyShell {
                     for hint in hints { link(to: hint.leader)?.retryAtOnce() }
                 }
                 shell.deliver(message, from: .home, now: now)
+            case .inherit(let settings):
+                shell.needsEndOfTurn = true
+                shell.core.inherit(settings, now: now)
             case .disconnectClients: disconnectClients(now: now)
             case .log(let level, let text): shell.context.log(level, text)
             }

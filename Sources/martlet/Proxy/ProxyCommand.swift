@@ -55,7 +55,7 @@ struct ProxyCommand: ParsableCommand {
             }
             let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
             guard !check else {
-                let credentials = try watchCredentials(of: loaded, log: { _, _ in })
+                let credentials = try watchCredentials(of: loaded, isProxy: true, log: { _, _ in })
                 if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
                 for text in credentials.current.warnings {
                     Console.error("martlet: warning: \(text)")
@@ -78,7 +78,7 @@ struct ProxyCommand: ParsableCommand {
                 write: { writer.write($0) })
         }
         let log: CredentialWatch.Log = { logger.log(level: Logger.Level($0), "\($1)") }
-        let credentials = try watchCredentials(of: settings, log: log)
+        let credentials = try watchCredentials(of: settings, isProxy: true, log: log)
         for warning in credentials.current.warnings { log(.warning, warning) }
         var configuration = NodeConfiguration(settings, log: log)
         configuration.credentials = credentials.current
@@ -120,7 +120,9 @@ struct ProxyCommand: ParsableCommand {
             let tasks = try TaskThread()
             return try AdminServer(
                 address: address, names: ListenerNames([]),
-                source: ProxyStatusSource(runtime: runtime, name: settings.nodeName, tasks: tasks),
+                source: ProxyStatusSource(
+                    runtime: runtime, name: settings.nodeName, credentials: credentials,
+                    tasks: tasks),
                 purpose: .metrics, on: tasks, credentials: { credentials.current },
                 log: { log(.warning, $0) })
         } catch {

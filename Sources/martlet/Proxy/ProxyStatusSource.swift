@@ -8,6 +8,7 @@ import Runtime
 struct ProxyStatusSource: StatusSource {
     let runtime: ProxyRuntime
     let name: String
+    let credentials: CredentialWatch
     let tasks: TaskThread
     let startedAt = SystemClock.now()
 
@@ -15,8 +16,8 @@ struct ProxyStatusSource: StatusSource {
     func readiness() async throws -> Readiness {
         let status = try await status()
         return Readiness(
-            missing: status.obstacle.map { [$0] } ?? [],
-            warnings: status.unreachable.map { "node \($0.label) at \($0.address) is unreachable" })
+            missing: status.obstacles,
+            warnings: status.warnings + [credentials.current.expiryWarning].compactMap { $0 })
     }
 
     func metrics() async throws -> String {
@@ -26,7 +27,8 @@ struct ProxyStatusSource: StatusSource {
         guard let process = ProcessMeasures.current(startMilliseconds: startedAt.wallMilliseconds)
         else { throw RuntimeStatusSource.NoAnswer() }
         return MetricsText.page(
-            ofProxy: try await status(), report, process, name: name, version: Martlet.version)
+            ofProxy: try await status(), report, process, name: name, version: Martlet.version,
+            certificateDayCount: credentials.current.certificateDayCount)
     }
 
     func report() throws -> StatusReport { throw noAdminAPI }

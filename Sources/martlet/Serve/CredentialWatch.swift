@@ -40,6 +40,8 @@ final class CredentialWatch: @unchecked Sendable {
     private let log: Log
     /// What cluster clients connect to.
     private let host: String
+    /// A proxy advertises no host, and the cluster status does not cover its certificate.
+    private let isProxy: Bool
     private var credentials = NodeCredentials()
     /// What is wanted; ``credentials`` has what is in use.
     private var tls: TLSSettings
@@ -55,9 +57,10 @@ final class CredentialWatch: @unchecked Sendable {
     private static let lookMilliseconds = 1000
 
     /// A certificate that has expired keeps no node from starting: its copies are needed.
-    init(_ settings: NodeSettings, log: @escaping Log) throws(TLSFailure) {
+    init(_ settings: NodeSettings, isProxy: Bool = false, log: @escaping Log) throws(TLSFailure) {
         (self.log, tls, secretPath) = (log, settings.tls, settings.secretFile?.path)
         initialSettings = settings
+        self.isProxy = isProxy
         secretWarning = Self.secretWarning(of: settings)
         host = settings.clusterAddress.host
         credentials.secrets = Self.secrets(of: settings)
@@ -130,7 +133,9 @@ final class CredentialWatch: @unchecked Sendable {
 
     private var warnings: [String] {
         initialSettings.warnings.filter { $0.key != Self.secretKey }.map(\.text)
-            + [secretWarning, chainWarning].compactMap { $0 }
+            + [secretWarning, chainWarning, isProxy ? credentials.expiryWarning : nil].compactMap {
+                $0
+            }
     }
 
     private func look() {
@@ -272,7 +277,7 @@ final class CredentialWatch: @unchecked Sendable {
     }
 
     private func mismatch(of context: TLSContext?) -> String? {
-        context?.isFor(host: host) == false
+        !isProxy && context?.isFor(host: host) == false
             ? "tls.cert-file is not for \(host), which the node advertises: cluster clients that check it will refuse it"
             : nil
     }
@@ -326,5 +331,20 @@ final class CredentialWatch: @unchecked Sendable {
     static func isStream(_ path: String) -> Bool {
         var facts = stat()
         return unsafe stat(path, &facts) == 0 && facts.st_mode & S_IFMT != S_IFREG
+    }
+}
+
+extension NodeCredentials {
+    /// Whole days until the certificate expires; negative afterwards.
+    var certificateDayCount: Int? {
+        var shown = Credentials()
+        shown.certificateEnd = context?.expiry
+        return shown.certificateDayCount(now: SystemClock.now())
+    }
+
+    var expiryWarning: String? {
+        guard let days = certificateDayCount, days < Credentials.warningDayCount else { return nil }
+        return "the TLS certificate "
+            + (days < 0 ? "has expired" : "expires within \(days + 1) days")
     }
 }

@@ -73,9 +73,7 @@ struct RuntimeStatusSource: StatusSource {
         node.progress = status.nodes.first { $0.isSelf }?.progress
         let proxies = try await answer { reply in runtime.proxyCounts(reply) }
         node.proxies = proxies
-        var own = Credentials()
-        own.certificateEnd = credentials.current.context?.expiry
-        node.certificateDayCount = own.certificateDayCount(now: SystemClock.now())
+        node.certificateDayCount = credentials.current.certificateDayCount
         return MetricsText.page(reports, node, version: Martlet.version)
     }
 

@@ -80,11 +80,13 @@ struct ServeCommand: ParsableCommand {
     }
 }
 
-func watchCredentials(of settings: NodeSettings, log: @escaping CredentialWatch.Log) throws
+func watchCredentials(
+    of settings: NodeSettings, isProxy: Bool = false, log: @escaping CredentialWatch.Log
+) throws
     -> CredentialWatch
 {
     do {
-        return try CredentialWatch(settings, log: log)
+        return try CredentialWatch(settings, isProxy: isProxy, log: log)
     } catch {
         throw CommandFailure(.settings, error.description)
     }
