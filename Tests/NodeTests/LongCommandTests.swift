@@ -122,8 +122,10 @@ import Topology
         rig.holdsJobs = true
         let script = start(rig, ["EVAL", Self.counting, "0"])
         let early = start(rig, ["INCR", "n"])
+        let blocked = start(rig, ["BLPOP", "q", "0"])
         rig.advance(milliseconds: 600)
         #expect(rig.take(early).hasPrefix("-BUSY "))
+        #expect(rig.take(blocked).isEmpty)
         #expect(rig.counters(0).busyShards == 1)
         #expect(ask(rig, "INCR", "n", node: 0).hasPrefix("-BUSY "))
         #expect(ask(rig, "SCRIPT", "KILL").hasPrefix("-UNKILLABLE "))

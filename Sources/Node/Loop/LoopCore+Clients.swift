@@ -142,10 +142,15 @@ extension LoopCore {
             return .executed
         }
         // `BUSY` says that nothing was done, which isn't certain for a part of a command or for a former wait.
+        // A blocking command may have blocked under the previous leader, before the script began.
         guard
             loan.refusesRequests(
                 afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot),
-            requester.formerWait == nil, !services.connections[requester.session].carriesSubrequests
+            requester.formerWait == nil,
+            !services.connections[requester.session].carriesSubrequests,
+            services.executor.table.find(request).map({
+                services.executor.table.rows[$0].isBlocking
+            }) != true
         else { return wait }
         return services.refuse(requester, .busy)
     }

@@ -72,7 +72,10 @@ extension World {
         for _ in 0..<count {
             run(until: now + .milliseconds(200))
             let group = random.choice(of: directory.shards.keys)
-            if let leader = leaders[group], let target = otherMember(of: group, than: leader.node) {
+            // A slow node would pass the leadership on before subscribers could follow it there.
+            if let leader = leaders[group], let target = otherMember(of: group, than: leader.node),
+                nodes[target].process?.home.core.isSlow == false
+            {
                 transfer(group, from: leader.node, to: target)
             }
             run(until: now + .milliseconds(200))
