@@ -142,14 +142,18 @@ extension Forwarding {
                         ? verdict.floor : record.since,
                     isAnswered: !isUnanswered(index, of: session, services)))
         }
-        for (record, outcome) in zip(records, verdict.outcomes(of: sent)) {
+        for (position, outcome) in verdict.outcomes(of: sent).enumerated() {
+            let record = records[position]
             switch outcome {
             case .answered, .unknown: continue
-            case .deliver(var bytes):
-                let reply = services.connections.beginReply(
-                    ticket(for: record, of: session, services), byteCount: bytes.count)
-                services.connections.writer.raw(taking: &bytes)
-                services.endReply(reply)
+            case .deliver(let bytes):
+                let topics = (verdict.topics[sent[position].number] ?? []).map {
+                    (
+                        kind: $0.first.flatMap(TopicKind.init(rawValue:)) ?? .channel,
+                        channel: Array($0.dropFirst())
+                    )
+                }
+                answer(record, of: session, with: bytes, doubting: topics, using: &services)
                 services.statistics.recoveredReplies += 1
             case .resend:
                 clients[session].requests.noteLoss(at: record, isSettled: true)
@@ -177,13 +181,25 @@ extension Forwarding {
         else {
             return fail(record, of: session, .unknownFate, using: &services)
         }
+        answer(record, of: session, with: Array(":0\r\n".utf8), doubting: [topic], using: &services)
+    }
+
+    /// Answers a request once the subscribers of `topics` are disconnected: its messages may be lost, or still on their way.
+    private mutating func answer(
+        _ record: Int, of session: SessionIndex, with bytes: [UInt8],
+        doubting topics: [(kind: TopicKind, channel: [UInt8])], using services: inout LoopServices
+    ) {
+        let ticket = ticket(for: record, of: session, services)
+        guard !topics.isEmpty else {
+            var bytes = bytes
+            let reply = services.connections.beginReply(ticket, byteCount: bytes.count)
+            services.connections.writer.raw(taking: &bytes)
+            return services.endReply(reply)
+        }
         clients[session].requests.set(.here, at: record)
         // The client's next message must wait for that.
         services.connections[session].publishedEnd = 0
-        cutOffMessages.append(
-            Announcement(
-                doubted: [topic], ticket: ticket(for: record, of: session, services),
-                reply: Array(":0\r\n".utf8)))
+        cutOffMessages.append(Announcement(doubted: topics, ticket: ticket, reply: bytes))
     }
 
     /// The channel to which a request publishes, if it does.

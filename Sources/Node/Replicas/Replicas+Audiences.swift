@@ -96,13 +96,18 @@ extension Replicas {
     /// Ends the reply to a write of an entry while the shard is heard, and tells of what it has done.
     @inline(never)
     mutating func endHeardWrite(
-        _ reply: consuming OpenReply, for ticket: ReplyTicket?, stamp: Int64, on shard: ShardIndex,
+        _ reply: consuming OpenReply, for ticket: ReplyTicket?, tag: RequestTag, stamp: Int64,
+        on shard: ShardIndex,
         using services: inout LoopServices
     ) {
         let local = shards[shard].local
         let machine = shards[shard].ownedMachine
         local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
         guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
+        if tag.isSet {
+            local.receipts.add(
+                channelsOf: machine.loggedMessages, for: tag, at: shards[shard].appliedIndex.next)
+        }
         var announcement = Announcement(messages: machine.loggedMessages, ticket: ticket)
         machine.loggedMessages = []
         guard ticket != nil || local.audience.term != nil else {

@@ -332,7 +332,8 @@ extension Replicas {
         }
         if tag.isSet { shards[shard].keepReceipt(services.connections.writer, for: tag) }
         endWrite(
-            request, row: row, reply, for: operation?.ticket, in: location.database, on: shard,
+            request, row: row, reply, for: operation?.ticket, tag: tag, in: location.database,
+            on: shard,
             machine, context: &context, now: now, using: &services)
         return true
     }
@@ -341,12 +342,12 @@ extension Replicas {
     @inline(__always)
     mutating func endWrite(
         _ request: borrowing Request, row: Int, _ reply: consuming OpenReply,
-        for ticket: ReplyTicket?, in database: DatabaseID, on shard: ShardIndex,
+        for ticket: ReplyTicket?, tag: RequestTag, in database: DatabaseID, on shard: ShardIndex,
         _ machine: StateMachine, context: inout ExecutionContext, now: Moment,
         using services: inout LoopServices
     ) {
         guard machine.isHeard else { return services.endReply(reply) }
-        endHeardWrite(reply, for: ticket, stamp: context.now, on: shard, using: &services)
+        endHeardWrite(reply, for: ticket, tag: tag, stamp: context.now, on: shard, using: &services)
         serveWaiters(
             after: request, row: row, in: database, on: shard, context: &context, now: now,
             using: &services)

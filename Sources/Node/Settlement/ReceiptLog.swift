@@ -1,3 +1,4 @@
+import Commands
 import DequeModule
 import Keyspace
 import Primitives
@@ -29,6 +30,7 @@ struct ReceiptLog: ~Copyable {
     }
 
     /// Records: `UInt64` attempt · `UInt32` number · `UInt32` length of the reply, or a marker · the reply.
+    /// With `channelBit` in its length, a record has a ``TopicKind`` and a channel to which the request has published.
     private var open = ByteBuffer()
     private var sealed = Deque<Chunk>()
     private var lastIndex = LogIndex.zero
@@ -63,6 +65,20 @@ struct ReceiptLog: ~Copyable {
         replyIn writer: borrowing ReplyWriter, for tag: RequestTag, at index: LogIndex
     ) {
         add(writer.buffer.span.extracting(writer.replyStart...), for: tag, at: index)
+    }
+
+    /// Adds the channels of a transaction's or script's messages. Those beyond a limit are left to ``RecentChannels``.
+    @inline(never)
+    mutating func add(channelsOf messages: [LoggedMessage], for tag: RequestTag, at index: LogIndex)
+    {
+        var room = chunkByteCount
+        var last: [UInt8] = []
+        for message in messages.prefix(1000) {
+            let topic = [message.kind.rawValue] + message.channel
+            guard topic != last, topic.count <= room else { continue }
+            add(UInt32(topic.count) | channelBit, topic.span, for: tag, at: index)
+            (room, last) = (room - topic.count, topic)
+        }
     }
 
     mutating func addDropped(_ tag: RequestTag, at index: LogIndex) {
@@ -120,9 +136,14 @@ struct ReceiptLog: ~Copyable {
                 let number = bytes.littleEndian(UInt32.self, at: offset + 8)
                 let length = bytes.littleEndian(UInt32.self, at: offset + 12)
                 let start = offset + 16
-                offset = length < executedMarker ? start + Int(length) : start
+                offset = length < executedMarker ? start + Int(length & ~channelBit) : start
                 guard let position = positions[attempt], number >= queries[position].firstNumber
                 else { continue }
+                if (channelBit..<executedMarker).contains(length) {
+                    verdicts[position].topics[number, default: []].append(
+                        [UInt8](copying: bytes.extracting(start..<offset)))
+                    continue
+                }
                 verdicts[position].receipts[number] =
                     switch length {
                     case executedMarker: .executed
@@ -149,5 +170,6 @@ extension RequestTag {
 
 private var recordByteLimit: Int { 256 }
 private var chunkByteCount: Int { 30 << 10 }
+private var channelBit: UInt32 { 1 << 31 }
 private var executedMarker: UInt32 { .max - 1 }
 private var droppedMarker: UInt32 { .max }

@@ -41,12 +41,14 @@ extension AttemptPin {
 /// The answer to a ``SettleQuery``.
 ///
 /// Encoding: `UInt64` attempt · `UInt64` floor, then for each receipt `UInt32` number · `UInt8` 0 (followed by `UInt32` length ·
-/// reply), 1 (executed), 2 (dropped) or 3 (sent ahead).
+/// reply), 1 (executed), 2 (dropped) or 3 (sent ahead). With 4 instead of 0, the bytes are one of its ``topics``.
 struct Verdict: Sendable {
     var attempt: UInt64
     /// See ``ReceiptLog/floor``.
     var floor: LogIndex
     var receipts = SortedMap<UInt32, Receipt>()
+    /// Where each request has published: a ``TopicKind``, then the channel.
+    var topics = SortedMap<UInt32, [[UInt8]]>()
 
     /// Takes out the replies that don't fit into `byteLimit` together, to be sent ahead.
     mutating func takeReplies(beyond byteLimit: Int) -> [(number: UInt32, bytes: [UInt8])] {
@@ -74,6 +76,10 @@ extension Verdict {
             case 1: receipts[number] = .executed
             case 2: receipts[number] = .dropped
             case 3: receipts[number] = .sentAhead
+            case 4:
+                let length = try reader.read(UInt32.self, "length of a topic")
+                topics[number, default: []].append(
+                    Array(bytes[try reader.skip(Int(length), "topic")]))
             default: throw DecodingFailure(what: "kind of a receipt", offset: reader.offset - 1)
             }
         }
@@ -92,6 +98,13 @@ extension Verdict {
             case .executed: bytes.append(1)
             case .dropped: bytes.append(2)
             case .sentAhead: bytes.append(3)
+            }
+        }
+        for (number, published) in topics {
+            for topic in published {
+                bytes.append(littleEndian: number)
+                bytes.append(4)
+                bytes.append(sized: topic)
             }
         }
         return bytes

@@ -97,7 +97,8 @@ extension Replicas {
             return services.endReply(reply)
         }
         endWrite(
-            request, row: row, reply, for: ticket, in: location.database, on: index,
+            request, row: row, reply, for: ticket, tag: suspended.tag, in: location.database,
+            on: index,
             shards[index].ownedMachine, context: &context,
             now: now, using: &services)
     }
