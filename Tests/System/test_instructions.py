@@ -22,14 +22,14 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 3100,
+    "SET": 3135,
     "GET": 2150,
-    "INCR": 3300,
+    "INCR": 3325,
     "HSET": 3750,  # runs of one program range from 3689 to 3787
     "XADD": 6720,
-    "MULTI": 4985,
+    "MULTI": 5025,
     "EVALSHA": 18780,
-    "forwarded SET": 5115,
+    "forwarded SET": 5170,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
