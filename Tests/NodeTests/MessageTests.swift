@@ -56,6 +56,50 @@ import Topology
         #expect((0..<3).map { rig.counters($0).receivedMessages } == [0, 0, 1])
     }
 
+    @Test(
+        "a message reaches the subscriptions that its node has read", arguments: [0, 1], [1, 1000])
+    func unconfirmed(node: Int, byteCount: Int) {
+        let (subscriber, publisher) = (client(node: node), client(node: node))
+        let text = String(repeating: "x", count: byteCount)
+        rig.receive([["SUBSCRIBE", "a"]], on: subscriber)
+        rig.receive([["PSUBSCRIBE", "b*"]], on: subscriber)
+        #expect(rig.run([["PUBLISH", "b", text]], on: publisher) == ":1\r\n")
+        #expect(rig.take(subscriber).hasSuffix(":2\r\n" + resp(["pmessage", "b*", "b", text])))
+    }
+
+    @Test("a slow shard delays confirmations and the messages behind them, but no publisher")
+    func heldMessages() {
+        rig.lead(2, group: 2)
+        rig.advance(milliseconds: 300)
+        let subscriber = client(node: 1)
+        rig.deliversBulk = { _, to in to != 2 }
+        var expected = ""
+        for (number, command) in ["psubscribe", "punsubscribe", "psubscribe"].enumerated() {
+            let count = 1 - number % 2
+            #expect(rig.run([[command, "*"]], on: subscriber).isEmpty)
+            #expect(ask("PUBLISH", "b", "\(number)") == ":\(count)\r\n")
+            expected += "*3\r\n$\(command.count)\r\n\(command)\r\n$1\r\n*\r\n:\(count)\r\n"
+            if count > 0 { expected += resp(["pmessage", "*", "b", "\(number)"]) }
+        }
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 3000)
+        #expect(rig.take(subscriber) == expected)
+    }
+
+    @Test("a gap behind held messages disconnects an unconfirmed subscriber")
+    func gapBehindHeld() {
+        rig.lead(2, group: 2)
+        rig.advance(milliseconds: 3000)
+        rig.deliversBulk = { _, to in to != 2 }
+        let subscriber = client(["PSUBSCRIBE", "*"], node: 1)
+        #expect(ask("PUBLISH", "b", "held") == ":1\r\n")
+        rig.deliversBulk = { _, to in to == 0 }
+        _ = ask("PUBLISH", "b", "lost", node: 0)
+        rig.deliversBulk = { _, to in to != 2 }
+        _ = ask("PUBLISH", "b", "later", node: 0)
+        #expect(rig.isClosed(subscriber))
+    }
+
     @Test("a new leader repeats what it has sent before a subscriber's node came to it")
     func handOver() {
         let subscriber = client(["SUBSCRIBE", "b"])

@@ -113,6 +113,11 @@ extension LoopCore {
             case .complete(bytes.count)? = try? services.connections.parser(for: index).parse(
                 bytes, into: &frame), frame.count > 1
         else { return false }
+        // A pipelined or large `PUBLISH` would overtake a deferred subscription.
+        let command = Request(bytes: bytes, frame: frame)[0]
+        if command.count >= 9, command.extracting(last: 9).equalsIgnoringCase(text: "subscribe") {
+            return false
+        }
         let database = services.connections[index].database
         let name = Request(bytes: bytes, frame: frame)[1]
         let slot = database.slot ?? SlotID(key: name)

@@ -17,6 +17,8 @@ struct Feeds {
         /// Up to which ``Feeds/lastNumber`` the leader has all that the loop wants, and up to which it is asked for that.
         var syncedNumber: UInt64 = 0
         fileprivate var askedNumber: UInt64 = 0
+        /// The last change that precedes the next message. Unlike ``syncedNumber``, it outlasts a gap, and a child inherits it.
+        var position: UInt64 = 0
         fileprivate var needsSync = false
         var heardAt: Instant
         fileprivate var beatAt = Instant.zero

@@ -31,7 +31,7 @@ extension Subscribers {
         }
         guard let target, feeds.mayOpen(group, now: now) else { return }
         let wanted = topics(of: group, services.cluster).filter { $0.topic.wantedCount > 0 }
-        let isLate = feeds[group].nextTerm == nil && markLateChanges(of: group, now: now)
+        let isLate = feeds[group].nextTerm == nil && changes.markLate(awaiting: group, now: now)
         feeds.open(
             group, at: target, topics: wanted.map { ($0.kind, $0.name, $0.topic.wantedCount) },
             isLate: isLate,
@@ -45,7 +45,7 @@ extension Subscribers {
         matchSplitMarks(now: now, using: &services)
         for group in feeds.groups {
             if wideTopicCount > 0 || feeds[group].topicCount > 0 || trackedKeys.has(group)
-                || awaits(group)
+                || changes.awaits(group)
             {
                 feeds[group].neededAt = now
             }
@@ -93,12 +93,24 @@ extension Subscribers {
             $0.kind != .prefix && $0.name != Tracker.channel
                 && !services.settings.lossyChannels.contains($0.name.span)
         }
-        let count = disconnect(missing: concerned.flatMap(\.topic.members), using: &services)
+        let members = concerned.flatMap { startedMembers($0.kind, $0.name, in: group) }
+        let count = disconnect(missing: members, using: &services)
         guard count > 0 else { return }
         services.outbox.log(
             .info,
             "\(count) subscribers are disconnected: they may have missed messages of shard \(group), whose "
                 + "leader was lost or unreachable")
+    }
+
+    /// The members of a topic, except those whose subscription the group has not acknowledged yet.
+    private func startedMembers(_ kind: TopicKind, _ name: [UInt8], in group: GroupID)
+        -> [SessionIndex]
+    {
+        guard let place = topics[kind].index(of: name.span) else { return [] }
+        return topics[kind, valueAt: place].members.filter { index in
+            guard let first = changes.first(of: index, kind, name) else { return true }
+            return !first.isAdding || first.number <= feeds[group].position
+        }
     }
 
     /// - Returns: How many clients they were.
@@ -163,7 +175,7 @@ extension Subscribers {
             if record.detail == 1 {
                 let lossy = services.settings.lossyChannels
                 disconnect(
-                    missing: lateSubscribers(of: group) { !lossy.contains($1.span) },
+                    missing: changes.lateSubscribers(of: group) { !lossy.contains($1.span) },
                     using: &services)
             }
             feeds[group].isStarted = true
@@ -172,6 +184,7 @@ extension Subscribers {
             invalidateBroadcasts(using: &services)
         case .synced where record.number > feeds[group].syncedNumber:
             feeds[group].syncedNumber = record.number
+            feeds[group].position = record.number
             finishChanges(using: &services)
         case .ended where !feeds[group].isStarted:
             close(group, isRefused: true, now: now, using: &services)
@@ -181,14 +194,13 @@ extension Subscribers {
             if record.number == 0 { noteGap(in: group, using: &services) }
         case .doubt where !services.settings.lossyChannels.contains(name):
             let kind = TopicKind(rawValue: record.detail) ?? .channel
-            var members =
-                topics[kind].index(of: name).map { topics[kind, valueAt: $0].members } ?? []
             let channel = [UInt8](copying: name)
-            members += lateSubscribers(of: group) { $0 == kind && $1 == channel }
+            var members = startedMembers(kind, channel, in: group)
+            members += changes.lateSubscribers(of: group) { $0 == kind && $1 == channel }
             for place in patterns(matching: name, kind, using: &services) {
                 let pattern = topics[.pattern].items[place].name
-                members += topics[.pattern, valueAt: place].members
-                members += lateSubscribers(of: group) { $0 == .pattern && $1 == pattern }
+                members += startedMembers(.pattern, pattern, in: group)
+                members += changes.lateSubscribers(of: group) { $0 == .pattern && $1 == pattern }
             }
             disconnect(missing: members, using: &services)
         case .changed:
@@ -271,8 +283,7 @@ extension Subscribers {
             writer.bulk(records.extracting(record.text))
         }
         var version = RESPVersion.two
-        for index in topics[kind, valueAt: place].members
-        where !hasLeft(index, kind, at: place, in: group) {
+        for index in topics[kind, valueAt: place].members {
             if let event {
                 // Clients of a cluster subscribe on each node.
                 guard event.isOwn || services.connections[index].isStandaloneClient,
@@ -286,12 +297,35 @@ extension Subscribers {
                     writer.buffer[start] = UInt8(ascii: version == .two ? "*" : ">")
                 }
             }
-            push(writer.buffer.span, to: index, using: &services)
+            if changes.isEmpty {
+                push(writer.buffer.span, to: index, using: &services)
+            } else {
+                pushOrHold(
+                    writer.buffer.span, to: index, kind, at: place, of: group, using: &services)
+            }
         }
         writer.buffer.removeAll()
         swap(&writer.buffer, &encoded)
         beginning.buffer.removeAll()
         swap(&beginning.buffer, &encodedBeginning)
+    }
+
+    @inline(never)
+    private mutating func pushOrHold(
+        _ bytes: Span<UInt8>, to index: SessionIndex, _ kind: TopicKind, at place: Int,
+        of group: GroupID, using services: inout LoopServices
+    ) {
+        guard changes.count(of: index) > 0 else { return push(bytes, to: index, using: &services) }
+        let position = feeds[group].position
+        guard services.connections[index].takesRequests,
+            changes.isSubscribed(index, kind, topics[kind].items[place].name, at: position)
+        else { return }
+        guard let heldByteCount = changes.hold(bytes, for: index, at: position, of: group) else {
+            return push(bytes, to: index, using: &services)
+        }
+        if heldByteCount > limits.hardByteCount {
+            dropSlowReader(index, over: limits.hardByteCount, using: &services)
+        }
     }
 
     private static let header = Array("*3\r\n$7\r\nmessage\r\n".utf8)

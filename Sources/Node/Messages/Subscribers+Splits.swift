@@ -8,6 +8,8 @@ struct SplitMark {
     /// The term after which the child's first one comes; 0 if that isn't known.
     let term: Term
     let since: Instant
+    /// The parent's ``Feeds/Feed/position`` at the mark.
+    let position: UInt64
 }
 
 /// Subscribers follow their topics to a shard that has split off.
@@ -27,7 +29,7 @@ extension Subscribers {
             invalidateAll(of: parent, using: &services)
             feeds.need(range.shard, now: now)
             feeds[range.shard].heldSince = now
-            extendChanges(of: parent, to: range.shard)
+            changes.extend(from: parent, to: range.shard)
             for group in [parent, range.shard] {
                 feeds[group].topicCount = topics(of: group, services.cluster).count {
                     !Self.isWide($0.kind, $0.name)
@@ -48,7 +50,8 @@ extension Subscribers {
             invalidateAll(of: parent, using: &services)
         }
         if splitMarks[slot] == nil {
-            splitMarks[slot] = SplitMark(parent: parent, term: term, since: now)
+            splitMarks[slot] = SplitMark(
+                parent: parent, term: term, since: now, position: feeds[parent].position)
         }
         matchSplitMarks(now: now, using: &services)
     }
@@ -67,6 +70,7 @@ extension Subscribers {
             splitMarks[slot] = nil
             guard feeds.has(child), feeds[child].heldSince != nil else { continue }
             (feeds[child].heldSince, feeds[child].heardAt) = (nil, now)
+            feeds[child].position = mark.position
             if services.settings.fault != .childHeardLate { feeds[child].nextTerm = mark.term.next }
             if mark.term == .zero { noteGap(in: child, using: &services) }
         }
@@ -85,6 +89,7 @@ extension Subscribers {
         for child in feeds.groups where child.isChild {
             guard let since = feeds[child].heldSince, isLost(child, since) else { continue }
             feeds[child].heldSince = nil
+            feeds[child].position = feeds.lastNumber
             noteGap(in: child, using: &services)
         }
     }

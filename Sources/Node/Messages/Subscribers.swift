@@ -1,5 +1,4 @@
 import Commands
-import DequeModule
 import Primitives
 import RESP
 import Topology
@@ -12,12 +11,14 @@ struct Subscribers: ~Copyable {
     struct Topic {
         /// How many clients the leaders count: those that wait for their confirmation, and not those that are leaving.
         var wantedCount = 0
-        /// Those that get its messages, sorted: from one confirmation to the other.
+        /// Its subscribers, sorted, including those with ``SubscriptionChanges`` of it.
         var members: [SessionIndex] = []
+        /// The number of the last change that added a subscriber.
+        var addedNumber: UInt64 = 0
     }
 
     struct Client {
-        /// What it listens to, by ``TopicKind``, once its present request is confirmed.
+        /// What it listens to, by ``TopicKind``, once its requests are confirmed.
         fileprivate var names = Client.noNames
         var tracker: Tracker?
         var isMonitor = false
@@ -25,8 +26,6 @@ struct Subscribers: ~Copyable {
         var overLimitSince: Instant?
         /// Whether it is in ``Subscribers/clientCount``.
         fileprivate var isCounted = false
-        /// The number of its last ``Change``.
-        fileprivate var changeNumber: UInt64 = 0
 
         private static var noNames: [NameTable<Void>] {
             Array(repeating: NameTable(), count: TopicKind.allCases.count)
@@ -39,21 +38,7 @@ struct Subscribers: ~Copyable {
         }
     }
 
-    /// A change of a client's topics whose leaders have not all answered.
-    private struct Change {
-        let ticket: ReplyTicket
-        let kind: TopicKind
-        let isAdding: Bool
-        /// Those that it changes.
-        var names: [[UInt8]] = []
-        /// What the client is sent; empty: `OK`.
-        var confirmation: [UInt8] = []
-        var groups: [GroupID] = []
-        var number: UInt64 = 0
-        let askedAt: Instant
-        /// Whether it has waited for a leader, while others may have published.
-        var isLate = false
-    }
+    private typealias Change = SubscriptionChanges.Change
 
     private let addressOnly = AddressOnly()
     var feeds = Feeds()
@@ -67,7 +52,7 @@ struct Subscribers: ~Copyable {
     private(set) var clientCount = 0
     /// How many topics concern all shards.
     private(set) var wideTopicCount = 0
-    private var changes = Deque<Change>()
+    var changes = SubscriptionChanges()
     var trackedKeys = TrackedKeys()
     var monitors = Monitors()
     var limits = PushLimits()
@@ -115,6 +100,7 @@ struct Subscribers: ~Copyable {
     mutating func recount(_ index: SessionIndex, using services: inout LoopServices) {
         let listens =
             clients[index].isSubscribed || clients[index].tracker != nil || clients[index].isMonitor
+            || changes.count(of: index) > 0
         clientCount += (listens ? 1 : 0) - (clients[index].isCounted ? 1 : 0)
         clients[index].isCounted = listens
         services.connections.hasListeners = clientCount > 0 || monitors.areThere
@@ -123,10 +109,9 @@ struct Subscribers: ~Copyable {
     /// Ends all that a client listens to, without a word to it.
     mutating func forget(_ index: SessionIndex, using services: inout LoopServices) {
         guard index < clients.endIndex else { return }
-        if let position = changes.firstIndex(where: { $0.ticket.session.index == index }) {
-            let change = changes.remove(at: position)
-            for name in change.names where !change.isAdding {
-                leave(change.kind, name, index, services)
+        for change in changes.removeAll(of: index) {
+            for item in change.names.items where !change.isAdding {
+                leave(change.kind, item.name, index, services)
             }
             services.endReply(services.connections.beginReply(change.ticket))
         }
@@ -167,7 +152,7 @@ struct Subscribers: ~Copyable {
     ///   - kind: Of the topics.
     ///   - names: The topics; none, when they are not added: all that the client has.
     ///   - isAdding: Whether the client begins to listen, or stops.
-    ///   - ticket: The reply; no other one is pending.
+    ///   - ticket: The reply. Only those of other changes may be pending.
     ///   - now: The time.
     ///   - services: The loop's.
     mutating func change(
@@ -193,27 +178,58 @@ struct Subscribers: ~Copyable {
                 if !change.groups.contains(group) { change.groups.append(group) }
             }
             count(isAdding ? 1 : -1, kind, name, services)
-            change.names.append(name)
+            _ = change.names.insert(name.span, ())
         }
         if kind != .prefix { change.confirmation = writer.bytes }
-        recount(index, using: &services)
-        guard !change.groups.isEmpty else { return finish(change, using: &services) }
+        if change.groups.isEmpty, changes.count(of: index) == 0 {
+            return finish(change, using: &services)
+        }
         change.number = feeds.sync(change.groups)
-        clients[index].changeNumber = change.number
         changes.append(change)
+        recount(index, using: &services)
+        if isAdding, kind != .prefix { join(change) }
     }
 
-    /// Whether a member is unsubscribing, and the shard has stopped sending for it while another has yet to answer. What still comes
-    /// is for other clients, and would follow a gap.
-    @inline(__always)
-    func hasLeft(_ index: SessionIndex, _ kind: TopicKind, at place: Int, in group: GroupID) -> Bool
-    {
-        guard let oldest = changes.isEmpty ? nil : changes[0].number,
-            clients[index].changeNumber >= oldest,
-            feeds[group].syncedNumber >= clients[index].changeNumber
-        else { return false }
-        let name = topics[kind].items[place].name
-        return clients[index].names[Int(kind.rawValue)].index(of: name.span) == nil
+    private mutating func join(_ change: Change) {
+        let (index, kind) = (change.ticket.session.index, change.kind)
+        for name in change.names.items.map(\.name) {
+            guard let place = topics[kind].index(of: name.span) else { continue }
+            topics[kind, valueAt: place].addedNumber = change.number
+            let position = topics[kind, valueAt: place].members.partitionPoint(by: { $0 < index })
+            if topics[kind, valueAt: place].members.dropFirst(position).first != index {
+                topics[kind, valueAt: place].members.insert(index, at: position)
+            }
+        }
+    }
+
+    /// The channel's owner, while it has yet to acknowledge a subscription that preceded the client's message.
+    mutating func ownerToAwait(
+        of channel: Span<UInt8>, for index: SessionIndex, using services: inout LoopServices
+    ) -> GroupID? {
+        // Subscriptions that arrive meanwhile must not starve the publisher.
+        let known = services.connections[index].awaitedSubscription.take()
+        guard !changes.isEmpty,
+            let group = services.cluster.directory.shard(of: SlotID(key: channel)), feeds.has(group)
+        else { return nil }
+        var number: UInt64 = 0
+        if let known {
+            number = known
+        } else {
+            for kind in [TopicKind.channel, .shardChannel] {
+                guard let place = topics[kind].index(of: channel) else { continue }
+                number = max(number, topics[kind, valueAt: place].addedNumber)
+            }
+            for place in topics.indices(
+                of: .pattern, matching: channel, work: &services.executor.workInTurn)
+            {
+                number = max(number, topics[.pattern, valueAt: place].addedNumber)
+            }
+        }
+        guard feeds[group].syncedNumber < number, changes.awaits(group, upTo: number) else {
+            return nil
+        }
+        services.connections[index].awaitedSubscription = number
+        return group
     }
 
     private func confirm(_ name: [UInt8]?, of change: Change, into writer: inout ReplyWriter) {
@@ -230,32 +246,25 @@ struct Subscribers: ~Copyable {
 
     /// Confirms the changes whose leaders have all answered.
     mutating func finishChanges(using services: inout LoopServices) {
-        var waiting = Deque<Change>()
-        swap(&waiting, &changes)
-        for change in waiting {
-            if change.groups.allSatisfy({ feeds[$0].syncedNumber >= change.number }) {
-                finish(change, using: &services)
-            } else {
-                changes.append(change)
-            }
-        }
+        for change in changes.removeAnswered(by: feeds) { finish(change, using: &services) }
     }
 
     private mutating func finish(_ change: Change, using services: inout LoopServices) {
         let index = change.ticket.session.index
-        for name in change.names {
-            guard change.isAdding else {
-                leave(change.kind, name, index, services)
-                continue
-            }
-            guard let place = topics[change.kind].index(of: name.span) else { continue }
-            let position = topics[change.kind, valueAt: place].members.partitionPoint(by: {
-                $0 < index
-            })
-            topics[change.kind, valueAt: place].members.insert(index, at: position)
+        if change.isAdding, change.kind == .prefix { join(change) }
+        for name in change.names.items.map(\.name) where !change.isAdding {
+            // The client may have subscribed again.
+            guard clients[index].names[Int(change.kind.rawValue)].index(of: name.span) == nil,
+                changes.first(of: index, change.kind, name) == nil
+            else { continue }
+            leave(change.kind, name, index, services)
         }
+        recount(index, using: &services)
         // Not as the reply: `CLIENT REPLY OFF` doesn't hold for it.
         _ = services.connections.push(change.confirmation.span, to: index)
+        if !change.heldMessages.isEmpty {
+            push(change.heldMessages.span, to: index, using: &services)
+        }
         let reply = services.connections.beginReply(change.ticket)
         if change.confirmation.isEmpty { services.connections.writer.ok() }
         services.endReply(reply)
@@ -263,10 +272,7 @@ struct Subscribers: ~Copyable {
 
     /// Closes the clients whose changes no leader has answered in time.
     mutating func failOverdueChanges(now: Instant, using services: inout LoopServices) {
-        while let change = changes.first,
-            now.milliseconds(since: change.askedAt) >= services.settings.unknownMilliseconds
-        {
-            let index = change.ticket.session.index
+        for index in changes.clients(waitingFor: services.settings.unknownMilliseconds, now: now) {
             let error = Array("-\(CommandError.clusterDown.text)\r\n".utf8)
             _ = services.connections.push(error.span, to: index)
             services.statistics.refusals += 1
@@ -274,39 +280,6 @@ struct Subscribers: ~Copyable {
             disconnect(index, using: &services)
         }
     }
-
-    /// The changes that wait for a shard's leader must wait for that of its child too.
-    mutating func extendChanges(of parent: GroupID, to child: GroupID) {
-        for index in changes.indices where changes[index].groups.contains(parent) {
-            changes[index].groups.append(child)
-        }
-    }
-
-    /// Marks the subscriptions that have waited long for the group's feed to open, and tells whether there are any.
-    mutating func markLateChanges(of group: GroupID, now: Instant) -> Bool {
-        var hasMarked = false
-        for index in changes.indices
-        where changes[index].isAdding && changes[index].kind != .prefix
-            && changes[index].groups.contains(group)
-            && now.milliseconds(since: changes[index].askedAt) >= FeedTimes.lateChange
-        {
-            (changes[index].isLate, hasMarked) = (true, true)
-        }
-        return hasMarked
-    }
-
-    /// The clients with such a subscription to a topic that `isMissed`.
-    func lateSubscribers(of group: GroupID, where isMissed: (TopicKind, [UInt8]) -> Bool)
-        -> [SessionIndex]
-    {
-        changes.filter { change in
-            change.isLate && change.groups.contains(group)
-                && change.names.contains { isMissed(change.kind, $0) }
-        }.map(\.ticket.session.index)
-    }
-
-    /// Whether a change waits for the leader of the group.
-    func awaits(_ group: GroupID) -> Bool { changes.contains { $0.groups.contains(group) } }
 
     // MARK: Topics
 

@@ -28,10 +28,21 @@ extension LoopCore {
         {
             return .wait(.pause(pause))
         }
+        if services.executor.table.heard[found].message != nil,
+            services.connections[index].hasSocket,
+            let owner = subscribers.ownerToAwait(of: request[1], for: index, using: &services)
+        {
+            return .wait(.leader(owner))
+        }
         guard subscribers.listens(index) || subscribers.monitors.areThere,
             services.connections[index].hasSocket
         else {
             return dispatchAllowed(request, kind, for: requester, slot: hint, row: &row, now: now)
+        }
+        if subscribers.changes.count(of: index) > 0 {
+            guard case .session(let command) = kind, Subscription(command) != nil else {
+                return .wait(.replies)
+            }
         }
         if let error = refusal(ofListener: index, found, kind) {
             return services.refuse(requester, error)
@@ -151,7 +162,10 @@ extension LoopCore {
         now: Moment
     ) -> Disposition {
         let index = requester.session
-        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        let changeCount = subscribers.changes.count(of: index)
+        guard services.connections[index].pendingReplyCount == changeCount,
+            changeCount < SubscriptionChanges.limitPerClient
+        else { return .wait(.replies) }
         guard services.cluster.directory.isFormed else {
             return waitForLeader(.directory, for: requester, now: now)
         }
@@ -181,7 +195,7 @@ extension LoopCore {
             subscription.kind, names, isAdding: subscription.isAdding,
             for: services.connections.reserveReply(for: requester), now: now.boot, using: &services)
         aimFeeds(onlyClosed: true, now: now)
-        return dispositionOfQuery(of: index)
+        return .executed
     }
 
     /// `PUBSUB`.
