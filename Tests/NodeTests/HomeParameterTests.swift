@@ -33,6 +33,19 @@ import Topology
         }
     }
 
+    @Test("answers once every live node has the change", arguments: 0..<4)
+    func spread(node: Int) throws {
+        let world = HomeWorld(seedCount: 3, extraCount: 1, seed: 3)
+        try world.startAll()
+        world.run(milliseconds: 10_000)
+        world.setParameter("timeout", "7", ticket: 1, of: node)
+        for _ in 0..<80 where world.machines[node].parameterAnswers.isEmpty {
+            world.run(milliseconds: 10)
+        }
+        #expect(world.machines[node].parameterAnswers[1] == "OK")
+        #expect(world.machines.allSatisfy { $0.directory.parameters["timeout"] == "7" })
+    }
+
     @Test("says of a change of parameters what is known of it when there is no leader")
     func parametersWithoutLeader() throws {
         let world = HomeWorld(seedCount: 3, seed: 5)

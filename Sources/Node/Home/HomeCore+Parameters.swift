@@ -16,7 +16,7 @@ struct AwaitedChange: Sendable {
     var count: Int?
 }
 
-/// A change of users that is made, until the other nodes have it too.
+/// A change that is made, until the other nodes have it too.
 struct SpreadingChange: Sendable {
     var change: AwaitedChange
     var since: Instant
@@ -26,7 +26,7 @@ struct SpreadingChange: Sendable {
 /// directory shows it. Changes of one node are proposed one after the other, so that the mark of the last one
 /// in the directory tells which of them are made.
 extension HomeCore {
-    /// How long a change of users waits for a node that doesn't say that it has it.
+    /// How long a change waits for a node that doesn't say that it has it.
     private static let spreadMilliseconds = 1000
 
     mutating func change(
@@ -98,7 +98,7 @@ extension HomeCore {
             }
             if let error {
                 refuse(first, error.text, into: &effects)
-            } else if isMade, first.isOfUsers, first.count != 0 {
+            } else if isMade, first.isOfUsers ? first.count != 0 : areAllChangesAcknowledged {
                 spreadingChanges.append(SpreadingChange(change: first, since: now))
             } else if isMade {
                 confirm(first, into: &effects)
@@ -116,7 +116,10 @@ extension HomeCore {
         confirmSpreadChanges(now: now, into: &effects)
     }
 
-    /// A client may log in on any node as soon as it has the reply.
+    /// Older releases acknowledge changes only if there are users.
+    private var areAllChangesAcknowledged: Bool { directory.level >= ApplyLevel.failover }
+
+    /// With the reply, a client may log in on any node, and any leader executes its next command with the new parameters.
     private mutating func confirmSpreadChanges(now: Instant, into effects: inout [HomeEffect]) {
         while let first = spreadingChanges.first {
             let isEverywhere = directory.nodes.keys.allSatisfy { node in
@@ -129,11 +132,13 @@ extension HomeCore {
         }
     }
 
-    /// Tells the nodes whose changes have come with this directory, if it has users or had some.
+    /// Tells the nodes whose changes have come with this directory.
     func acknowledgeChanges(
         since former: borrowing DirectoryState, into effects: inout [HomeEffect]
     ) {
-        guard !directory.users.isEmpty || !former.users.isEmpty else { return }
+        guard areAllChangesAcknowledged || !directory.users.isEmpty || !former.users.isEmpty else {
+            return
+        }
         for (node, mark) in directory.parameterChanges
         where node != nodeID && mark != former.parameterChanges[node] {
             send(.hasChange(mark), to: node, into: &effects)
