@@ -7,8 +7,8 @@ enum TransactionCommands {
             since: "1.2.0", group: .transactions, complexity: "O(1)", flags: flags,
             differs: """
                 All keys of a transaction must be in one database and, on the cluster port, in one \
-                slot; otherwise queuing fails with `CROSSSLOT`. Commands that affect all shards, \
-                other connections or the node are also rejected when queued.
+                slot; otherwise queuing fails with `CROSSSLOT`. Server commands such as `INFO` \
+                and `CONFIG` run before or after the atomic part.
                 """,
             body: .session(.multi)),
         Command(

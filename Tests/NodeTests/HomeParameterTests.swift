@@ -33,17 +33,20 @@ import Topology
         }
     }
 
-    @Test("answers once every live node has the change", arguments: 0..<4)
-    func spread(node: Int) throws {
+    @Test("waits for every live node to have the change, but not for long") func spread() throws {
         let world = HomeWorld(seedCount: 3, extraCount: 1, seed: 3)
         try world.startAll()
         world.run(milliseconds: 10_000)
-        world.setParameter("timeout", "7", ticket: 1, of: node)
-        for _ in 0..<80 where world.machines[node].parameterAnswers.isEmpty {
-            world.run(milliseconds: 10)
-        }
-        #expect(world.machines[node].parameterAnswers[1] == "OK")
-        #expect(world.machines.allSatisfy { $0.directory.parameters["timeout"] == "7" })
+        world.setParameter("timeout", "7", ticket: 1, of: 0)
+        world.run(milliseconds: 300)
+        #expect(world.machines[0].parameterAnswers[1] == "OK")
+        world.kill(3)
+        world.setParameter("timeout", "8", ticket: 2, of: 0)
+        world.run(milliseconds: 300)
+        #expect(world.machines[0].directory.parameters["timeout"] == "8")
+        #expect(world.machines[0].parameterAnswers[2] == nil)
+        world.run(milliseconds: 1200)
+        #expect(world.machines[0].parameterAnswers[2] == "OK")
     }
 
     @Test("says of a change of parameters what is known of it when there is no leader")

@@ -190,6 +190,15 @@ import Testing
         #expect(rig.isClosed(subscriber))
     }
 
+    @Test("a transaction with server commands runs once", arguments: Loss.allCases)
+    func serverCommands(loss: Loss) throws {
+        let rig = try makeRig()
+        let commands = words("MULTI; CLIENT SETNAME a; INCR n; CLIENT GETNAME; EXEC; INCR n")
+        #expect(
+            run(commands, on: rig.connect(1, .plain), of: rig, losing: loss).hasSuffix(
+                "+QUEUED\r\n*3\r\n+OK\r\n:1\r\n$1\r\na\r\n:2\r\n"))
+    }
+
     @Test("followers count no calls for the replies that they keep") func statistics() throws {
         let rig = try makeRig()
         _ = rig.run(

@@ -124,12 +124,11 @@ import Testing
         #expect(refusal(["GET"], .plain).hasPrefix("-ERR wrong number"))
         #expect(refusal(["NOSUCH"], .plain).hasPrefix("-ERR unknown command"))
         #expect(refusal(["CLIENT", "NOSUCH"], .plain).hasPrefix("-ERR unknown subcommand"))
-        #expect(refusal(["SELECT", "1"], .plain).hasPrefix("-ERR SELECT of another database"))
-        #expect(refusal(["FLUSHALL"], .plain).hasPrefix("-ERR 'flushall' can't be queued here"))
+        #expect(refusal(["FLUSHALL"], .cluster).hasPrefix("-ERR 'flushall' can't be queued here"))
         for words in [["FLUSHDB"], ["DBSIZE"], ["KEYS", "*"], ["SCAN", "0"]] {
             #expect(refusal(words, .cluster).contains("can't be queued here"))
         }
-        #expect(refusal(["CONFIG", "GET", "*"], .plain).contains("is for commands on keys"))
+        #expect(refusal(["SUBSCRIBE", "c"], .plain).contains("send it before MULTI"))
     }
 
     @Test("commands without keys are queued on a whole database") func wholeDatabase() throws {

@@ -62,10 +62,15 @@ extension Connections {
             writer.begin(version: ticket.version, isDiscarding: true)
             return OpenReply(.nowhere, of: ticket.session.index, sequence: ticket.sequence)
         }
+        var isMuted = false
+        if !sessions[index].muting.isIdle {
+            if sessions[index].muting.captures(ticket.sequence) {
+                return beginCapturedReply(ticket)
+            }
+            isMuted = sessions[index].muting.mutes(ticket.sequence)
+        }
         writer.begin(
-            version: ticket.version,
-            isDiscarding: !sessions[index].muting.isIdle
-                && sessions[index].muting.mutes(ticket.sequence),
+            version: ticket.version, isDiscarding: isMuted,
             countsErrors: !sessions[index].carriesSubrequests)
         guard !sessions[index].isRemote, sessions[index].replies.head == ticket.sequence else {
             return OpenReply(.reserved, of: index, sequence: ticket.sequence)
@@ -73,6 +78,12 @@ extension Connections {
         swap(&writer.buffer, &sessions[index].output)
         writer.beginReply()
         return OpenReply(.outputInTurn, of: index, sequence: ticket.sequence)
+    }
+
+    @inline(never)
+    private mutating func beginCapturedReply(_ ticket: ReplyTicket) -> OpenReply {
+        writer.begin(version: ticket.version)
+        return OpenReply(.large, of: ticket.session.index, sequence: ticket.sequence)
     }
 
     /// ``beginReply(_:)`` for a request of the log. With a tag, the reply is written even if nobody here gets it.
@@ -120,8 +131,7 @@ extension Connections {
         case .nowhere: return
         case .receipt: break
         case .large: return endLargeReply(sequence, of: index, into: &outbox)
-        case .queue:
-            if !sessions[index].muting.isMuted { appendWritten(to: index) }
+        case .queue: appendWritten(to: index)
         case .reserved:
             if writer.isError { noteError(of: index) }
             if sessions[index].isRemote {
@@ -138,6 +148,10 @@ extension Connections {
     private mutating func endLargeReply(
         _ sequence: UInt64, of index: SessionIndex, into outbox: inout Outbox
     ) {
+        if sessions[index].muting.captures(sequence) {
+            if writer.isError { noteError(of: index) }
+            sessions[index].muting.capturedReply = writer.buffer.take()
+        }
         var output = exchange(&sessions[index].output, with: ByteBuffer())
         sessions[index].replies.store(
             large: writer.buffer.take(), sequence: sequence, output: &output)
@@ -163,7 +177,10 @@ extension Connections {
     /// have ended a `CLIENT REPLY OFF`.
     @inline(never)
     private mutating func appendWritten(to index: SessionIndex) {
-        if sessions[index].hasNoPendingReplies {
+        if sessions[index].muting.isMuted {
+            guard sessions[index].muting.captures(sessions[index].replies.next) else { return }
+            sessions[index].muting.capturedReply = writer.buffer.take()
+        } else if sessions[index].hasNoPendingReplies {
             sessions[index].output.append(contentsOf: writer.buffer)
             listForOutput(index)
         } else {

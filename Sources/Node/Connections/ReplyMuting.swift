@@ -1,4 +1,4 @@
-/// Which replies a connection doesn't want (`CLIENT REPLY`).
+/// Which replies a connection doesn't get: unwanted ones (`CLIENT REPLY`), and those captured for ``ServerCommands``.
 struct ReplyMuting: Sendable {
     private enum Mode {
         case on
@@ -12,6 +12,8 @@ struct ReplyMuting: Sendable {
     private var mode = Mode.on
     /// The numbers of pending replies that the client doesn't want; the last range may be open.
     private var ranges: [Range<UInt64>] = []
+    private var capturedRange: Range<UInt64> = 0..<0
+    var capturedReply: [UInt8] = []
 
     /// Whether the next command gets no reply.
     private(set) var isMuted = false
@@ -55,6 +57,18 @@ struct ReplyMuting: Sendable {
 
     /// Whether the client doesn't want the reply with this number.
     func mutes(_ sequence: UInt64) -> Bool { ranges.contains { $0.contains(sequence) } }
+
+    /// Captures the reply that is written or reserved before ``endCapture(next:)``.
+    mutating func beginCapture(next: UInt64) {
+        (capturedRange, isMuted, isIdle) = (next..<UInt64.max, true, false)
+    }
+
+    mutating func endCapture(next: UInt64) {
+        capturedRange = capturedRange.lowerBound..<next
+        isMuted = mode == .off || mode == .skips
+    }
+
+    func captures(_ sequence: UInt64) -> Bool { capturedRange.contains(sequence) }
 
     private mutating func update(next: UInt64) {
         let wasMuted = isMuted

@@ -35,17 +35,22 @@ struct Transaction: Sendable {
     private var scripts: [ScriptCache.Use] = []
     /// Whether one of them is named by its SHA-1.
     private(set) var needsScripts = false
+    /// Not part of ``commandCount``.
+    var serverCommands: ServerCommands?
 
     init() {}
 
     /// How much memory it takes.
     var byteCount: Int {
         commands.count &+ watched.count &+ nodeByteCount &+ request.count
-            &+ (slices?.byteCount ?? 0)
+            &+ (slices?.byteCount ?? 0) &+ (serverCommands?.byteCount ?? 0)
     }
 
     /// Whether a shard has something to do at `EXEC`.
     var concernsShard: Bool { watchedCount > 0 || commandCount > nodeCommands.count }
+
+    /// Whether an `EXEC` with ``ServerCommands`` is under way.
+    var isExecuting: Bool { serverCommands?.isExecuting == true }
 
     /// Where the request for the shard goes.
     var destination: KeyLocation? { location ?? scriptLocation }
@@ -137,6 +142,14 @@ struct Transaction: Sendable {
         nodeCommands.append((commands.count, [UInt8](copying: request)))
         nodeByteCount += request.count
         commandCount += 1
+    }
+
+    mutating func queue(_ step: ServerCommands.Step, name: String, byteCount: Int) {
+        var all = serverCommands.take() ?? ServerCommands()
+        all.append(
+            step, name: name, byteCount: byteCount, position: commandCount,
+            isWatching: watchedCount > 0)
+        serverCommands = all
     }
 
     /// Makes the request for the shard.

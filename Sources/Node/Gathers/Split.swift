@@ -235,7 +235,7 @@ struct SubrequestReplies {
 
     // MARK: Replies, as this node writes them
 
-    private static func number(of output: [UInt8], at start: Int) -> Int {
+    static func number(of output: [UInt8], at start: Int) -> Int {
         Int(String(decoding: output[start + 1..<body(of: output, at: start) - 2], as: UTF8.self))
             ?? 0
     }
@@ -246,7 +246,7 @@ struct SubrequestReplies {
     }
 
     /// Where the bytes behind the first line of the reply at `start` begin.
-    private static func body(of output: [UInt8], at start: Int) -> Int {
+    static func body(of output: [UInt8], at start: Int) -> Int {
         guard let line = output[start...].firstIndex(of: UInt8(ascii: "\n")) else {
             preconditionFailure("a reply at \(start) has no end")
         }

@@ -212,7 +212,7 @@ struct Subscribers: ~Copyable {
             let group = services.cluster.directory.shard(of: SlotID(key: channel)), feeds.has(group)
         else { return nil }
         var number: UInt64 = 0
-        if let known {
+        if let known, services.connections[index].lastWaitReason == .leader(group) {
             number = known
         } else {
             for kind in [TopicKind.channel, .shardChannel] {

@@ -249,6 +249,16 @@ extension LoopCore {
         return (subrequests, rule)
     }
 
+    /// `FLUSHALL` without one database. Database 0 is not sharded.
+    mutating func flushAll(
+        except database: DatabaseID, row: Int, for index: SessionIndex, now: Moment
+    ) -> Disposition {
+        let others = numberedLocations.filter { $0.database != database }
+        return split(
+            others.map { Subrequest(location: $0, words: [Array("FLUSHDB".utf8)]) }, .allOK,
+            row: row, for: index, now: now)
+    }
+
     /// Keeps a client's next request, which must reach all shards.
     mutating func noteCoverage(of request: borrowing Request, from index: SessionIndex) {
         gathers.coverages[index] = Coverage(

@@ -19,11 +19,13 @@ extension LoopCore {
             return .wait(.leader(.directory))
         }
         if let rights = services.connections[index].rights,
+            !services.connections[index].transaction.isExecuting,
             let error = refusal(of: request, row: found, by: rights, index, now: now)
         {
             return services.refuse(requester, error)
         }
         if services.connections.pause.kind != nil,
+            !services.connections[index].transaction.isExecuting,
             let pause = pause(holding: kind, from: index, now: now)
         {
             return .wait(.pause(pause))

@@ -24,6 +24,8 @@ extension LoopCore {
         if case .session(let command) = kind {
             switch command {
             case .discard, .multi, .quit, .reset, .watch: return nil
+            case .exec where services.connections[index].transaction.serverCommands != nil:
+                return execInSteps(request, row: &row, for: requester, now: now)
             case .exec: return exec(request, row: &row, for: requester, now: now)
             default: break
             }
@@ -36,18 +38,23 @@ extension LoopCore {
             + wordByteCount
         if byteCount > services.settings.limits.writeByteCount,
             let error = services.sizeError(request.bytes.count, row: row)
-                ?? refusal(ofLargeTransaction: byteCount, index)
+                ?? services.refusal(ofLargeTransaction: byteCount, index)
         {
             return services.refuse(requester, error)
         }
         if case .session(let command) = kind {
-            if let error = refusal(toQueue: command, request, row: row, index) {
+            do { try queue(command, request, row: row, index) } catch {
                 return services.refuse(requester, error)
             }
-            services.connections[index].transaction.queueForNode(request.bytes)
             return answerQueued(requester)
         }
-        let database = services.connections[index].database
+        if let error = services.connections[index].transaction.serverCommands?.refusal(
+            isCondition: services.executor.table.rows[row].isCondition,
+            runsScript: services.executor.table.rows[row].mayRunScript)
+        {
+            return services.refuse(requester, error)
+        }
+        let database = queuingDatabase(of: index)
         // A message, or a script without keys, runs where the other commands do.
         let isMessage = services.executor.table.heard[row].message != nil
         let isKeyless =
@@ -63,9 +70,7 @@ extension LoopCore {
         switch verdict {
         case .one(let slot):
             let location = KeyLocation(slot: slot, database: database)
-            if let error = refusal(
-                of: location, besides: services.connections[index].transaction.location)
-            {
+            if let error = services.refusal(of: location, for: index) {
                 return services.refuse(requester, error)
             }
             // The others have the same slot, and `EXEC` looks again.
@@ -77,7 +82,7 @@ extension LoopCore {
             let command = services.executor.table.rows[row]
             if command.isOnce || services.connections[index].transaction.isOnce {
                 // If it was done before, it gets its replies at `EXEC`, however little memory is left.
-                if let error = refusalByOnce(of: request, row: row, index) {
+                if let error = services.refusalByOnce(of: request, row: row, index) {
                     return services.refuse(requester, error)
                 }
             } else if command.needsMemory,
@@ -99,7 +104,7 @@ extension LoopCore {
                     : command.isCondition ? .condition : .command,
                 isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location, isKeyless: isKeyless)
             return answerQueued(requester)
-        case .crossSlot: return services.refuse(requester, crossSlot(for: index))
+        case .crossSlot: return services.refuse(requester, services.crossSlot(for: index))
         case .none: return services.refuse(requester, services.wrongArgumentCount(of: row))
         }
     }
@@ -112,7 +117,59 @@ extension LoopCore {
         return .accepted
     }
 
-    /// Why a command that no shard does can't be queued; `nil` if the node can answer it at `EXEC`.
+    private func queuingDatabase(of index: SessionIndex) -> DatabaseID {
+        services.connections[index].transaction.serverCommands?.database
+            ?? services.connections[index].database
+    }
+
+    /// Queues a command that no shard executes.
+    @inline(never)
+    private mutating func queue(
+        _ command: SessionCommand, _ request: borrowing Request, row: Int, _ index: SessionIndex
+    ) throws(CommandError) {
+        let error = refusal(toQueue: command, request, row: row, index)
+        // These may depend on the server commands before them.
+        let isOrdered =
+            (command == .client || command == .select)
+            && services.connections[index].transaction.serverCommands != nil
+        guard error != nil || isOrdered else {
+            return services.connections[index].transaction.queueForNode(request.bytes)
+        }
+        let name = services.executor.table.commands[row].fullName
+        let hasDatabases =
+            services.connections[index].isStandaloneClient
+            && !services.cluster.plainDatabaseZero.isSharded
+        if let error, !ServerCommands.include(command, name: name),
+            !hasDatabases || command != .select && command != .flushall
+        {
+            throw error
+        }
+        // A repeated `ONCE` would run it again, and an invalidation could overtake a captured reply.
+        guard !services.connections[index].transaction.isOnce, !subscribers.isTracked(index) else {
+            throw CommandError("ERR '\(name)' can't be queued after ONCE or with CLIENT TRACKING")
+        }
+        let (bytes, database) = ([UInt8](copying: request.bytes), queuingDatabase(of: index))
+        if command == .flushall, let slot = database.slot {
+            let location = KeyLocation(slot: slot, database: database)
+            try DatabaseCommands.checkFlushMode(request)
+            if let error = services.refusal(of: location, for: index) { throw error }
+            var own: [UInt8] = []
+            own.append(request: [Array("FLUSHDB".utf8)])
+            services.connections[index].transaction.queue(
+                .flushAll(bytes, except: database), name: name, byteCount: bytes.count)
+            return services.connections[index].transaction.queue(
+                own.span, isWrite: true, mayGrow: false, at: location)
+        }
+        services.connections[index].transaction.queue(
+            .command(bytes), name: name, byteCount: bytes.count)
+        if command == .select, hasDatabases, let number = integer(request[1]),
+            0..<Int64(DatabaseID.wholeCount) ~= number
+        {
+            services.connections[index].transaction.serverCommands?.database = .whole(Int(number))
+        }
+    }
+
+    /// Why a command can't be in the atomic part; `nil` if the event loop answers it at once and without a side effect.
     private func refusal(
         toQueue command: SessionCommand, _ request: borrowing Request, row: Int,
         _ index: SessionIndex
@@ -130,7 +187,7 @@ extension LoopCore {
                 number != services.connections[index].database.number ?? 0
             else { return nil }
             return CommandError(
-                "ERR SELECT of another database can't be queued: all keys of a transaction are in one"
+                "ERR SELECT of another database can't be queued while database 0 is sharded"
             )
         case .flushall, .flushdb, .dbsize, .keys, .scan, .randomkey:
             return CommandError(
@@ -138,48 +195,8 @@ extension LoopCore {
             )
         default:
             return CommandError(
-                "ERR '\(name)' can't be queued: a transaction is for commands on keys")
+                "ERR '\(name)' can't be queued: send it before MULTI or after EXEC")
         }
-    }
-
-    /// Why a command can't be queued: it is a `ONCE` that isn't right, or one whose reply `ONCE` can't keep.
-    private func refusalByOnce(
-        of request: borrowing Request, row: Int, _ index: SessionIndex
-    ) -> CommandError? {
-        if services.executor.table.rows[row].isOnce {
-            guard services.connections[index].transaction.commandCount == 0 else {
-                return .onceOutsideTransaction
-            }
-            do throws(CommandError) {
-                _ = try OnceCommand.milliseconds(request)
-                return nil
-            } catch {
-                return error
-            }
-        }
-        let name = services.executor.table.commands[row].fullName
-        guard services.executor.table.rows[row].differsByReplica else { return nil }
-        return CommandError(
-            "ERR '\(name)' can't be queued after ONCE: each server has a reply of its own, and one is kept"
-        )
-    }
-
-    /// Why a key can't be used together with others; `nil` if it can.
-    private func refusal(
-        of location: KeyLocation, besides others: KeyLocation?
-    ) -> CommandError? {
-        guard let others, location != others else { return nil }
-        guard location.database == others.database else {
-            return CommandError(
-                "ERR the watched keys are in another database: all keys of a transaction are in one"
-            )
-        }
-        return .crossSlot
-    }
-
-    private func crossSlot(for index: SessionIndex) -> CommandError {
-        services.connections[index].isStandaloneClient
-            ? .crossSlotInShardedDatabase : .crossSlot
     }
 
     // MARK: MULTI, DISCARD, UNWATCH
@@ -288,6 +305,100 @@ extension LoopCore {
         return disposition
     }
 
+    /// `EXEC` with ``ServerCommands``. It remains the connection's next request, and is retried after each step that waits.
+    @inline(never)
+    private mutating func execInSteps(
+        _ request: borrowing Request, row: inout Int, for requester: Requester, now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        guard services.connections[index].hasNoPendingReplies,
+            var steps = services.connections[index].transaction.serverCommands.take()
+        else { return .wait(.replies) }
+        steps.isExecuting = true
+        var wait: WaitReason?
+        while wait == nil {
+            if steps.awaitsReply {
+                steps.noteReply(
+                    Swift.exchange(&services.connections[index].muting.capturedReply, with: []))
+            }
+            guard let step = steps.nextStep else { break }
+            services.connections[index].muting.beginCapture(
+                next: services.connections[index].replies.next)
+            let disposition = run(
+                step, of: request, row: row,
+                isFull: steps.byteCount > services.settings.replyByteCount, index, now: now)
+            services.connections[index].muting.endCapture(
+                next: services.connections[index].replies.next)
+            guard services.connections[index].takesRequests else { return .close }
+            if case .wait(let reason) = disposition {
+                wait = reason
+            } else {
+                steps.noteStarted()
+                wait =
+                    !services.connections[index].hasNoPendingReplies
+                    ? .replies : services.isTurnSpent ? .turn : nil
+            }
+        }
+        if let wait {
+            services.connections[index].transaction.open()
+            services.connections[index].transaction.serverCommands = steps
+            return .wait(wait)
+        }
+        services.connections[index].transaction.end()
+        let reply = services.connections.beginReply(to: requester)
+        services.connections.writer.raw(steps.reply)
+        services.endReply(reply)
+        row = -1
+        return .executed
+    }
+
+    /// Starts one step of `EXEC`, and counts it. `isFull`: the replies so far exceed the limit of one reply.
+    private mutating func run(
+        _ step: ServerCommands.Step, of exec: borrowing Request, row execRow: Int, isFull: Bool,
+        _ index: SessionIndex, now: Moment
+    ) -> Disposition {
+        let requester = Requester(index)
+        switch step {
+        case .atomicPart:
+            var row = execRow
+            let disposition = self.exec(exec, row: &row, for: requester, now: now)
+            if case .executed = disposition, row >= 0 {
+                services.countCall(row, exec.bytes, of: index, hasFailed: false, isFollowed: true)
+            }
+            return disposition
+        case .command(let bytes), .flushAll(let bytes, _):
+            if isFull {
+                return services.refuse(requester, .replyTooLong(services.settings.replyByteCount))
+            }
+            var frame = RequestFrame()
+            guard let row = services.executor.parseKept(bytes.span, into: &frame),
+                case .session(let command) = services.executor.table.rows[row].kind
+            else { preconditionFailure("a command that was queued can't be read") }
+            let request = Request(bytes: bytes.span, frame: frame)
+            if let rights = services.connections[index].rights,
+                let denial = deny(request, row: row, by: rights, index, now: now)
+            {
+                return services.refuse(requester, denial.lateError(for: request))
+            }
+            if case .flushAll(_, let database) = step {
+                return flushAll(except: database, row: row, for: index, now: now)
+            }
+            let errorCount = services.connections.writer.errorCount
+            services.beginCall(row)
+            services.executor.workInTurn += workOfServerCommand
+            let disposition = run(command, request, row: row, for: requester, now: now)
+            switch disposition {
+            case .wait, .accepted, .acceptedThenWait: break
+            case .executed, .executedThenWait, .refused, .close:
+                services.countCall(
+                    row, request.bytes, of: index,
+                    hasFailed: services.connections.writer.errorCount != errorCount,
+                    isFollowed: true)
+            }
+            return disposition
+        }
+    }
+
     /// Makes the request of a large transaction, as far as this turn allows.
     @inline(never)
     private mutating func joinSlices(of index: SessionIndex, now: Moment) throws(CommandError) {
@@ -311,27 +422,6 @@ extension LoopCore {
             services.executor.workInTurn += words.count
             if services.isTurnSpent { return }
         }
-    }
-
-    /// Why a transaction can't grow to that size, which is above `limits.max-write-size`.
-    @inline(never)
-    private mutating func refusal(ofLargeTransaction byteCount: Int, _ index: SessionIndex)
-        -> CommandError?
-    {
-        let limit = services.transactionByteLimit
-        guard
-            byteCount > limit
-                || services.connections[index].transaction.commandCount >= largeCommandLimit
-        else { return nil }
-        let error =
-            byteCount > limit
-            ? .writeTooLarge(limit)
-            : CommandError("ERR a transaction of this size may have \(largeCommandLimit) commands")
-        // Some libraries ignore EXECABORT.
-        services.outbox.log(
-            .warning,
-            "refused a transaction from \(services.connections.address(of: index)): \(error.text)")
-        return error
     }
 
     /// Has the request that was made go by the client's rights.
@@ -414,9 +504,9 @@ extension LoopCore {
         guard
             case .one(let slot) = services.executor.table.rows[row].slot(
                 of: request, in: database, else: nil, hint: nil)
-        else { return services.refuse(requester, crossSlot(for: index)) }
+        else { return services.refuse(requester, services.crossSlot(for: index)) }
         let location = KeyLocation(slot: slot, database: database)
-        if let error = refusal(of: location, besides: transaction.location) {
+        if let error = services.refusal(of: location, for: index) {
             return services.refuse(requester, error)
         }
         if let disposition = redirectIfElsewhere(slot, for: requester, now: now) {
@@ -444,8 +534,7 @@ extension LoopCore {
 
 /// More than a ``TransactionRequest`` has beside a queued command or key, its own beginning included.
 private let wordByteCount = 64
-/// The leader inspects all commands of a transaction in one turn.
-private let largeCommandLimit = 2_000_000
+private let workOfServerCommand = 1 << 14
 
 /// Subcommands of `CLIENT` that only tell something of the connection itself.
 private let ownFacts = [
