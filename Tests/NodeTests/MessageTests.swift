@@ -86,6 +86,17 @@ import Topology
         #expect(rig.take(subscriber) == expected)
     }
 
+    @Test("subscribers of an isolated former leader are disconnected while others keep subscribing")
+    func isolatedLeader() {
+        let subscriber = client(["SUBSCRIBE", "b"], node: 0)
+        rig.delivers = { from, to, _ in from != 0 && to != 0 }
+        for number in 0..<10 {
+            _ = rig.run([["SUBSCRIBE", "{b}\(number)"]], on: rig.connect(0, .plain))
+            rig.advance(milliseconds: 400)
+        }
+        #expect(rig.isClosed(subscriber))
+    }
+
     @Test("a gap behind held messages disconnects an unconfirmed subscriber")
     func gapBehindHeld() {
         rig.lead(2, group: 2)

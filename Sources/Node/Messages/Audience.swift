@@ -167,12 +167,14 @@ struct Audience {
             if record.kind == .track, !canTrack(name) {
                 listeners[index].feed.add(.changed, name: name, text: Span())
             } else {
-                take(record, name, of: index)
+                take(record, name, of: index, isLeader: isLeader)
             }
         }
     }
 
-    private mutating func take(_ record: FeedRecord, _ name: Span<UInt8>, of index: Int) {
+    private mutating func take(
+        _ record: FeedRecord, _ name: Span<UInt8>, of index: Int, isLeader: Bool
+    ) {
         switch record.kind {
         case .want:
             guard let kind = TopicKind(rawValue: record.detail) else { return }
@@ -191,7 +193,7 @@ struct Audience {
             }
         case .sync where record.number > listeners[index].syncedNumber:
             listeners[index].syncedNumber = record.number
-            listeners[index].feed.add(.synced, number: record.number)
+            listeners[index].feed.add(.synced, detail: isLeader ? 0 : 1, number: record.number)
         case .track: listeners[index].trackedKeys.insert(name, ())
         case .untrack: listeners[index].trackedKeys.remove(name)
         default: break

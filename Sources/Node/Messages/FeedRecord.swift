@@ -55,7 +55,7 @@ struct FeedRecord {
 
         /// `number` is 1 if nothing was missed since the feed before. `detail` is 1 if the new term had too many messages to list.
         case started = 16
-        /// All up to the ``sync`` with `number` is in force. Without anything new it is a sign of life.
+        /// All up to the ``sync`` with `number` is in force. It is a sign of life, unless `detail` is 1: the sender no longer leads.
         case synced = 17
         /// `text` on the channel `name`, whose ``TopicKind`` is `detail`.
         case message = 18

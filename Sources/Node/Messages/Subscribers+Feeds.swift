@@ -141,7 +141,7 @@ extension Subscribers {
             if feeds[group].isStarted { return lose(group, now: now, using: &services) }
             return close(group, isRefused: chunk.bytes.isEmpty, now: now, using: &services)
         }
-        feeds[group].heardAt = now
+        let heardAt = exchange(&feeds[group].heardAt, with: now)
         let bytes = records.span
         var offset = 0
         while let record = FeedRecord(bytes, at: offset), feeds[group].target != nil {
@@ -158,6 +158,8 @@ extension Subscribers {
                     record, in: bytes, .channel, of: group, event: (database, isOwn, isOfLoop),
                     using: &services)
             default:
+                // A deposed leader that is cut off would keep the feed alive for as long as clients change subscriptions.
+                if record.kind == .synced, record.detail == 1 { feeds[group].heardAt = heardAt }
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
         }
