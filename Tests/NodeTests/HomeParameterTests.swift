@@ -37,6 +37,14 @@ import Topology
         let world = HomeWorld(seedCount: 3, extraCount: 1, seed: 3)
         try world.startAll()
         world.run(milliseconds: 10_000)
+        for index in 0..<4 {
+            for node in (0..<4).filter({ $0 != index }).compactMap(world.node) {
+                world.act(on: index) {
+                    $0.linkUp(node, applyLevel: ApplyLevel.newest, now: $1, into: &$2)
+                }
+            }
+        }
+        world.run(milliseconds: 3000)
         world.setParameter("timeout", "7", ticket: 1, of: 0)
         world.run(milliseconds: 300)
         #expect(world.machines[0].parameterAnswers[1] == "OK")

@@ -128,7 +128,7 @@ import Testing
         for words in [["FLUSHDB"], ["DBSIZE"], ["KEYS", "*"], ["SCAN", "0"]] {
             #expect(refusal(words, .cluster).contains("can't be queued here"))
         }
-        #expect(refusal(["SUBSCRIBE", "c"], .plain).contains("send it before MULTI"))
+        #expect(refusal(["HELLO", "3"], .plain).contains("send it before MULTI"))
     }
 
     @Test("commands without keys are queued on a whole database") func wholeDatabase() throws {
