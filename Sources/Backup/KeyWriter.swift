@@ -27,16 +27,18 @@ final class KeyWriter {
         partByteCount = max(256, min(Self.partByteLimit, writeByteLimit / 2))
     }
 
+    /// `source` is the piece's database in the snapshot, if that is another one.
     func write(
-        _ piece: SnapshotPieces.Piece, to database: DatabaseID
+        _ piece: SnapshotPieces.Piece, from source: DatabaseID? = nil, to database: DatabaseID
     ) throws(BackupFailure) {
-        var value = piece.isFirst ? PartlySent() : large[database, default: PartlySent()]
+        let source = source ?? database
+        var value = piece.isFirst ? PartlySent() : large[source, default: PartlySent()]
         // Each part has whole records.
         if !value.unsent.isEmpty, value.unsent.count + piece.records.count > partByteCount {
             try send(&value, piece.key, isLast: false, to: database)
         }
         value.unsent += piece.records
-        guard piece.isLast else { return large[database] = value }
+        guard piece.isLast else { return large[source] = value }
         try send(&value, piece.key, isLast: true, to: database)
         progress.keyCount += 1
     }

@@ -22,23 +22,30 @@ package enum Restorer {
     ///   - access: The cluster.
     ///   - replacesKeys: Whether the cluster may have keys. Those that the backup has too are replaced.
     ///   - replacesUsers: Whether the backup's users are made in any case, also in the place of others.
+    ///   - isSharded: Whether whole database 0 goes to the sharded keyspace.
     ///   - willBegin: Is told what the backup holds before anything is written. Keys that are too large are left out.
     ///   - report: Called now and then.
     /// - Returns: What came of it.
     /// - Throws: ``BackupFailure``. Some of the keys may be restored then.
     package static func run(
         _ path: String, to access: ClusterAccess, replacesKeys: Bool, replacesUsers: Bool,
-        willBegin: (BackupSummary) -> Void, report: @escaping (BackupProgress) -> Void
+        isSharded: Bool, willBegin: (BackupSummary) -> Void,
+        report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
         var hasCollections = false
-        let checked = try BackupContents.read(path) { piece, _ throws(BackupFailure) in
+        var checked = try BackupContents.read(path) { piece, _ throws(BackupFailure) in
             if piece.type.isCollection { hasCollections = true }
+        }
+        var refused: [String] = []
+        if isSharded {
+            try DatabaseZero.checkMerge(of: checked, at: path)
+            refused = checked.moveEvictionRuleOfDatabaseZero()
         }
         let caller = try ClusterCaller(access)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
         if let reason = checked.objection(
-            toDatabaseZero: DatabaseZero.kind(in: facts.parameters))
+            toDatabaseZero: DatabaseZero.kind(in: facts.parameters), isSharded: isSharded)
         {
             throw .refused(reason)
         }
@@ -48,7 +55,7 @@ package enum Restorer {
         try restoreScripts(of: checked, caller, replaces: replacesKeys)
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in name.hasPrefix("maxmemory") }
-        var refused = try setParameters(checked.header.parameters, caller) { !isLate($0) }
+        refused += try setParameters(checked.header.parameters, caller) { !isLate($0) }
         try suspendEviction(by: checked.header.parameters, caller)
         let before = try caller.evictedKeyCounts()
         let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
@@ -57,7 +64,8 @@ package enum Restorer {
             let summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
                 let key = BackupSummary.Key(database: database, name: piece.key)
                 guard !checked.tooLarge.contains(key) else { return }
-                try writer.write(piece, to: database)
+                let target = isSharded && database == .whole(0) ? .sharded : database
+                try writer.write(piece, from: database, to: target)
                 if piece.isLast { report(writer.progress) }
             }
             try caller.waitForAll()

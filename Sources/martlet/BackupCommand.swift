@@ -6,10 +6,12 @@ import Glibc
 import Primitives
 import Settings
 
-/// How `backup`, `restore` and `import` reach a cluster.
+/// How `backup`, `restore`, `import` and `export` reach a cluster.
 struct ClusterAccessOptions: ParsableArguments {
+    static let defaultAddress = "127.0.0.1:7000"
+
     @Option(help: ArgumentHelp("Address of a node's cluster port.", valueName: "host:port"))
-    var connect = "127.0.0.1:7000"
+    var connect = ClusterAccessOptions.defaultAddress
 
     @Option(
         help: ArgumentHelp(
@@ -158,6 +160,9 @@ struct RestoreCommand: ParsableCommand {
             """)
     var replaceUsers = false
 
+    @Flag(help: "Restore database 0 into the sharded keyspace.")
+    var sharded = false
+
     func run() throws {
         try reportingFailures {
             guard file != "-" else {
@@ -178,7 +183,7 @@ struct RestoreCommand: ParsableCommand {
             let outcome = try backingUp { () throws(BackupFailure) in
                 try Restorer.run(
                     file, to: access, replacesKeys: replace, replacesUsers: replaceUsers,
-                    willBegin: warn,
+                    isSharded: sharded, willBegin: warn,
                     report: options.reporter { progress in
                         "restored \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
                     })
@@ -187,6 +192,7 @@ struct RestoreCommand: ParsableCommand {
                 Console.error("martlet: not restored: parameter \(refusal)")
             }
             Console.print(text(of: outcome.summary))
+            if sharded { Console.print("database 0 was restored into the sharded keyspace") }
             tell(of: outcome.users)
             guard outcome.evictedKeyCount == 0 else {
                 throw CommandFailure(
