@@ -41,10 +41,12 @@ package struct BackupSummary: Equatable, Sendable {
         var payload: [UInt8] = []
     }
 
+    init(header: BackupHeader) { self.header = header }
+
     package var libraryCount: Int { libraries.count }
     package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
 
-    fileprivate mutating func add(_ store: ScriptStore) {
+    mutating func add(_ store: ScriptStore) {
         scripts.formUnion(store.loadedTexts)
         guard store.libraries.version > libraries.version else { return }
         libraries = StoredLibraries(

@@ -2,7 +2,7 @@ import EventLoop
 import Glibc
 import Primitives
 
-/// Where a backup goes: into a file, or by way of one to standard output.
+/// Where a backup or an export goes: into a file, or by way of one to standard output.
 struct BackupOutput: ~Copyable {
     private static let chunkByteCount = 1 << 20
     /// One fsync of the whole backup would stall the WAL of a node on the same disk, for about a second per gigabyte.
@@ -14,11 +14,13 @@ struct BackupOutput: ~Copyable {
     /// How much of the backup has left the file.
     private var passedByteCount = 0
 
-    /// - Parameter path: The file to make.
+    /// - Parameters:
+    ///   - path: The file to make.
+    ///   - overwrites: Whether it may exist.
     /// - Throws: ``BackupFailure/file(_:)``.
-    init(path: String) throws(BackupFailure) {
+    init(path: String, overwrites: Bool = true) throws(BackupFailure) {
         file = try onDisk { () throws(SystemError) in
-            try File(path, O_WRONLY | O_CREAT | O_TRUNC)
+            try File(path, O_WRONLY | O_CREAT | (overwrites ? O_TRUNC : O_EXCL))
         }
         isStream = false
     }
@@ -28,14 +30,18 @@ struct BackupOutput: ~Copyable {
     /// - Parameter folder: Where what may still change is kept.
     /// - Throws: ``BackupFailure/file(_:)``.
     init(streamingBy folder: String) throws(BackupFailure) {
+        file = try Self.temporaryFile(in: folder)
+        isStream = true
+    }
+
+    static func temporaryFile(in folder: String) throws(BackupFailure) -> File {
         let path = "\(folder)/martlet-backup-\(getpid())"
-        file = try onDisk { () throws(SystemError) in
+        return try onDisk { () throws(SystemError) in
             let file = try File(path, O_RDWR | O_CREAT | O_EXCL)
             // It goes away with the process, however that ends.
             try FileSystem.remove(path)
             return file
         }
-        isStream = true
     }
 
     /// Writes at a place of the backup that has not been passed on.

@@ -13,7 +13,7 @@ package struct SnapshotDecoder: ~Copyable {
         var mark: CacheMark?
     }
 
-    var keyspace: Keyspace
+    package var keyspace: Keyspace
     /// Whether the records may have been made up. Then they are looked at more closely, and numbers that only grow must be far
     /// from their end. A node's own snapshots have a checksum, and must never be refused for what a shard has come to.
     let isFromClient: Bool

@@ -23,6 +23,7 @@ struct Martlet: ParsableCommand {
             BackupCommand.self,
             RestoreCommand.self,
             ImportCommand.self,
+            ExportCommand.self,
             HealthCommand.self,
             BenchCommand.self,
             SimulateCommand.self,

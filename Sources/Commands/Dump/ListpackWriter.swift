@@ -6,6 +6,8 @@ struct ListpackWriter {
     private var count = 0
     /// See ``BackLength/init(_:isPadded:)``.
     private let isPadded: Bool
+    /// False if an element's encoding depends on `isPadded`.
+    private(set) var isPortable = true
 
     init(isPadded: Bool) { self.isPadded = isPadded }
 
@@ -49,6 +51,9 @@ struct ListpackWriter {
 
     private mutating func endElement(from start: Int) {
         let back = BackLength(bytes.count - start, isPadded: isPadded)
+        if back.byteCount != BackLength(bytes.count - start, isPadded: !isPadded).byteCount {
+            isPortable = false
+        }
         for index in 0..<back.byteCount { bytes.append(back[index]) }
         count += 1
     }

@@ -32,7 +32,7 @@ package struct RDBFile {
     }
 
     /// The byte that begins a record which is no key.
-    private enum Opcode: UInt8 {
+    enum Opcode: UInt8 {
         /// Redis Enterprise: how recently the next key was used.
         case enterpriseRecency = 0x6B
         case keyMetadata = 0xF3

@@ -29,49 +29,63 @@ extension RDBWriter {
             elementCount += stream[group: number].pendingCount + stream[group: number].consumerCount
         }
         try context.willPass(elementCount, of: .hash)
-        let nodes = try nodes(of: stream)
-        let idCounts = Self.idCountsOfProducers(stream, now: context.now)
+        try checkEntries(of: stream)
         let returned = (0..<stream.groupCount).map { Self.returnedIDs(of: stream[group: $0]) }
         let isPlain =
-            idCounts.isEmpty && stream.idempotence == StreamIdempotence()
-            && returned.allSatisfy { $0.isEmpty }
-        type = isPlain ? .streamWithCounts : .streamWithReturnedEntries
+            !Self.hasProducerState(stream, now: context.now) && returned.allSatisfy { $0.isEmpty }
+        _ = self.stream(stream, in: isPlain ? .redis70 : .redis88, now: context.now)
+    }
 
+    /// Writes what `format` holds of a stream. Before Redis 8.8, each pending entry must have a consumer.
+    ///
+    /// - Returns: Whether all listpacks are portable (``ListpackWriter/isPortable``).
+    mutating func stream(_ stream: borrowing Stream, in format: RDBFormat, now: Int64) -> Bool {
+        type = format.streamType
+        let nodes = Self.nodes(of: stream)
+        var isPortable = true
         count(nodes.count)
-        for node in nodes { write(node, of: stream) }
+        for node in nodes {
+            isPortable = write(node, of: stream, isPadded: format.padsListpacks) && isPortable
+        }
         count(stream.count)
         id(stream.lastID)
         id(stream.firstEntryID ?? .smallest)
         id(stream.greatestDeletedID)
         length(stream.addedCount)
         count(stream.groupCount)
-        for number in 0..<stream.groupCount {
-            write(stream[group: number], returned: returned[number])
-        }
-        if !isPlain { writeProducers(of: stream, idCounts: idCounts, now: context.now) }
+        for number in 0..<stream.groupCount { write(stream[group: number]) }
+        if type.includes(.streamWithProducers) { writeProducers(of: stream, now: now) }
+        return isPortable
     }
 
     // MARK: Entries
 
-    private func nodes(of stream: borrowing Stream) throws(CommandError) -> [Node] {
+    private static func nodes(of stream: borrowing Stream) -> [Node] {
         var nodes: [Node] = []
-        var (byteCount, isForAll) = (0, true)
         stream.forEachEntry(in: .smallest ... .largest) { id, entry in
             if nodes.last?.isFull ?? true { nodes.append(Node(first: id, last: id)) }
             nodes[nodes.count - 1].last = id
             nodes[nodes.count - 1].count += 1
             nodes[nodes.count - 1].byteCount += entry.byteCount
+            return true
+        }
+        return nodes
+    }
+
+    private func checkEntries(of stream: borrowing Stream) throws(CommandError) {
+        var (byteCount, isForAll) = (0, true)
+        stream.forEachEntry(in: .smallest ... .largest) { _, entry in
             byteCount += entry.byteCount
             isForAll = entry.isFor(Span())
             return isForAll && byteCount <= byteLimit
         }
         guard isForAll else { throw .notDumpable("an entry that is for one group only") }
         guard byteCount <= byteLimit else { throw .valueTooLarge(byteLimit: byteLimit) }
-        return nodes
     }
 
-    private mutating func write(_ node: Node, of stream: borrowing Stream) {
-        var pack = ListpackWriter(isPadded: type == .streamWithCounts)
+    /// - Returns: Whether the listpack is portable.
+    private mutating func write(_ node: Node, of stream: borrowing Stream, isPadded: Bool) -> Bool {
+        var pack = ListpackWriter(isPadded: isPadded)
         var (sharedNames, names): ([UInt8], [UInt8]) = ([], [])
         stream.forEachEntry(in: node.first...node.last) { id, entry in
             names.removeAll(keepingCapacity: true)
@@ -102,6 +116,7 @@ extension RDBWriter {
         rawID(node.first)
         let packed = pack.bytes
         string(packed.span)
+        return pack.isPortable
     }
 
     // MARK: Groups
@@ -116,7 +131,7 @@ extension RDBWriter {
         return ids
     }
 
-    private mutating func write(_ group: borrowing StreamGroup, returned: [StreamID]) {
+    private mutating func write(_ group: borrowing StreamGroup) {
         let name = group.name
         string(name.span)
         id(group.lastID)
@@ -142,11 +157,18 @@ extension RDBWriter {
             }
         }
         guard type.includes(.streamWithReturnedEntries) else { return }
+        let returned = Self.returnedIDs(of: group)
         count(returned.count)
         for id in returned { rawID(id) }
     }
 
     // MARK: Producers
+
+    /// Whether the stream has `IDMP` IDs or `XCFGSET` settings.
+    static func hasProducerState(_ stream: borrowing Stream, now: Int64) -> Bool {
+        guard stream.idempotence == StreamIdempotence() else { return true }
+        return !idCountsOfProducers(stream, now: now).isEmpty
+    }
 
     /// How many IDs are kept of each producer that has some.
     private static func idCountsOfProducers(_ stream: borrowing Stream, now: Int64) -> [Int] {
@@ -161,7 +183,8 @@ extension RDBWriter {
         return counts
     }
 
-    private mutating func writeProducers(of stream: borrowing Stream, idCounts: [Int], now: Int64) {
+    private mutating func writeProducers(of stream: borrowing Stream, now: Int64) {
+        let idCounts = Self.idCountsOfProducers(stream, now: now)
         count(stream.idempotence.seconds)
         count(stream.idempotence.count)
         count(idCounts.count)

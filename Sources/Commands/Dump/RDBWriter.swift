@@ -13,10 +13,16 @@ struct RDBWriter {
 
     init(byteLimit: Int) { self.byteLimit = byteLimit }
 
+    /// Empties ``bytes``, including the type byte, and keeps their storage.
+    mutating func removeAll() { bytes.removeAll(keepingCapacity: true) }
+
+    /// Overwrites a placeholder with ``type``.
+    mutating func storeType(at offset: Int) { bytes[offset] = type.rawValue }
+
     /// Makes ``bytes`` complete.
     mutating func end() throws(CommandError) {
         guard !isTooLarge else { throw .valueTooLarge(byteLimit: byteLimit) }
-        bytes[0] = type.rawValue
+        storeType(at: 0)
         bytes.appendFooter(version: type.version)
     }
 
@@ -30,9 +36,13 @@ struct RDBWriter {
         }
     }
 
-    mutating func hash(at place: borrowing Place, in keyspace: borrowing Keyspace) {
+    /// `timedType` encodes a hash with field TTLs; `.hash` drops them.
+    mutating func hash(
+        at place: borrowing Place, in keyspace: borrowing Keyspace,
+        timedType: RDBType = .hashWithDeadlines
+    ) {
         let earliest = keyspace.earliestFieldDeadline(at: place)
-        type = earliest == Keyspace.noDeadline ? .hash : .hashWithDeadlines
+        type = earliest == Keyspace.noDeadline ? .hash : timedType
         if type == .hashWithDeadlines { time(earliest) }
         count(keyspace.fieldCount(at: place))
         keyspace.forEachField(at: place) { name, value in
@@ -43,6 +53,10 @@ struct RDBWriter {
             }
             string(name)
             string(value)
+            if type == .valkeyHashWithDeadlines {
+                let deadline = keyspace.fieldDeadline(name, at: place) ?? Keyspace.noDeadline
+                time(deadline == Keyspace.noDeadline ? -1 : deadline)
+            }
         }
     }
 

@@ -1,0 +1,149 @@
+package import Commands
+import EventLoop
+import Glibc
+import Keyspace
+import Primitives
+
+/// Writes an RDB file from a running cluster or a backup.
+package final class Exporter {
+    package enum Source {
+        case cluster(ClusterAccess)
+        case backup(path: String)
+    }
+
+    package struct Options {
+        let format: RDBFormat
+        /// The sharded keyspace's database number in the file.
+        let shardedDatabase: Int
+        let temporaryDirectory: String
+
+        package init(format: RDBFormat, shardedDatabase: Int, temporaryDirectory: String) {
+            self.format = format
+            self.shardedDatabase = shardedDatabase
+            self.temporaryDirectory = temporaryDirectory
+        }
+    }
+
+    private static let bufferByteCount = 256 << 10
+
+    private var output: BackupOutput
+    private var converter: SnapshotConverter
+    private let report: (ExportSummary) -> Void
+
+    private init(
+        _ output: consuming BackupOutput, _ options: Options,
+        report: @escaping (ExportSummary) -> Void
+    ) {
+        self.output = output
+        converter = SnapshotConverter(options)
+        self.report = report
+    }
+
+    /// Exports all databases.
+    ///
+    /// - Parameters:
+    ///   - source: The data.
+    ///   - path: A new file, which gets its name once it is durable; `nil` for standard output.
+    ///   - options: How to convert.
+    ///   - report: Called with the progress after each write.
+    /// - Returns: What the file holds and lacks.
+    /// - Throws: ``BackupFailure``. There is no file then, and standard output lacks the end marker that loaders require.
+    package static func run(
+        _ source: Source, to path: String?, options: Options,
+        report: @escaping (ExportSummary) -> Void
+    ) throws(BackupFailure) -> ExportSummary {
+        guard let path else {
+            SignalWatcher.ignoreBrokenPipes()
+            let output = try BackupOutput(streamingBy: options.temporaryDirectory)
+            return try Exporter(output, options, report: report).export(source)
+        }
+        let partial = path + ".partial"
+        try refuseExisting(path)
+        try refuseExisting(partial, advice: ". Delete it if its export was interrupted")
+        let exporter = Exporter(
+            try BackupOutput(path: partial, overwrites: false), options, report: report)
+        do throws(BackupFailure) {
+            let summary = try exporter.export(source)
+            try refuseExisting(path)
+            try onDisk { () throws(SystemError) in try FileSystem.renameDurably(partial, to: path) }
+            return summary
+        } catch {
+            try onDisk { () throws(SystemError) in try FileSystem.remove(partial) }
+            throw error
+        }
+    }
+
+    private static func refuseExisting(_ path: String, advice: String = "") throws(BackupFailure) {
+        let exists = try onDisk { () throws(SystemError) in try FileSystem.exists(path) }
+        if exists { throw .refused("\(path) already exists and will not be overwritten\(advice)") }
+    }
+
+    private func export(_ source: Source) throws(BackupFailure) -> ExportSummary {
+        let contents: BackupSummary
+        switch source {
+        case .cluster(let access): contents = try convertCluster(access)
+        case .backup(let path): contents = try convertBackup(path)
+        }
+        while try converter.mergeNextStream() { try commit() }
+        converter.end(with: contents)
+        try flush()
+        try output.finish(at: converter.summary.byteCount)
+        return converter.summary
+    }
+
+    private func convertBackup(_ path: String) throws(BackupFailure) -> BackupSummary {
+        // At the backup's own time, a format without field TTLs would revive fields that have expired since.
+        converter.now = Int64(time(nil)) * 1000
+        return try BackupContents.read(path) { piece, database throws(BackupFailure) in
+            try converter.take(piece, in: database)
+            if converter.bufferedByteCount >= Self.bufferByteCount { try commit() }
+        }
+    }
+
+    /// - Returns: What the cluster holds besides keys.
+    private func convertCluster(_ access: ClusterAccess) throws(BackupFailure) -> BackupSummary {
+        let caller = try ClusterCaller(access)
+        defer { caller.close() }
+        let facts = try caller.clusterFacts()
+        var contents = BackupSummary(
+            header: BackupHeader(
+                version: "", clusterName: facts.name, clusterID: facts.id, time: 0,
+                parameters: facts.parameters))
+        try caller.forEachShard { slot throws(BackupFailure) in
+            try convertShard(ShardCopier(caller: caller, slot: slot), contents: &contents)
+        }
+        return contents
+    }
+
+    private func convertShard(
+        _ copier: ShardCopier, contents: inout BackupSummary
+    ) throws(BackupFailure) -> ClusterCaller.ShardFacts {
+        let checkpoint = converter
+        var reader: ShardReader?
+        let facts = try copier.run { part throws(BackupFailure) in
+            if case .shard(let shard) = part {
+                (converter, reader) = (checkpoint, ShardReader(shard))
+                converter.now = shard.time
+            }
+            guard case .snapshot(let bytes) = part else { return }
+            try reader?.take(bytes) { piece, database throws(BackupFailure) in
+                try converter.take(piece, in: database)
+            }
+            try flush()
+        }
+        if let scripts = reader?.scripts { contents.add(scripts) }
+        try commit()
+        return facts
+    }
+
+    private func flush() throws(BackupFailure) {
+        try converter.flush(to: output)
+        report(converter.summary)
+    }
+
+    /// Flushes output that no restart will replace.
+    private func commit() throws(BackupFailure) {
+        try flush()
+        try output.passOn(through: converter.summary.byteCount)
+    }
+}
