@@ -54,6 +54,7 @@ final class ClusterCaller {
         settings.attemptMilliseconds = 20_000
         settings.requestMilliseconds = 60_000
         settings.pauseMilliseconds = 50
+        settings.batchesWrites = access.byteCountPerSecond == nil
         client = ClusterClient(loop: loop, seeds: access.addresses, settings: settings)
     }
 

@@ -16,6 +16,12 @@ package final class ClientConnection {
         case ended
     }
 
+    private static let batchByteCount = 64 << 10
+
+    /// Whether pipelined requests share a write. They then leave with a full batch, or when the next reply arrives.
+    var batchesWrites = false
+    private var batchedByteCount = 0
+
     package let address: Address
     private let loop: Loop
     private var dialer: Dialer?
@@ -64,8 +70,12 @@ package final class ClientConnection {
             return
         }
         waiting.append(completion)
+        let before = unsent.count
         unsent.append(request: words)
-        if state == .open { flush() }
+        batchedByteCount += unsent.count - before
+        if !batchesWrites || waiting.count == 1 || batchedByteCount >= Self.batchByteCount {
+            flush()
+        }
     }
 
     /// Closes the connection; requests without a reply fail, later.
@@ -99,6 +109,7 @@ package final class ClientConnection {
 
     private func flush() {
         guard state == .open, let socket, !unsent.isEmpty else { return }
+        batchedByteCount = 0
         let bytes = unsent
         let count = socket.send(bytes.span)
         unsent.removeFirst(count)
@@ -119,6 +130,7 @@ package final class ClientConnection {
                 completion(.success(reply))
             }
             received.removeFirst(position)
+            if batchedByteCount > 0 { flush() }
         } catch {
             socket?.close()
             end(error.description)

@@ -14,6 +14,8 @@ package final class ClusterClient {
         package var requestMilliseconds = 15_000
         /// The pause before a refused request is tried again.
         package var pauseMilliseconds = 5
+        /// See ``ClientConnection/batchesWrites``.
+        package var batchesWrites = false
         package var access = ServerAccess()
         package init() {}
     }
@@ -152,6 +154,7 @@ package final class ClusterClient {
         }
         connections.removeAll { !$0.isUsable }
         let connection = try ClientConnection(loop: loop, address: address, access: settings.access)
+        connection.batchesWrites = settings.batchesWrites
         connections.append(connection)
         if let login = settings.access.login {
             // A refusal shows in the replies to the requests that follow.
