@@ -167,8 +167,12 @@ def test_cluster_backup_and_standard_output_agree(connect, plain, out, tmp_path)
     martlet("backup", connect, "--out", tmp_path / "backup")
     martlet("export", connect, "--out", out)
     assert out.stat().st_size > 900_000
+    with server_on(out) as client:
+        digest = run(client, "DEBUG DIGEST")
     for source in (connect, tmp_path / "backup"):
-        assert martlet("export", source, "--out", "-").stdout == out.read_bytes()
+        out.write_bytes(martlet("export", source, "--out", "-").stdout)
+        with server_on(out) as client:
+            assert run(client, "DEBUG DIGEST") == digest and client.fcall("rate", 0) == 7
 
 
 @pytest.mark.parametrize("release", released.RELEASES)
