@@ -133,5 +133,18 @@ enum AdminCommands {
             level: ApplyLevel.failover,
             differs: "Every node is a master with offset 0 and no replicas.",
             body: .session(.role)),
+        Command(
+            "MODULE", "Commands about modules.",
+            since: "4.0.0", group: .server, complexity: "Depends on the subcommand.", flags: [],
+            arity: -2, level: ApplyLevel.valkeyCommands, body: .session(.module),
+            subcommands: [
+                Command(
+                    "MODULE LIST", "Lists the loaded modules.",
+                    since: "4.0.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
+                    tips: "nondeterministic_output_order", level: ApplyLevel.valkeyCommands,
+                    differs: "The list is empty, because Martlet cannot load modules.",
+                    body: .session(.module)),
+                .help(of: "MODULE", level: ApplyLevel.valkeyCommands),
+            ]),
     ]
 }

@@ -10,7 +10,7 @@ enum ClientCommands {
                 flags: [.noScript, .loading, .stale],
                 differs: """
                     IDs are unique across the cluster: the bits above the low 36 identify the \
-                    node.
+                    node. A proxy counts from a random number above 2^52.
                     """,
                 body: .session(.client)),
             Command(
@@ -41,10 +41,15 @@ enum ClientCommands {
             Command(
                 "CLIENT LIST [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>]@5.0.0"
                     + " [id: ID <client-id:integer [client-id ...]>]@6.2.0",
-                "Describes the connections of this node.",
+                "Describes connections.",
                 since: "2.4.0", group: .connection, complexity: "O(N) for N connections.",
                 flags: [.admin, .noScript, .loading, .stale], tips: "nondeterministic_output",
-                differs: "Returns the same fields as `CLIENT INFO`.",
+                differs: """
+                    On the standalone port it lists that port's clients of all nodes and proxies \
+                    that answer within a second, and `ID` finds clients of either port. On the \
+                    cluster port it lists all clients of this node. The fields are those of \
+                    `CLIENT INFO`.
+                    """,
                 body: .session(.client)),
             Command(
                 "CLIENT KILL <filter: ip:port:string | <new-format: [ID client-id:integer]@2.8.12"
@@ -52,14 +57,21 @@ enum ClientCommands {
                     + " | PUBSUB>]@2.8.12 | [USER username] | [ADDR ip:port:string]"
                     + " | [LADDR ip:port:string]@6.2.0 | [SKIPME yes/no]"
                     + " | [MAXAGE maxage:integer]@7.4.0> ...>",
-                "Closes connections of this node.",
+                "Closes connections.",
                 since: "2.4.0", group: .connection, complexity: "O(N) for N connections.",
-                flags: [.admin, .noScript, .loading, .stale], body: .session(.client)),
+                flags: [.admin, .noScript, .loading, .stale],
+                differs: """
+                    Closes only this node's clients, except that `ID` on the standalone port \
+                    reaches other nodes and proxies.
+                    """,
+                body: .session(.client)),
             Command(
                 "CLIENT UNBLOCK client-id:integer [TIMEOUT | ERROR]",
-                "Ends the wait of another connection of this node.",
+                "Ends the wait of another connection.",
                 since: "5.0.0", group: .connection, complexity: "O(N) for N connections.",
-                flags: [.admin, .noScript, .loading, .stale], body: .session(.client)),
+                flags: [.admin, .noScript, .loading, .stale],
+                differs: "Reaches clients of other nodes and proxies only on the standalone port.",
+                body: .session(.client)),
             Command(
                 "CLIENT PAUSE timeout:integer [mode: WRITE | ALL]@6.2.0",
                 "Holds back the commands of this node's clients for some time.",

@@ -29,10 +29,11 @@ extension Command {
     /// The row of a container's `HELP`.
     static func help(
         of container: String, since: String = "5.0.0",
-        _ group: CommandDocumentation.Group = .server, body: SessionCommand = .help
+        _ group: CommandDocumentation.Group = .server, level: UInt16? = nil,
+        body: SessionCommand = .help
     ) -> Command {
         Command(
             "\(container) HELP", "Lists the subcommands.", since: since, group: group,
-            complexity: "O(1)", flags: [.loading, .stale], body: .session(body))
+            complexity: "O(1)", flags: [.loading, .stale], level: level, body: .session(body))
     }
 }

@@ -33,7 +33,9 @@ package enum CommandReplies {
         } else if word.equalsIgnoringCase("list") {
             try list(request, table, &reply)
         } else if word.equalsIgnoringCase("getkeys") {
-            try keys(request, table, &reply)
+            try keys(request, table, withFlags: false, &reply)
+        } else if word.equalsIgnoringCase("getkeysandflags") {
+            try keys(request, table, withFlags: true, &reply)
         } else {
             throw UnknownCommand.subcommandError(for: request, container: "command")
         }
@@ -313,7 +315,8 @@ package enum CommandReplies {
     // MARK: GETKEYS
 
     private static func keys(
-        _ request: borrowing Request, _ table: borrowing CommandTable, _ reply: inout ReplyWriter
+        _ request: borrowing Request, _ table: borrowing CommandTable, withFlags: Bool,
+        _ reply: inout ReplyWriter
     ) throws(CommandError) {
         guard let index = table.find(request[2]) else {
             throw CommandError("ERR Invalid command specified")
@@ -325,7 +328,8 @@ package enum CommandReplies {
             }
             command = subcommand
         }
-        guard command.keys.positions.first > 0 else {
+        guard command.keys.positions.first > 0, !withFlags || command.keys.flags != [["not_key"]]
+        else {
             throw CommandError("ERR The command has no key arguments")
         }
         guard command.acceptsCount(request.count - 2) else {
@@ -336,6 +340,24 @@ package enum CommandReplies {
             throw CommandError("ERR Invalid arguments specified for command")
         }
         reply.array(indices.count)
-        for index in indices { reply.bulk(request[index]) }
+        for (number, index) in indices.enumerated() {
+            if withFlags { reply.array(2) }
+            reply.bulk(request[index])
+            if withFlags { words(flags(ofKey: number, of: command, request), &reply) }
+        }
+    }
+
+    /// Resolves `variable_flags` by the options in a request of `COMMAND GETKEYSANDFLAGS`.
+    private static func flags(
+        ofKey number: Int, of command: Command, _ request: borrowing Request
+    ) -> [String] {
+        let flags = command.keys.flags[number == 0 ? 0 : command.keys.flags.count - 1]
+        guard flags.contains("variable_flags") else { return flags }
+        if command.name == "delex" { return [request.count > 4 ? "RW" : "RM", "delete"] }
+        return switch CommandNeeds(command).access(toKey: number, of: request, after: 2) {
+        case .read: ["RO", "access"]
+        case .write: ["OW", "update"]
+        default: ["RW", "access", "update"]
+        }
     }
 }

@@ -1,3 +1,4 @@
+import Primitives
 import RESP
 
 /// The arguments of `HGETEX` and `HSETEX` behind the key: options and `FIELDS count …`, in any order.
@@ -25,6 +26,8 @@ struct FieldSetOptions {
     }
 
     private(set) var condition = Condition.none
+    /// `XX` or `NX`.
+    private(set) var mustKeyExist: Bool?
     private(set) var time = Time.none
     /// Where the first name is.
     private(set) var first = 0
@@ -35,9 +38,11 @@ struct FieldSetOptions {
     ///   - request: The request.
     ///   - command: Its command.
     ///   - now: The time from which times count.
+    ///   - level: The shard's feature version; only `HSETEX` depends on it.
     /// - Throws: The error to answer.
     init(
-        parsing request: borrowing Request, _ command: Command, now: Int64
+        parsing request: borrowing Request, _ command: Command, now: Int64,
+        level: UInt16 = ApplyLevel.first
     ) throws(CommandError) {
         self.command = command
         var index = 2
@@ -48,6 +53,8 @@ struct FieldSetOptions {
             } else if try takeTime(request, index, now) {
                 index += 2
             } else if try takeWord(request[index]) {
+                index += 1
+            } else if level >= ApplyLevel.valkeyCommands, try takeKeyCondition(request[index]) {
                 index += 1
             } else {
                 throw .unknownArgument(request[index])
@@ -120,6 +127,14 @@ struct FieldSetOptions {
                 return false
             }
         }
+        return true
+    }
+
+    private mutating func takeKeyCondition(_ word: Span<UInt8>) throws(CommandError) -> Bool {
+        let mustExist = word.equalsIgnoringCase("xx")
+        guard command == .hsetex, word.equalsIgnoringCase("nx") || mustExist else { return false }
+        guard mustKeyExist != !mustExist else { throw .syntax }
+        mustKeyExist = mustExist
         return true
     }
 

@@ -209,7 +209,8 @@ extension HashCommands {
     }
 
     static let hsetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(parsing: request, .hsetex, now: context.now)
+        let options = try FieldSetOptions(
+            parsing: request, .hsetex, now: context.now, level: context.level)
         var place = try context.locateHash(of: request, in: keyspace)
         guard allows(options, request, place, keyspace, &context) else { return reply.integer(0) }
         for index in options.names {
@@ -233,11 +234,10 @@ extension HashCommands {
     }
 
     static let peekHsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(parsing: request, .hsetex, now: context.present)
+        let options = try FieldSetOptions(
+            parsing: request, .hsetex, now: context.present, level: context.level)
         let place = try context.locateHash(of: request, in: keyspace)
-        guard options.condition != .none,
-            !allows(options, request, place, keyspace, &context)
-        else { return false }
+        if allows(options, request, place, keyspace, &context) { return false }
         reply.integer(0)
         return true
     }
@@ -246,6 +246,7 @@ extension HashCommands {
         _ options: FieldSetOptions, _ request: borrowing Request, _ place: borrowing Place,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) -> Bool {
+        if let mustExist = options.mustKeyExist, mustExist != place.isPresent { return false }
         guard options.condition != .none else { return true }
         for index in options.names {
             let isPresent =

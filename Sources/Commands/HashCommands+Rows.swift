@@ -147,12 +147,14 @@ extension HashCommands {
             flags: [.readonly, .fast], keys: "RO access", tips: "nondeterministic_output",
             body: .read(hpttl)),
         Command(
-            "HSETEX key [condition: FNX | FXX] [expiration: EX seconds | PX milliseconds"
+            "HSETEX key [key-condition: NX | XX] [condition: FNX | FXX]"
+                + " [expiration: EX seconds | PX milliseconds"
                 + " | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]"
                 + " FIELDS numfields <data: field value> ...",
             "Sets fields of a hash and when they expire.",
             since: "8.0.0", group: .hash, complexity: "O(N) for N fields.",
             flags: [.write, .denyOOM, .fast], keys: "RW update",
+            differs: "Also accepts Valkey's `NX` and `XX`, which are conditions on the key.",
             body: .write(hsetex, peek: peekHsetex)),
         Command(
             "HTTL key FIELDS numfields field [field ...]",

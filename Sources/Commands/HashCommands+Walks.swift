@@ -13,7 +13,7 @@ extension HashCommands {
         guard place.isPresent else {
             return ScanRequest.answer(next: 0, found: [], into: &reply)
         }
-        let options = try FieldScanOptions(parsing: request, from: 3)
+        let options = try FieldScanOptions(parsing: request, for: .hash, level: context.level)
         let inlineWork = context.inlineWork
         var work = 0
         var found: [[UInt8]] = []
@@ -128,9 +128,13 @@ struct FieldScanOptions {
     private var pattern: GlobPattern?
     private(set) var count = 10
     private(set) var withValues = true
+    private(set) var withScores: Bool
 
-    init(parsing request: borrowing Request, from start: Int) throws(CommandError) {
-        var index = start
+    init(parsing request: borrowing Request, for type: ValueType, level: UInt16)
+        throws(CommandError)
+    {
+        withScores = type == .sortedSet
+        var index = 3
         while index < request.count {
             let word = request[index]
             let hasNext = index + 1 < request.count
@@ -144,6 +148,11 @@ struct FieldScanOptions {
                 index += 2
             } else if word.equalsIgnoringCase("novalues") {
                 withValues = false
+                index += 1
+            } else if type == .sortedSet, level >= ApplyLevel.valkeyCommands,
+                word.equalsIgnoringCase("noscores")
+            {
+                withScores = false
                 index += 1
             } else {
                 throw .syntax

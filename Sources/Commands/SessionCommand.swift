@@ -14,6 +14,7 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case dbsize
     case flushall
     case wait
+    case waitaof
     case cluster
     case readonly
     case readwrite
@@ -32,6 +33,8 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case memory
     case lolwut
     case role
+    /// `MODULE LIST`.
+    case module
     case multi
     case exec
     case discard

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The rows of the commands on connections and the node.
 enum SessionCommands {
     static let rows: [Command] = [
@@ -81,6 +83,17 @@ enum SessionCommands {
                     since: "2.8.13", group: .server, complexity: "O(N) for N arguments.",
                     flags: [.loading, .stale], categories: [.connection], arity: -4,
                     body: .session(.command)),
+                Command(
+                    "COMMAND GETKEYSANDFLAGS",
+                    "Returns the keys of a command, and how it accesses each.",
+                    since: "7.0.0", group: .server, complexity: "O(N) for N arguments.",
+                    flags: [.loading, .stale], categories: [.connection], arity: -4,
+                    level: ApplyLevel.valkeyCommands, body: .session(.command)),
+                Command(
+                    "COMMAND HELP", "Lists the subcommands.",
+                    since: "5.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale],
+                    categories: [.connection], level: ApplyLevel.valkeyCommands,
+                    body: .session(.help)),
             ]),
         Command(
             "INFO [section [section ...]]", "Reports about this node.",
@@ -152,6 +165,20 @@ enum SessionCommands {
                 `-UNBLOCKED` if `n` acknowledgments are impossible.
                 """,
             body: .session(.wait)),
+        Command(
+            "WAITAOF numlocal:integer numreplicas:integer timeout:integer",
+            "Waits until replicas have fsynced the connection's writes.",
+            since: "7.2.0", group: .generic, complexity: "O(N) for N shards.", flags: [.noScript],
+            tips: "request_policy:all_shards response_policy:agg_min", categories: [.connection],
+            level: ApplyLevel.peerQueries,
+            differs: """
+                The first replica that has fsynced counts as local, on whichever node. The counts \
+                are lower bounds, and cover the acknowledged writes of all shards. A node with \
+                `durability = "sync"` confirms a quorum at once, assuming that the other nodes \
+                share that setting. With `"periodic"`, the command triggers the fsyncs; in a \
+                transaction it then returns zeros.
+                """,
+            body: .session(.waitaof)),
         Command(
             "DEBUG", "Plants faults, where the settings allow it.",
             since: "1.0.0", group: .server, complexity: "Depends on the subcommand.",

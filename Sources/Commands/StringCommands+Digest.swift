@@ -1,7 +1,7 @@
 import Keyspace
 import RESP
 
-/// `DIGEST`, and `DELEX`, which compares with digests.
+/// `DIGEST`, and the conditional deletions `DELEX` and `DELIFEQ`.
 extension StringCommands {
     static let digest: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locate(request[1], of: .string, in: keyspace)
@@ -21,6 +21,21 @@ extension StringCommands {
     static let peekDelex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let place = context.locate(request[1], in: keyspace)
         if try mayDelete(request, place, keyspace, &context) { return false }
+        reply.integer(0)
+        return true
+    }
+
+    static let delifeq: WriteBody = { keyspace, request, context, reply throws(CommandError) in
+        var place = try context.locate(request[1], of: .string, in: keyspace)
+        guard place.isPresent, keyspace.string(at: place).equals(request[2]) else {
+            return reply.integer(0)
+        }
+        reply.integer(keyspace.remove(&place) ? 1 : 0)
+    }
+
+    static let peekDelifeq: PeekBody = { keyspace, request, context, reply throws(CommandError) in
+        let place = try context.locate(request[1], of: .string, in: keyspace)
+        if place.isPresent, keyspace.string(at: place).equals(request[2]) { return false }
         reply.integer(0)
         return true
     }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The rows of the commands on strings.
 extension StringCommands {
     static let rows: [Command] = [
@@ -27,6 +29,11 @@ extension StringCommands {
             complexity: "O(1), and O(N) for N bytes that are compared or digested.",
             flags: [.write, .fast], keys: "RW delete variable_flags",
             body: .write(delex, peek: peekDelex)),
+        Command(
+            "DELIFEQ key value", "Deletes a key if it holds the given string.",
+            since: "9.0.0", group: .string, complexity: "O(N) for N bytes that are compared.",
+            flags: [.write, .fast], keys: "RM delete", level: ApplyLevel.valkeyCommands,
+            differs: "A command of Valkey.", body: .write(delifeq, peek: peekDelifeq)),
         Command(
             "DIGEST key", "Answers the XXH3 hash of a string, as 16 hexadecimal digits.",
             since: "8.4.0", group: .string, complexity: "O(N) for N bytes of the string.",

@@ -13,6 +13,12 @@ package enum UnknownCommand {
 
     /// The error for a name that no command has.
     package static func error(for request: borrowing Request) -> CommandError {
+        if request[0].equalsIgnoringCase("move") || request[0].equalsIgnoringCase("swapdb") {
+            // Clients recognize a missing command by the first words.
+            return CommandError(
+                "ERR unknown command '\(text(request.copy(0)[...]))': databases may be on different "
+                    + "shards, which cannot change together atomically. Use DUMP and RESTORE")
+        }
         var arguments: [UInt8] = []
         var index = 1
         while index < request.count, arguments.count < argumentsByteLimit {

@@ -160,6 +160,12 @@ package struct Journal: Sendable {
         }
     }
 
+    /// The highest batch that is on disk, in either mode.
+    package var syncedBatch: UInt64 { syncedFlush }
+
+    /// In periodic mode, makes the next fsync due.
+    package mutating func syncAtNextTick() { lastSync = .zero }
+
     /// About how many bytes of segments hold live entries of `group`: those since its last snapshot.
     package func logByteCount(of group: GroupID) -> Int {
         groups.index(of: group).map { groups[valueAt: $0].log.byteCount } ?? 0

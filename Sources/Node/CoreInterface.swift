@@ -30,6 +30,8 @@ package enum FrameType: UInt8, Sendable {
     case datagram = 8
     /// A ``MemoryNotice``, from level 6 on.
     case memory = 9
+    /// A ``PeerQuery`` or its answer, between releases that know level 13.
+    case query = 10
 }
 
 /// Which of the two links of a pair of nodes a frame takes.

@@ -39,6 +39,10 @@ package enum ApplyLevel {
     package static let longCommands: UInt16 = 11
     /// Forwarded commands are tagged in the log and leave receipts, so that their outcome is known after a leader change.
     package static let failover: UInt16 = 12
+    /// `DELIFEQ`, `HSETEX NX|XX` and `ZSCAN NOSCORES`, and server commands that scripts must not know earlier.
+    package static let valkeyCommands: UInt16 = 13
+    /// Nodes and proxies answer each other's queries about keys, clients and fsyncs.
+    package static let peerQueries: UInt16 = 13
     /// The highest that this build knows.
-    package static let newest: UInt16 = 12
+    package static let newest: UInt16 = 13
 }

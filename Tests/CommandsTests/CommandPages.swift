@@ -77,7 +77,8 @@ enum CommandPages {
         }
         let scope = scope(command)
         if !scope.isEmpty { text += "- Listeners: \(scope)\n" }
-        text += "- Since: \(command.isOwn ? "Martlet" : "Redis") \(documentation.since)\n"
+        let origin = command.isOwn ? "Martlet" : command.name == "delifeq" ? "Valkey" : "Redis"
+        text += "- Since: \(origin) \(documentation.since)\n"
         text += "- Complexity: \(documentation.complexity)\n"
         let keys = keys(command)
         if !keys.isEmpty { text += "- Keys: \(keys)\n" }

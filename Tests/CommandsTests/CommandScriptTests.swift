@@ -1,4 +1,5 @@
 import Foundation
+import Primitives
 import Testing
 
 @Suite("Command scripts") struct CommandScriptTests {
@@ -38,6 +39,7 @@ import Testing
     @Test("what is newer than Redis 7.0 answers as its pages say", arguments: newerNames)
     func newer(name: String) throws {
         var runner = CommandRunner()
+        runner.level = ApplyLevel.newest
         var last: (line: String, reply: String)?
         for line in try Self.lines("newer/\(name)") {
             if line.hasPrefix("sleep ") {

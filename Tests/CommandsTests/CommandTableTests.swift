@@ -112,6 +112,15 @@ import Testing
         #expect([2, 3, 4, 100].map(set.acceptsCount) == [false, true, true, true])
     }
 
+    @Test("Valkey's options fail below their feature version, as on older replicas")
+    func valkeyOptions() {
+        var runner = CommandRunner()
+        runner.level = ApplyLevel.valkeyCommands - 1
+        _ = runner.run("ZADD z 1 a")
+        #expect(runner.run("ZSCAN z 0 NOSCORES") == "-ERR syntax error\r\n")
+        #expect(runner.run("HSETEX h NX FIELDS 1 f v") == "-ERR unknown argument: NX\r\n")
+    }
+
     @Test("the longest arguments of an unknown command are cut") func unknown() {
         var runner = CommandRunner()
         #expect(

@@ -102,6 +102,7 @@ struct UndoWorkload {
             """
             SET %k %v, SET %k %t PX %t, SET %k %v KEEPTTL, SETEX %k 1 %v, PSETEX %k %t %v
             SETNX %f %v, GETSET %k %t, GETDEL %f, DELEX %k, GETEX %k PX %t, MSET %k %v %k %t
+            SET e %d, DELIFEQ e %d, HSETEX %u NX FIELDS 1 %f %v
             MSETNX %u %v, MSETEX 1 %f %v PX %t, APPEND %k %v, APPEND %k %v, SETRANGE %k %t %v
             INCR %g, DECR %g, INCRBY %g %t, DECRBY %g %t, INCRBYFLOAT n 0.5, INCREX %g PX %t
             SETBIT %k %t 1, BITFIELD %k INCRBY u8 %t 3 SET u4 900 %d, BITOP XOR %k %k %k

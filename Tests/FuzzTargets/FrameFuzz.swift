@@ -80,7 +80,7 @@ enum FrameFuzz {
             guard let report = try? StateReport(decoding: frame.body) else { return }
             try expect(report.encode() == frame.body, "\(report) is written otherwise")
         case .forward, .forwarded: try checkForwards(frame.body)
-        case .snapshotChunk, .memory: break
+        case .snapshotChunk, .memory, .query: break
         }
     }
 
@@ -147,7 +147,7 @@ enum FrameFuzz {
                 guard !hasDelivered, let first = firstMessage(of: frame) else { continue }
                 hasDelivered = true
                 harness.receive(first, from: FuzzSeeds.peer)
-            case .snapshotChunk, .stateReport, .forward, .forwarded, .memory:
+            case .snapshotChunk, .stateReport, .forward, .forwarded, .memory, .query:
                 harness.receive(frame, from: FuzzSeeds.peer)
             case .home: break
             }

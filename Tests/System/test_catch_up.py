@@ -8,6 +8,7 @@ import subprocess
 import harness
 from bulk.replicas import Replicas
 from harness import admin, client_of, wait_until
+from proxies import metric
 
 SIZES = ["limits.entry-cache=1MB", "journal.segment-size=4MB", "journal.snapshot-after=4MB"]
 SETTINGS = [*harness.CALM, *SIZES]
@@ -48,7 +49,8 @@ class Scene:
         self.write(0.1)
         self.nodes.kill(self.leader)
         self.nodes.restart(self.other)
-        wait_until(lambda: self.is_ready() and "db0" in client_of(self.nodes, self.follower).info("keyspace"), 60, "the follower leads")
+        wait_until(lambda: self.is_ready() and metric(self.nodes.nodes[self.follower - 1], 'martlet_keys{database="0"}'),
+                   60, "the follower leads")
         with client_of(self.nodes, self.follower) as client:
             assert (int(client.get("count")), client.dbsize()) == (self.write_count, self.key_count + 2)
 

@@ -5,7 +5,7 @@ import threading
 
 import redis
 
-from harness import Suite
+from harness import Suite, wait_until
 
 suite = Suite("sharded database")
 
@@ -56,7 +56,7 @@ def several_keys(nodes):
                 name for name in names[300:] if name.startswith("name:4"))
             assert sorted(set(client.scan_iter(count=37))) == sorted(names[300:])
             assert {client.randomkey() for _ in range(50)} <= set(names[300:])
-            assert client.info("keyspace")["db0"]["keys"] <= 200
+            wait_until(lambda: client.info("keyspace")["db0"]["keys"] == 200, 5, "INFO counts all shards")
 
 
 @suite.test

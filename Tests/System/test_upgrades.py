@@ -14,7 +14,7 @@ from harness import MARTLET, Suite, admin, client_of, cluster, folder, wait_unti
 from released import RELEASES, archive_of, contents, fill, program_of, server
 
 # The apply level of this release.
-LEVEL = 12
+LEVEL = 13
 
 suite = Suite("upgrades")
 
@@ -208,6 +208,9 @@ def node_by_node(release):
         install(nodes, MARTLET, 1)
         with client_of(nodes, 1) as client:
             client.config_set("hold-level", "yes")
+            # Older nodes are left out of these replies, and the node's own replicas stand in for older leaders.
+            assert str(client.client_id()) in [line["id"] for line in client.client_list()]
+            wait_until(lambda: client.info("keyspace")["db0"]["keys"] == client.dbsize(), 10, "INFO counts the keys")
         feed()
         for number in (2, 3):
             install(nodes, MARTLET, number)

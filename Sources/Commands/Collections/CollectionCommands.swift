@@ -33,7 +33,7 @@ enum CollectionCommands {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try FieldScanOptions(parsing: request, from: 3)
+            let options = try FieldScanOptions(parsing: request, for: type, level: context.level)
             guard options.withValues else { throw .syntax }
             let inlineWork = context.inlineWork
             var work = 0
@@ -46,7 +46,7 @@ enum CollectionCommands {
                 work += options.work(for: member) + member.count
                 guard work <= inlineWork, options.matches(member) else { return }
                 found.append([UInt8](copying: member))
-                if type == .sortedSet { found.append(DoubleText.write(score)) }
+                if options.withScores { found.append(DoubleText.write(score)) }
             }
             try context.willWork(work)
             context.report.work += max(count, found.count) * 64

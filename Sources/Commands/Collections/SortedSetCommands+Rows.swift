@@ -199,10 +199,11 @@ extension SortedSetCommands {
             since: "2.0.0", group: .sortedSet, complexity: "O(log N) for N members.",
             flags: [.readonly, .fast], keys: "RO access", body: .read(rank(from: .last))),
         Command(
-            "ZSCAN key cursor [MATCH pattern] [COUNT count]",
+            "ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
             "Answers the next members of a walk through a sorted set, with their scores.",
             since: "2.8.0", group: .sortedSet, complexity: "O(log N + M) for M of N members.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
+            differs: "Also accepts Valkey's `NOSCORES`.",
             body: .read(CollectionCommands.scan(.sortedSet))),
         Command(
             "ZSCORE key member",

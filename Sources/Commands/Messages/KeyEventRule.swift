@@ -49,7 +49,7 @@ package enum KeyEventRule: Sendable {
         switch name {
         case "incr", "decr", "decrby": .change("incrby", .string)
         case "increx": .incrementWithDeadline
-        case "getdel", "delex": .delete
+        case "getdel", "delex", "delifeq": .delete
         case "getex": .deadline
         case "bitfield": .change("setbit", .string)
         case "bitop": .store("set", .string)

@@ -35,6 +35,7 @@ extension ParameterKind {
         case .memoryOrPercent: "bytes, or a percentage"
         case .choice(let words): words.joined(separator: ", ")
         case .text: "text"
+        case .version: "major.minor.patch"
         case .saveTimes: "pairs of seconds and changes"
         case .eventClasses: "letters of `Ag$lshzxeKEtmdn`"
         case .percentiles: "numbers from 0 to 100"

@@ -10,6 +10,8 @@ package enum ParameterKind: Sendable {
     case memoryOrPercent
     case choice([String])
     case text
+    /// Major, minor and patch.
+    case version
     /// When to save: pairs of seconds and changes.
     case saveTimes
     /// Classes of keyspace events.
@@ -39,6 +41,7 @@ package enum ParameterKind: Sendable {
         case .memoryOrPercent: return try memoryOrPercent(text)
         case .choice(let words): return try choice(text, words)
         case .text: return text
+        case .version: return try version(text)
         case .saveTimes: return try saveTimes(text)
         case .eventClasses: return try EventClasses.canonical(text)
         case .percentiles: return try percentiles(text, name)
@@ -65,6 +68,15 @@ package enum ParameterKind: Sendable {
             throw ParameterError("argument must be 'yes' or 'no'")
         }
         return word
+    }
+
+    private func version(_ text: String) throws(ParameterError) -> String {
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { UInt8($0) }
+        guard parts.count == 3, numbers.count == 3 else {
+            throw ParameterError("argument must be three numbers up to 255, such as 7.2.0")
+        }
+        return numbers.map { "\($0)" }.joined(separator: ".")
     }
 
     private func choice(_ text: String, _ words: [String]) throws(ParameterError) -> String {

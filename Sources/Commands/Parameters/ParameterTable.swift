@@ -227,7 +227,14 @@ package enum ParameterTable {
         Parameter("dbfilename", .text, "", Parameter.protected),
     ]
 
+    package static let redisVersion = Parameter(
+        "redis-version", .version, "7.0.15", .works,
+        note:
+            "The Redis version in `INFO` and `HELLO`, for applications that check it. Commands, Lua's "
+            + "`redis.REDIS_VERSION` and the Sentinel port do not change. Martlet only.")
+
     private static let others = [
+        redisVersion,
         Parameter(
             "hold-level", .yesNo, "no", .works,
             note:

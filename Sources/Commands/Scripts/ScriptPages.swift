@@ -63,7 +63,7 @@ enum ScriptPages {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try FieldScanOptions(parsing: request, from: 3)
+            let options = try FieldScanOptions(parsing: request, for: type, level: context.level)
             guard options.withValues || type == .hash else { throw .syntax }
             var meter = PageMeter()
             try meter.willExamine(keyspace.pageSize(at: place, count: options.count), &context)
@@ -89,7 +89,7 @@ enum ScriptPages {
                         options.matches(member), meter.keeps(member.count, &context)
                     else { return }
                     found.append([UInt8](copying: member))
-                    if type == .sortedSet, meter.keeps(0, &context) {
+                    if options.withScores, meter.keeps(0, &context) {
                         found.append(DoubleText.write(score))
                     }
                 }

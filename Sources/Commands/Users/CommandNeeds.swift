@@ -39,7 +39,7 @@ struct CommandNeeds: Sendable {
     /// For the first key and for all others. None: any right will do, as for `EXISTS`.
     private let access: (first: KeyAccess, others: KeyAccess)
 
-    private init(_ command: Command) {
+    init(_ command: Command) {
         let specifications = command.keys.flags
         keys = specifications.first?.contains("not_key") == false ? command.keys.positions : .none
         let each = specifications.map { flags -> KeyAccess in
@@ -63,16 +63,18 @@ struct CommandNeeds: Sendable {
             }
     }
 
-    /// What a request does with its key of this number, from 0.
-    func access(toKey number: Int, of request: borrowing Request) -> KeyAccess {
+    /// What a request does with its key of this number, from 0. `start` words precede the command.
+    func access(toKey number: Int, of request: borrowing Request, after start: Int = 0) -> KeyAccess
+    {
         switch peculiarity {
         case .set:
-            for index in 3..<max(3, request.count) where request[index].equalsIgnoringCase("get") {
+            for index in start + 3..<max(start + 3, request.count)
+            where request[index].equalsIgnoringCase("get") {
                 return .both
             }
             return .write
         case .bitfield:
-            var index = 2
+            var index = start + 2
             while index < request.count {
                 let isRead = request[index].equalsIgnoringCase("get")
                 guard isRead || request[index].equalsIgnoringCase("overflow") else { return .both }

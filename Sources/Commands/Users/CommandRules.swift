@@ -117,10 +117,10 @@ struct CommandRules: Sendable {
 
     private static let leftOut = """
         bgrewriteaof bgsave failover lastsave migrate move pfdebug pfselftest psync replconf replicaof restore-asking \
-        save shutdown slaveof swapdb sync module module|help module|list module|load module|loadex module|unload \
+        save shutdown slaveof swapdb sync module|load module|loadex module|unload \
         cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots \
         cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|meet cluster|replicate \
-        cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot command|getkeysandflags command|help \
+        cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot \
         memory|malloc-stats script|debug
         """.split(separator: " ")
 }

@@ -27,28 +27,42 @@ package struct AccessLog: Sendable {
     private struct Entry {
         let event: Event
         var count: Int
-        var at: Instant
+        var at: Moment
+        var createdAt: Moment
+        var id = 0
         var client: String
     }
 
     /// The oldest first.
     private var entries: [Entry] = []
     var limit = 128
+    private var nextID: Int
+    private let idStep: Int
 
     /// How many of the newest entries are looked at for an equal one.
     private static let comparedCount = 10
 
+    /// Event loops interleave their entry IDs.
+    init(loop: Int = 0, of loopCount: Int = 1) { (nextID, idStep) = (loop, loopCount) }
+
     /// `client`: as `CLIENT LIST` shows it.
-    mutating func add(_ event: Event, client: String, now: Instant) {
-        add(Entry(event: event, count: 1, at: now, client: client))
+    mutating func add(_ event: Event, client: String, now: Moment) {
+        add(Entry(event: event, count: 1, at: now, createdAt: now, client: client))
     }
 
-    private mutating func add(_ entry: Entry) {
+    private mutating func add(_ entry: Entry, keepsID: Bool = false) {
         var entry = entry
         if let equal = entries.suffix(Self.comparedCount).lastIndex(where: {
-            $0.event == entry.event && entry.at.milliseconds(since: $0.at) < 60_000
+            $0.event == entry.event && entry.at.boot.milliseconds(since: $0.at.boot) < 60_000
         }) {
-            entry.count += entries.remove(at: equal).count
+            let other = entries.remove(at: equal)
+            entry.count += other.count
+            if !keepsID || (other.createdAt.boot, other.id) < (entry.createdAt.boot, entry.id) {
+                (entry.id, entry.createdAt) = (other.id, other.createdAt)
+            }
+        } else if !keepsID {
+            entry.id = nextID
+            nextID += idStep
         }
         entries.append(entry)
         if entries.count > limit { entries.removeFirst(entries.count - limit) }
@@ -56,9 +70,14 @@ package struct AccessLog: Sendable {
 
     /// Adds that of another loop.
     mutating func add(_ other: Self) {
-        let all = (entries + other.entries).sorted { $0.at < $1.at }
+        let all = (entries + other.entries).sorted { $0.at.boot < $1.at.boot }
         entries = []
-        for entry in all { add(entry) }
+        for entry in all { add(entry, keepsID: true) }
+    }
+
+    /// Adds a worker thread's entries under IDs of this loop.
+    mutating func adopt(_ other: Self) {
+        for entry in other.entries { add(entry) }
     }
 
     mutating func removeAll() { entries = [] }
@@ -67,7 +86,7 @@ package struct AccessLog: Sendable {
         reply.array(min(count, entries.count))
         for entry in entries.suffix(count).reversed() {
             let event = entry.event
-            reply.map(7)
+            reply.map(10)
             reply.bulk("count")
             reply.integer(entry.count)
             for (name, value) in [
@@ -79,9 +98,15 @@ package struct AccessLog: Sendable {
                 reply.bulk(value)
             }
             reply.bulk("age-seconds")
-            reply.double("\(Double(max(0, now.milliseconds(since: entry.at))) / 1000)")
+            reply.double("\(Double(max(0, now.milliseconds(since: entry.at.boot))) / 1000)")
             reply.bulk("client-info")
             reply.bulk(entry.client)
+            reply.bulk("entry-id")
+            reply.integer(entry.id)
+            reply.bulk("timestamp-created")
+            reply.integer(entry.createdAt.wallMilliseconds)
+            reply.bulk("timestamp-last-updated")
+            reply.integer(entry.at.wallMilliseconds)
         }
     }
 }

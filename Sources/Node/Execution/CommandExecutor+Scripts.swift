@@ -81,7 +81,9 @@ extension CommandExecutor {
         var job = LuaEngine.Job(
             program, function: call.function, keyCount: call.keyCount, seed: script.seed,
             workLimit: limit)
-        if let rights = script.rights { job.check = { Self.check($0, by: rights) } }
+        if let rights = script.rights {
+            job.check = { [level = machine.level] in Self.check($0, by: rights, at: level) }
+        }
         if script.canRollBack {
             (job.memoryLimit, job.endsAtLongReply) = (context.scriptTerms.memoryLimit, true)
         }
@@ -202,12 +204,14 @@ extension CommandExecutor {
     }
 
     /// For `redis.acl_check_cmd`.
-    private static func check(_ bytes: Span<UInt8>, by rights: Rights) -> (
+    private static func check(_ bytes: Span<UInt8>, by rights: Rights, at level: UInt16) -> (
         isAllowed: Bool, work: Int
     ) {
         var frame = RequestFrame()
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),
-            let row = CommandTable.standard.row(of: Request(bytes: bytes, frame: frame))
+            let row = CommandTable.standard.row(of: Request(bytes: bytes, frame: frame)),
+            // Replicas of an older release lack the subcommands of later levels.
+            CommandTable.standard.rows[row].level <= max(level, ApplyLevel.failover)
         else { return (false, 0) }
         var work = 0
         let denial = rights.denial(of: Request(bytes: bytes, frame: frame), row: row, work: &work)

@@ -13,7 +13,7 @@ struct CommandExecutor: ~Copyable {
     let table = DispatchTable(CommandTable.standard)
     var calls: CommandCalls
     var slowLog = SlowLog()
-    var accessLog = AccessLog()
+    var accessLog: AccessLog
     /// How often something was denied, in the order of ``AccessLog/Reason``.
     private(set) var denialCounts = AccessLog.Reason.allCases.map { _ in 0 }
     /// The rights that scripts have brought lately.
@@ -49,6 +49,7 @@ struct CommandExecutor: ~Copyable {
 
     init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
+        accessLog = AccessLog(loop: settings.loopIndex, of: settings.loopCount)
         replyByteCount = settings.replyByteCount
         inlineWork = settings.inlineWork
         calls = CommandCalls(table.commands.map(\.fullName), stopwatch: settings.stopwatch)
@@ -419,7 +420,7 @@ struct CommandExecutor: ~Copyable {
 
     mutating func add(_ records: Records) {
         calls.add(records.calls)
-        accessLog.add(records.accessLog)
+        accessLog.adopt(records.accessLog)
         denialCounts = zip(denialCounts, records.denialCounts).map(+)
         lua.messages += records.messages
     }
@@ -428,7 +429,7 @@ struct CommandExecutor: ~Copyable {
 
     mutating func deny(_ event: AccessLog.Event, client: String) {
         denialCounts[AccessLog.Reason.allCases.firstIndex(of: event.reason) ?? 0] += 1
-        accessLog.add(event, client: client, now: present.boot)
+        accessLog.add(event, client: client, now: present)
     }
 
     /// Notes an event for `LATENCY`, if it took long enough.

@@ -18,6 +18,7 @@ struct Gathers: Sendable {
         case client(ReplyTicket)
         /// Another loop, which gathers for a client of its own.
         case loop(Int, number: UInt64)
+        case peer(PeerQueries.Asker)
     }
 
     /// A query of a client of this loop to which all answers have come.
@@ -71,7 +72,18 @@ struct Gathers: Sendable {
         return lastNumber
     }
 
-    /// A shard has a part of its own in the query.
+    /// Begins the query of another node or a proxy, and asks the other loops.
+    mutating func begin(
+        _ query: NodeQuery, for peer: PeerQueries.Asker, using services: inout LoopServices
+    ) -> UInt64 {
+        lastNumber += 1
+        gathers[lastNumber] = Gather(
+            query: query, requester: .peer(peer), outstandingCount: services.settings.loopCount)
+        services.outbox.postToOtherLoops(.query(lastNumber, query))
+        return lastNumber
+    }
+
+    /// A shard or a peer has a part of its own in the query.
     mutating func addPart(to number: UInt64) {
         if let position = gathers.index(of: number) {
             gathers[valueAt: position].outstandingCount += 1
@@ -107,9 +119,17 @@ struct Gathers: Sendable {
         gathers[valueAt: position].outstandingCount -= 1
         gathers[valueAt: position].result.add(result)
         guard gathers[valueAt: position].outstandingCount == 0 else { return nil }
-        let gather = gathers[valueAt: position]
+        var gather = gathers[valueAt: position]
         gathers[number] = nil
+        // Once the client with the ID is found, silent peers don't matter.
+        if case .count(1...) = gather.result, PeerQuery(gather.query)?.targetClientID != nil {
+            gather.failure = nil
+        }
         switch gather.requester {
+        case .peer(let peer):
+            // After a failure, the peer times out too.
+            if gather.failure == nil { peer.answer(gather.result, using: &services) }
+            return nil
         case .loop(let loop, let original):
             services.outbox.post(
                 .answer(

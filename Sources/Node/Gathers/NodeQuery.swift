@@ -9,6 +9,11 @@ package enum NodeQuery: Sendable {
     case flush
     /// Wait for followers to have what the connection wrote.
     case replicas(ReplicaWish)
+    /// `WAITAOF`, which only the client's loop handles (``FsyncWaits``).
+    case fsyncs(FsyncWish)
+    /// For a peer: the state of each replica's log, and its key counts.
+    case logSyncs
+    case keyspace
     /// What `INFO` tells.
     case report(InfoWish)
     /// The same figures, for `MEMORY STATS` and `MEMORY DOCTOR`.
@@ -40,6 +45,14 @@ package enum NodeQuery: Sendable {
     /// Show all requests to a loop, which has a monitor.
     case monitor(loop: Int)
 
+    /// Whether its client counts as blocked.
+    var isWait: Bool {
+        switch self {
+        case .replicas, .fsyncs: true
+        default: false
+        }
+    }
+
     /// Whether clients of a cluster ask each primary, and take the answers for parts of a whole.
     var isOfEachPrimary: Bool {
         switch self {
@@ -57,6 +70,8 @@ package enum QueryResult: Sendable {
     /// The smallest answer of all loops counts.
     case least(Int64)
     case report(LoopReport)
+    case keyspace(KeyspaceCounts)
+    case logSyncs([LogSync])
     case clients([ClientLine])
     case slowEntries([SlowEntry])
     case denials(AccessLog)
@@ -77,6 +92,13 @@ package enum QueryResult: Sendable {
         case (.report(var sum), .report(let part)):
             sum.add(part)
             self = .report(sum)
+        case (.report(var sum), .keyspace(let part)), (.keyspace(let part), .report(var sum)):
+            sum.keyspace.add(part)
+            self = .report(sum)
+        case (.keyspace(var sum), .keyspace(let part)):
+            sum.add(part)
+            self = .keyspace(sum)
+        case (.logSyncs(let left), .logSyncs(let right)): self = .logSyncs(left + right)
         case (.clients(let left), .clients(let right)): self = .clients(left + right)
         case (.slowEntries(let left), .slowEntries(let right)):
             self = .slowEntries(left + right)
@@ -94,10 +116,7 @@ package enum QueryResult: Sendable {
         case (.keys(let left), .keys(let right)): self = .keys(left + right)
         case (.subscriptions(let left), .subscriptions(let right)):
             self = .subscriptions(left + right)
-        case (.subscriptions, _), (.client, _), (.count, _), (.least, _), (.report, _),
-            (.clients, _), (.slowEntries, _), (.denials, _),
-            (.latency, _), (.names, _), (.calls, _), (.keys, _):
-            preconditionFailure("answers to one query: \(self) and \(other)")
+        default: preconditionFailure("answers to one query: \(self) and \(other)")
         }
     }
 }

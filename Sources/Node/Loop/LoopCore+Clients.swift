@@ -56,6 +56,7 @@ extension LoopCore {
         guard let index = services.connections.session(id) else { return }
         endInput(of: index, now: now)
         endParts(of: key(of: index))
+        endFsyncWait(services.connections[index].waitNumber)
         dropSplits(of: index)
         subscribers.forget(index, using: &services)
         if services.connections[index].usesForwarding {

@@ -31,6 +31,7 @@ extension LoopCore {
             case .forward:
                 try receiveRequests(frame, from: node, isRelayed: isRelayed, now: now)
             case .forwarded: try receiveReplies(frame, from: node, now: now)
+            case .query: try receiveQuery(frame, from: node, now: now)
             case .home: services.statistics.badFrames += 1
             }
         } catch {

@@ -18,6 +18,7 @@ extension LoopCore {
         let asksOthers = !(query.isOfEachPrimary && services.connections[index].seesOneLoop)
         let number = gathers.begin(query, for: ticket, asksOthers: asksOthers, using: &services)
         if case .replicas = query { services.connections[index].waitNumber = number }
+        if services.connections[index].isStandaloneClient { askPeers(query, number, now: now) }
         answerPart(of: number, query, now: now)
         return dispositionOfQuery(of: index)
     }
@@ -39,7 +40,13 @@ extension LoopCore {
                 number: number, now: now, using: &services)
             return takeReplicaEvents(now: now)
         case .flush: return `continue`(.flush(number), now: now)
-        case .report(let wish): result = .report(report(withCalls: wish.takesCalls))
+        case .fsyncs: preconditionFailure("WAITAOF has no part for each loop")
+        case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
+        case .keyspace: result = .keyspace(replicas.keyspaceCounts)
+        case .report(let wish):
+            var own = report(withCalls: wish.takesCalls)
+            if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
+            result = .report(own)
         case .memoryStatistics, .memoryFindings: result = .report(report(withCalls: false))
         case .resetStatistics:
             resetStatistics()
@@ -83,7 +90,7 @@ extension LoopCore {
     /// Answers a client whose query is finished.
     mutating func finish(_ query: Gathers.Finished?) {
         guard let query else { return }
-        if case .replicas = query.query,
+        if query.query.isWait,
             let index = services.connections.session(query.ticket.session)
         {
             services.connections[index].waitNumber = nil

@@ -19,6 +19,8 @@ package struct LoopCore: ~Copyable {
     var incoming = IncomingChannels()
     var settler = Settler()
     var gathers = Gathers()
+    var peerQueries = PeerQueries()
+    var fsyncWaits = FsyncWaits()
     var scriptCache = ScriptCache()
     var subscribers = Subscribers()
     var announcements = Announcements()
@@ -69,6 +71,7 @@ package struct LoopCore: ~Copyable {
         if replicas.isJournalEnded { return }
         services.executor.present = now
         services.stalls.tick(now: now.boot)
+        tickQueries(now: now.boot)
         // What was recovered may be in the page cache alone: nothing may rely on it before the
         // journal's opening batch has made it durable.
         guard replicas.tickDisk(now: now, using: &services) else {

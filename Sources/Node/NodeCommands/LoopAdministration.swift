@@ -23,6 +23,9 @@ struct LoopAdministration: Sendable {
     var reportedLatency = LatencyHistogram()
     /// What the process uses of its machine, as of the last ``LoopCore/processMeasured(_:)``.
     var processUsage: ProcessUsage?
+    /// The most memory that this loop has seen the node use.
+    var peakByteCount = 0
+    var fsyncBarrier = FsyncBarrier()
     var lastIdleCheckAt = Instant.zero
     var lastBrowserWarningAt: Instant?
     /// See ``LoopCore/noteClientLimit()``.

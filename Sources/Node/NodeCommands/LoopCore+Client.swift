@@ -3,7 +3,7 @@ import Primitives
 import RESP
 
 /// `CLIENT` and its subcommands. Listing, closing and pausing clients concerns the whole node: every loop
-/// does its part.
+/// does its part. On the standalone port, some also concern other nodes (``PeerQuery``).
 extension LoopCore {
     mutating func client(
         _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
@@ -41,7 +41,7 @@ extension LoopCore {
         _ request: borrowing Request, _ index: SessionIndex, now: Moment
     ) throws(CommandError) -> NodeQuery? {
         switch text(request[1]).uppercased() {
-        case "LIST": .clientList(try listFilter(request, now: now))
+        case "LIST": .clientList(try listFilter(request, index, now: now))
         case "KILL": try killQuery(request, index, now: now)
         case "UNBLOCK": try unblockQuery(request)
         case "PAUSE": try pauseQuery(request, now: now)
@@ -185,9 +185,10 @@ extension LoopCore {
     // MARK: Queries
 
     private func listFilter(
-        _ request: borrowing Request, now: Moment
+        _ request: borrowing Request, _ index: SessionIndex, now: Moment
     ) throws(CommandError) -> ClientFilter {
         var filter = ClientFilter(askedAt: now)
+        filter.isStandaloneOnly = services.connections[index].isStandaloneClient
         guard request.count > 2 else { return filter }
         switch (text(request[2]).uppercased(), request.count) {
         case ("TYPE", 4): filter.kind = try kind(named: request[3])
@@ -200,6 +201,7 @@ extension LoopCore {
                 ids.append(UInt64(id))
             }
             filter.ids = ids
+            filter.isStandaloneOnly = false
         default: throw .syntax
         }
         return filter
@@ -304,7 +306,15 @@ extension LoopCore {
     /// which is that of its replica of group 0 when this process learnt it. It is 0 until the directory has
     /// the node.
     func clientID(of index: SessionIndex) -> UInt64 {
-        administration.nodeNumber << 36 | services.connections[index].clientID
+        firstClientID + services.connections[index].clientID
+    }
+
+    /// A proxy has no number, so its IDs start at a random point above those of nodes.
+    /// All stay below 2⁵³, which JavaScript represents exactly.
+    private var firstClientID: UInt64 {
+        let random: UInt64 = services.settings.nodeID.rawValue >> 13
+        let isProxy = services.settings.proxyListener != nil
+        return isProxy ? 1 << 52 | random : administration.nodeNumber << 36
     }
 
     /// Learns the node's number, once.
@@ -321,6 +331,7 @@ extension LoopCore {
                 let client = services.connections[index].client,
                 filter.kind.map({ $0 == (subscribers.isSubscribed(index) ? .subscriber : .normal) })
                     ?? true,
+                !filter.isStandaloneOnly || services.connections[index].isStandaloneClient,
                 filter.except.map({ key(of: index) != $0 }) ?? true,
                 filter.ids.map({ $0.contains(clientID(of: index)) }) ?? true,
                 filter.user.map({ $0 == client.login.user }) ?? true,
@@ -375,6 +386,7 @@ extension LoopCore {
         let key = key(of: index)
         services.outbox.postToOtherLoops(.unblocked(key.connection))
         replicas.endWaits(of: key)
+        endFsyncWait(services.connections[index].waitNumber)
         endWait(of: index, ending, now: now)
         if services.connections[index].usesForwarding {
             _ = forwarding.unblock(index, ending, using: &services)
@@ -504,34 +516,4 @@ extension LoopCore {
         return fields.map { "\($0.0)=\($0.1)" }.joined(separator: " ")
             + (client.speaksTLS ? " tls=1" : "")
     }
-}
-
-/// Which of a node's clients `CLIENT LIST` and `CLIENT KILL` select; all conditions must hold.
-package struct ClientFilter: Sendable {
-    enum Kind {
-        case normal
-        case subscriber
-        /// Masters and replicas, which no client is.
-        case replication
-    }
-    /// Their ids; `nil` for all.
-    var ids: [UInt64]?
-    /// `nil` for all.
-    var kind: Kind?
-    var user: UserName?
-    var address: String?
-    var localAddress: String?
-    /// Connected for at least this many seconds.
-    var age: Int?
-    /// The connection that is left out.
-    var except: NodeConnection?
-    var askedAt: Moment
-    /// Whose command it is: closed once it has its reply.
-    var asker: NodeConnection?
-}
-
-/// A client as `CLIENT LIST` shows it.
-package struct ClientLine: Sendable {
-    var id: UInt64
-    var text: String
 }

@@ -22,7 +22,8 @@ extension LoopCore {
             return isStandaloneClient
                 ? runOverCluster(command, request, row: row, from: index, now: now)
                 : runOverNode(command, request, from: index, now: now)
-        case .flushall, .info, .wait: return runOverNode(command, request, from: index, now: now)
+        case .flushall, .info, .wait, .waitaof:
+            return runOverNode(command, request, from: index, now: now)
         case .debug: return debug(request, row: row, for: requester, now: now)
         case .client: return client(request, row: row, from: index, now: now)
         case .pubsub: return takeCensus(request, row: row, for: requester, now: now)
@@ -88,6 +89,12 @@ extension LoopCore {
         case .multi, .exec, .discard, .unwatch: try changeTransaction(command, index)
         case .client: try ownClient(request, index, now: now)
         case .wait: try answerWait(request, index)
+        case .waitaof:
+            // In a transaction it doesn't wait.
+            let wish = try FsyncWish(parsing: request, services)
+            let count = services.connections[index].hasNoPendingReplies ? wish.certainCount : 0
+            FsyncWish.answer(syncedCount: count, into: &services.connections.writer)
+        case .module: services.connections.writer.array(0)
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
@@ -153,7 +160,7 @@ extension LoopCore {
         services.connections.writer.bulk("server")
         services.connections.writer.bulk("redis")
         services.connections.writer.bulk("version")
-        services.connections.writer.bulk(Self.redisVersion)
+        services.connections.writer.bulk(redisVersion)
         services.connections.writer.bulk("proto")
         services.connections.writer.integer(Int(version.rawValue))
         services.connections.writer.bulk("id")
@@ -246,5 +253,8 @@ extension LoopCore {
     }
 
     /// The Redis version whose behaviour clients may expect.
-    static let redisVersion = "7.0.15"
+    var redisVersion: String {
+        let parameter = ParameterTable.redisVersion
+        return services.cluster.directory.parameters[parameter.name] ?? parameter.standard
+    }
 }

@@ -21,6 +21,9 @@ extension LoopCore {
             switch command {
             case .wait:
                 return run(.replicas(try replicaWish(request, of: index)), for: index, now: now)
+            case .waitaof:
+                return waitForFsyncs(
+                    try FsyncWish(parsing: request, services), for: index, now: now)
             case .flushall, .flushdb:
                 try DatabaseCommands.checkFlushMode(request)
                 return run(.flush, for: index, now: now)

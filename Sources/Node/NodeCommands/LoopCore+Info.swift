@@ -41,6 +41,9 @@ package struct InfoWish: Sendable {
     private static let aboutCalls = ["commandstats", "latencystats"]
 
     var takesCalls: Bool { Self.aboutCalls.contains { takes($0) } }
+
+    /// Whether the key counts are those of the cluster, and not of the shards that the node leads.
+    var countsAllShards: Bool { isStandaloneClient && takes("keyspace") }
 }
 
 private struct InfoSection {
@@ -74,7 +77,7 @@ extension LoopCore {
         let now = wish.askedAt
         var section = InfoSection(name: "Server")
         let uptime = now.boot.milliseconds(since: startedAt.boot) / 1000
-        section.add("redis_version", Self.redisVersion)
+        section.add("redis_version", redisVersion)
         section.add("redis_mode", wish.isStandaloneClient ? "standalone" : "cluster")
         section.add("martlet_version", services.settings.serverVersion)
         section.add("martlet_commit", services.settings.serverCommit)
@@ -118,7 +121,13 @@ extension LoopCore {
             section.add("used_memory_rss", usage.residentByteCount)
             section.add("used_memory_rss_human", Self.human(usage.residentByteCount))
         }
+        let (used, peak) = (report.memoryByteCount, administration.peakByteCount)
+        section.add("used_memory_peak", peak)
+        section.add("used_memory_peak_human", Self.human(peak))
+        section.add("used_memory_peak_perc", Self.percent(used, of: peak))
+        section.add("used_memory_overhead", used - report.keyspaceByteCount)
         section.add("used_memory_dataset", report.keyspaceByteCount)
+        section.add("used_memory_dataset_perc", Self.percent(report.keyspaceByteCount, of: used))
         if let host = services.settings.host {
             section.add("total_system_memory", host.memoryByteCount)
             section.add("total_system_memory_human", Self.human(host.memoryByteCount))
@@ -146,6 +155,14 @@ extension LoopCore {
         var section = InfoSection(name: "Persistence")
         section.add("loading", report.isLoading ? 1 : 0)
         section.add("rdb_changes_since_last_save", report.changeCount)
+        section.add("rdb_bgsave_in_progress", min(report.takingSnapshotCount, 1))
+        section.add(
+            "rdb_last_save_time", max(report.snapshotStamp, startedAt.wallMilliseconds) / 1000)
+        section.add("rdb_last_bgsave_status", report.isSnapshotRefused ? "err" : "ok")
+        section.add("rdb_saves", report.statistics.snapshotsTaken)
+        // The WAL can't be turned off.
+        section.add("aof_enabled", 1)
+        section.add("aof_last_write_status", report.hindrance.diskState == "ok" ? "ok" : "err")
         section.add(
             "martlet_durability", services.settings.durability == .sync ? "sync" : "periodic")
         section.add("martlet_disk", report.hindrance.diskState)
@@ -188,6 +205,9 @@ extension LoopCore {
         section.add("tracking_total_items", report.listeners.trackedReads)
         section.add("tracking_total_prefixes", report.listeners.prefixes)
         section.add("total_error_replies", report.errorCount)
+        for (reason, count) in zip(AccessLog.Reason.allCases, report.denialCounts) {
+            section.add("acl_access_denied_\(reason == .command ? "cmd" : reason.rawValue)", count)
+        }
         section.add("martlet_busy_shards", statistics.busyShards)
         section.add("martlet_scripts_aborted", statistics.abortedScripts)
         section.add("martlet_entries_applied", statistics.entriesApplied)
@@ -276,8 +296,11 @@ extension LoopCore {
 
     private func keyspaceSection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
         var section = InfoSection(name: "Keyspace")
-        var databases = wish.isStandaloneClient ? report.numberedDatabases : [report.sharded]
-        if services.cluster.plainDatabaseZero.isSharded { databases[0] = report.sharded }
+        var databases = [report.sharded]
+        if wish.isStandaloneClient {
+            databases = (0..<DatabaseID.wholeCount).map { report.keyspace.total(of: .whole($0)) }
+            databases[0] = report.keyspace.total(of: services.cluster.plainDatabaseZero)
+        }
         for (number, counts) in databases.enumerated() where counts.keys > 0 {
             let time = counts.meanMilliseconds(now: wish.askedAt.wallMilliseconds)
             section.add(
@@ -301,6 +324,10 @@ extension LoopCore {
     }
 
     private static func kilobytes(_ byteCount: Int) -> String { hundredths(byteCount, 1024) }
+
+    private static func percent(_ part: Int, of whole: Int) -> String {
+        hundredths(part * 100, max(1, whole)) + "%"
+    }
 
     /// `value / unit` with two digits behind the point.
     static func hundredths(_ value: Int, _ unit: Int) -> String {

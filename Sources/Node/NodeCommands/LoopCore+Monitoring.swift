@@ -90,7 +90,11 @@ extension LoopCore {
         case (.slowLogCount, .count(let count)):
             services.connections.writer.integer(min(count, administration.parameters.slowLogCount))
         case (.report(let wish), .report(let report)):
+            administration.peakByteCount = max(
+                administration.peakByteCount, report.peakByteCount, report.memoryByteCount)
             services.connections.writer.verbatim(info(wish, report))
+        case (.fsyncs, .count(let count)):
+            FsyncWish.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
             memory.writeStatistics(into: &services.connections.writer)
@@ -116,11 +120,13 @@ extension LoopCore {
         case (_, .least(let least)):
             services.connections.writer.integer(least == .max ? 0 : least)
         case (_, .clients(let clients)):
-            let lines = clients.sorted { $0.id < $1.id }.map { $0.text + "\n" }
-            services.connections.writer.verbatim(lines.joined())
-        case (_, .report), (_, .slowEntries), (_, .latency), (_, .calls), (_, .subscriptions),
-            (_, .client), (_, .denials):
-            preconditionFailure("\(query) was answered \(result)")
+            // Several nodes may have relayed the clients of a proxy.
+            var lines = SortedMap<UInt64, String>()
+            for client in clients.sorted(by: { $0.id < $1.id }) {
+                lines[client.id] = client.text + "\n"
+            }
+            services.connections.writer.verbatim(lines.values.joined())
+        default: preconditionFailure("\(query) was answered \(result)")
         }
     }
 
@@ -227,9 +233,80 @@ extension LoopCore {
             __.-'          `-._ __
             `-.___,-.    __,..-'  `'--
                      `\\_/ `
-            Martlet ver. \(services.settings.serverVersion), for clients Redis ver. \(Self.redisVersion)
+            Martlet ver. \(services.settings.serverVersion), for clients Redis ver. \(redisVersion)
 
             """)
+    }
+}
+
+/// Connects ``PeerQueries`` and ``FsyncWaits`` to the gathers.
+extension LoopCore {
+    /// Adds the parts of other nodes and proxies to a standalone client's query.
+    mutating func askPeers(_ query: NodeQuery, _ number: UInt64, now: Moment) {
+        guard let query = PeerQuery(query), replicas.journal.isOpen else { return }
+        if let id = query.targetClientID, client(withID: id) != nil { return }
+        let count = peerQueries.scatter(query, for: number, now: now.boot, using: &services)
+        for _ in 0..<count { gathers.addPart(to: number) }
+    }
+
+    @inline(never)
+    mutating func receiveQuery(_ frame: PeerFrame, from peer: NodeID, now: Moment)
+        throws(DecodingFailure)
+    {
+        switch try peerQueries.receive(frame, from: peer, now: now, using: &services) {
+        case .asked(let query, let asker):
+            let number = gathers.begin(query.nodeQuery, for: asker, using: &services)
+            let count = peerQueries.relay(
+                query, of: asker, for: number, now: now.boot, using: &services)
+            for _ in 0..<count { gathers.addPart(to: number) }
+            answerPart(of: number, query.nodeQuery, now: now)
+        case .answered(let outcome): conclude(outcome)
+        case nil: break
+        }
+    }
+
+    mutating func tickQueries(now: Instant) {
+        administration.peakByteCount = max(administration.peakByteCount, replicas.memory.node.used)
+        if peerQueries.isIdle, fsyncWaits.isEmpty { return }
+        for outcome in peerQueries.takeExpired(now: now, services) { conclude(outcome) }
+        for number in fsyncWaits.timedOut(now: now) { endFsyncWait(number) }
+        fsyncWaits.poll(through: &peerQueries, now: now, using: &services)
+    }
+
+    private mutating func conclude(_ outcome: PeerQueries.Outcome) {
+        if case .logSyncs = outcome.query {
+            if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
+        } else if outcome.result == nil, let id = outcome.query.targetClientID {
+            fail(
+                outcome.gather,
+                CommandError("ERR client \(id) was not found, but a node or proxy did not answer"))
+        } else {
+            if outcome.role == .fallback { gathers.addPart(to: outcome.gather) }
+            finish(gathers.finishPart(outcome.gather, outcome.result ?? .done, using: &services))
+        }
+    }
+
+    /// Runs `WAITAOF` for a client without pending replies.
+    mutating func waitForFsyncs(_ wish: FsyncWish, for index: SessionIndex, now: Moment)
+        -> Disposition
+    {
+        let ticket = services.connections.reserveReply(for: Requester(index))
+        let number = gathers.begin(.fsyncs(wish), for: ticket, asksOthers: false, using: &services)
+        if wish.count <= wish.certainCount {
+            finish(gathers.finishPart(number, .count(wish.certainCount), using: &services))
+        } else {
+            services.connections[index].waitNumber = number
+            fsyncWaits.begin(
+                wish, number: number, groups: services.cluster.directory.shards.keys, now: now.boot)
+            fsyncWaits.poll(through: &peerQueries, now: now.boot, using: &services)
+        }
+        return dispositionOfQuery(of: index)
+    }
+
+    /// Answers the `WAITAOF` of this number, if there is one, with what it has confirmed so far.
+    mutating func endFsyncWait(_ number: UInt64?) {
+        guard let number, let count = fsyncWaits.end(number) else { return }
+        finish(gathers.finishPart(number, .count(count), using: &services))
     }
 }
 
@@ -288,6 +365,7 @@ extension LoopCore {
         report.outputBytesPerSecond = administration.rates.outputBytesPerSecond
         report.clientLimit = clientLimit
         report.denialCounts = services.executor.denialCounts
+        report.peakByteCount = administration.peakByteCount
         report.usage = administration.processUsage
         if withCalls { report.calls = services.executor.calls }
         for index in services.connections.indices where services.connections[index].isOpen {

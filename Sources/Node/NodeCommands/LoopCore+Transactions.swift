@@ -121,7 +121,7 @@ extension LoopCore {
         let name = services.executor.table.commands[row].fullName
         switch command {
         case .ping, .echo, .time, .command, .help, .lolwut, .unwatch, .readonly, .readwrite,
-            .asking, .wait, .role:
+            .asking, .wait, .waitaof, .module, .role:
             return nil
         case .cluster where isStandaloneClient || !isAboutKeysInSlot(request): return nil
         case .client where ownFacts.contains(name): return nil

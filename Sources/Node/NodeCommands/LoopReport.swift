@@ -30,10 +30,14 @@ package struct LoopReport: Sendable {
     var sharded = DatabaseCounts()
     var numberedDatabases = [DatabaseCounts](
         repeating: DatabaseCounts(), count: DatabaseID.wholeCount)
+    /// For ``InfoWish/countsAllShards``.
+    var keyspace = KeyspaceCounts()
     /// Of all replicas.
     var keyspaceByteCount = 0
     /// The same, and what they take in tables: what ``memoryLimit`` is for.
     var memoryByteCount = 0
+    /// See ``LoopAdministration/peakByteCount``.
+    var peakByteCount = 0
     /// Of all replicas: their keys, their scripts, and the entries that their logs hold in memory.
     var (replicaKeyCount, scriptByteCount, entryByteCount) = (0, 0, 0)
     /// Of the whole node, see ``MemoryWatch/limit``; every loop reports the same.
@@ -52,6 +56,10 @@ package struct LoopReport: Sendable {
     var hindrance = Hindrance.none
     /// Snapshots that are being taken.
     var takingSnapshotCount = 0
+    /// The time of the newest snapshot's last entry, in milliseconds since 1970.
+    var snapshotStamp: Int64 = 0
+    /// Whether the disk had no space for the last snapshot.
+    var isSnapshotRefused = false
     /// How much of the disk is reserved for snapshots, and how much should be.
     var reservedByteCount = 0
     var wantedReserveByteCount = 0
@@ -169,6 +177,10 @@ package struct LoopReport: Sendable {
         queues.add(other.queues)
         lags += other.lags
         changeCount += other.changeCount
+        keyspace.add(other.keyspace)
+        peakByteCount = max(peakByteCount, other.peakByteCount)
+        snapshotStamp = max(snapshotStamp, other.snapshotStamp)
+        isSnapshotRefused = isSnapshotRefused || other.isSnapshotRefused
         usage = usage ?? other.usage
     }
 }

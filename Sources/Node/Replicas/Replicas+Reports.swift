@@ -119,6 +119,9 @@ extension Replicas {
             report.noteScripts(
                 scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
             if !shards[shard].isReady { report.isLoading = true }
+            if shards[shard].kind == .shard, let stored = shards[shard].storedSnapshot {
+                report.snapshotStamp = max(report.snapshotStamp, stored.metadata.stamp)
+            }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
             report.queues.proposalByteCount +=
                 shards[shard].proposedByteCount + shards[shard].openByteCount
@@ -143,7 +146,22 @@ extension Replicas {
         report.reservedByteCount = snapshots.reserve.byteCount ?? 0
         report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
         report.takingSnapshotCount = snapshots.writer.group == nil ? 0 : 1
+        report.isSnapshotRefused = diskWatch.isSnapshotRefused
         report.outgoingSnapshotCount = snapshots.sender.targets.count
+    }
+
+    /// The key counts of all loaded replicas, whether they lead or not.
+    var keyspaceCounts: KeyspaceCounts {
+        var counts = KeyspaceCounts()
+        for shard in shards.indices
+        where shards[shard].kind == .shard && !shards[shard].isRetired && shards[shard].isReady {
+            let state = shards[shard].summary
+            let replica = KeyspaceCounts.Replica(
+                appliedIndex: shards[shard].appliedIndex, isLeader: shards[shard].isLeader,
+                databases: [state.sharded] + state.numberedDatabases)
+            counts.add(replica, of: shards[shard].group)
+        }
+        return counts
     }
 
     private func addLed(_ shard: ShardIndex, _ state: StateSummary, to report: inout LoopReport) {

@@ -258,7 +258,8 @@ struct Replicas: ~Copyable {
             let notice = try MemoryNotice(decoding: frame.body)
             if handOn(frame, from: node, ifElsewhere: notice.group, using: &services) { return }
             try receive(notice, from: node, now: now)
-        case .forward, .forwarded, .home: preconditionFailure("\(frame.type) is for no replica")
+        case .forward, .forwarded, .home, .query:
+            preconditionFailure("\(frame.type) is for no replica")
         }
     }
 

@@ -73,7 +73,7 @@ final class ProxyLink {
             return close(error.text)
         }
         for frame in frames where !shell.isStopping {
-            if frame.type == .forward {
+            if frame.type == .forward || frame.type == .query {
                 shell.received(frame, from: route.proxy)
             } else if frame.type == .home {
                 shell.mailboxes[0].post(.proxyLink(.control(frame.body), route))

@@ -1,7 +1,7 @@
 /* Makes one system call of a program fail (LD_PRELOAD). What it is told stands in variables:
 
    FAULT_CALL   access, fdatasync, fsync, getaddrinfo, pread, pwrite or readdir
-   FAULT_ERROR  the number of the error. EINTR comes every other time: when the call is made again, it works.
+   FAULT_ERROR  the number of the error. EINTR comes every other time: when the call is made again, it works. With 0, fdatasync hangs.
    FAULT_PATH   a part of the path that the call concerns, or of the name that is looked up
    FAULT_WHILE  a file: without it nothing fails. If the variable is missing, it always does.
 
@@ -51,7 +51,13 @@ static int fails_on(const char *call, int descriptor) {
 
 int access(const char *path, int mode) { return fails("access", path) ? -1 : REAL(access)(path, mode); }
 
-int fdatasync(int file) { return fails_on("fdatasync", file) ? -1 : REAL(fdatasync)(file); }
+int fdatasync(int file) {
+    while (fails_on("fdatasync", file)) {
+        if (errno != 0) return -1;
+        usleep(10000);
+    }
+    return REAL(fdatasync)(file);
+}
 
 int fsync(int file) { return fails_on("fsync", file) ? -1 : REAL(fsync)(file); }
 
