@@ -130,8 +130,6 @@ struct Session: ~Copyable, Sendable {
 
     /// The number of the reply behind that to its last `PUBLISH`.
     var publishedEnd: UInt64 = 0
-    /// The subscription change that its next request, a `PUBLISH`, waits for.
-    var awaitedSubscription: UInt64?
     /// Of a channel: ``AttemptPin/attempt``, or 0 if its requests get no tags.
     var pinnedAttempt: UInt64 = 0
     var unloggedReplies = UnloggedReplies()

@@ -108,6 +108,7 @@ struct Subscribers: ~Copyable {
 
     /// Ends all that a client listens to, without a word to it.
     mutating func forget(_ index: SessionIndex, using services: inout LoopServices) {
+        _ = changes.takeAwaited(by: index)
         guard index < clients.endIndex else { return }
         for change in changes.removeAll(of: index) {
             for item in change.names.items where !change.isAdding {
@@ -207,12 +208,12 @@ struct Subscribers: ~Copyable {
         of channel: Span<UInt8>, for index: SessionIndex, using services: inout LoopServices
     ) -> GroupID? {
         // Subscriptions that arrive meanwhile must not starve the publisher.
-        let known = services.connections[index].awaitedSubscription.take()
+        let known = changes.takeAwaited(by: index)
         guard !changes.isEmpty,
             let group = services.cluster.directory.shard(of: SlotID(key: channel)), feeds.has(group)
         else { return nil }
         var number: UInt64 = 0
-        if let known, services.connections[index].lastWaitReason == .leader(group) {
+        if let known {
             number = known
         } else {
             for kind in [TopicKind.channel, .shardChannel] {
@@ -228,7 +229,7 @@ struct Subscribers: ~Copyable {
         guard feeds[group].syncedNumber < number, changes.awaits(group, upTo: number) else {
             return nil
         }
-        services.connections[index].awaitedSubscription = number
+        changes.noteAwaited(number, by: index)
         return group
     }
 

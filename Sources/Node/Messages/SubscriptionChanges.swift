@@ -39,6 +39,8 @@ struct SubscriptionChanges {
     private var queues: [[Change]] = []
     /// The sessions whose queue is not empty.
     private var clients: [SessionIndex] = []
+    /// The change that each waiting publisher follows.
+    private var awaited = SortedMap<SessionIndex, UInt64>()
 
     var isEmpty: Bool { clients.isEmpty }
 
@@ -46,6 +48,7 @@ struct SubscriptionChanges {
 
     mutating func append(_ change: Change) {
         let index = change.ticket.session.index
+        if isEmpty { awaited = SortedMap() }
         while queues.count <= index.rawValue { queues.append([]) }
         if queues[index.rawValue].isEmpty { clients.append(index) }
         queues[index.rawValue].append(change)
@@ -87,6 +90,14 @@ struct SubscriptionChanges {
     }
 
     // MARK: Messages
+
+    mutating func noteAwaited(_ number: UInt64, by publisher: SessionIndex) {
+        awaited[publisher] = number
+    }
+
+    mutating func takeAwaited(by publisher: SessionIndex) -> UInt64? {
+        awaited.isEmpty ? nil : awaited[publisher].take()
+    }
 
     /// The client's oldest change of a topic.
     func first(of index: SessionIndex, _ kind: TopicKind, _ name: [UInt8]) -> Change? {
