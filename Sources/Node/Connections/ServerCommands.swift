@@ -21,6 +21,8 @@ struct ServerCommands: Sendable {
         var reply: [UInt8] = []
     }
 
+    static var entryByteCount: Int { MemoryLayout<Entry>.stride }
+
     /// The atomic part, then the commands in the client's order.
     private var entries = [Entry(step: .atomicPart, position: 0)]
     /// Indices into `entries`, in the order of execution.
@@ -30,7 +32,7 @@ struct ServerCommands: Sendable {
     private var answeredCount = 0
     private var hasLateScriptCommand = false
     private var hasLateScriptChange = false
-    private(set) var byteCount = 0
+    private(set) var replyByteCount = 0
     /// Whether `EXEC` was admitted. A pause or an ACL change no longer stops it.
     var isExecuting = false
     /// The database of the last queued `SELECT`.
@@ -48,7 +50,7 @@ struct ServerCommands: Sendable {
     }
 
     mutating func append(
-        _ step: Step, name: String, byteCount: Int, position: Int, isWatching: Bool
+        _ step: Step, name: String, position: Int, isWatching: Bool
     ) {
         let isLeading =
             position == 0 && late.count == 1 && !isWatching && name != "select"
@@ -66,7 +68,6 @@ struct ServerCommands: Sendable {
             }
         }
         entries.append(Entry(step: step, position: position))
-        self.byteCount += byteCount + MemoryLayout<Entry>.stride
     }
 
     /// Why a command of the atomic part cannot follow these.
@@ -94,7 +95,7 @@ struct ServerCommands: Sendable {
     mutating func noteReply(_ reply: [UInt8]) {
         entries[entry(ofStep: answeredCount)].reply = reply
         answeredCount += 1
-        byteCount += reply.count
+        replyByteCount += reply.count
     }
 
     /// The reply to `EXEC`.

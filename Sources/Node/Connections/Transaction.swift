@@ -27,7 +27,7 @@ struct Transaction: Sendable {
     private var watched: [UInt8] = []
     /// The queued commands that the node answers itself, and where in ``commands`` they belong.
     private(set) var nodeCommands: [(offset: Int, request: [UInt8])] = []
-    /// Bytes of ``nodeCommands``.
+    /// Bytes of ``nodeCommands`` and ``serverCommands``.
     private var nodeByteCount = 0
     /// The request for the shard, once it is made: it may have to be sent later.
     private var request: [UInt8] = []
@@ -35,25 +35,42 @@ struct Transaction: Sendable {
     private var scripts: [ScriptCache.Use] = []
     /// Whether one of them is named by its SHA-1.
     private(set) var needsScripts = false
-    /// Not part of ``commandCount``.
-    var serverCommands: ServerCommands?
+    private var boxed = BoxedCommands.none
+
+    /// Stored inline, they would cost every transaction 4 % more instructions.
+    private enum BoxedCommands {
+        case none
+        indirect case some(ServerCommands)
+    }
 
     init() {}
 
     /// How much memory it takes.
     var byteCount: Int {
         commands.count &+ watched.count &+ nodeByteCount &+ request.count
-            &+ (slices?.byteCount ?? 0) &+ (serverCommands?.byteCount ?? 0)
+            &+ (slices?.byteCount ?? 0)
     }
 
     /// Whether a shard has something to do at `EXEC`.
     var concernsShard: Bool { watchedCount > 0 || commandCount > nodeCommands.count }
 
+    /// Not part of ``commandCount``.
+    var serverCommands: ServerCommands? {
+        @inline(__always) get { if case .some(let commands) = boxed { commands } else { nil } }
+        set { boxed = newValue.map { .some($0) } ?? BoxedCommands.none }
+    }
+
+    var hasServerCommands: Bool {
+        @inline(__always) get { if case .some = boxed { true } else { false } }
+    }
+
     /// Whether an `EXEC` with ``ServerCommands`` is under way.
-    var isExecuting: Bool { serverCommands?.isExecuting == true }
+    var isExecuting: Bool {
+        @inline(__always) get { hasServerCommands && serverCommands?.isExecuting == true }
+    }
 
     /// Where the request for the shard goes.
-    var destination: KeyLocation? { location ?? scriptLocation }
+    var destination: KeyLocation? { @inline(__always) get { location ?? scriptLocation } }
 
     /// Whether the request for the shard is made.
     var isMade: Bool { !request.isEmpty }
@@ -146,10 +163,9 @@ struct Transaction: Sendable {
 
     mutating func queue(_ step: ServerCommands.Step, name: String, byteCount: Int) {
         var all = serverCommands.take() ?? ServerCommands()
-        all.append(
-            step, name: name, byteCount: byteCount, position: commandCount,
-            isWatching: watchedCount > 0)
+        all.append(step, name: name, position: commandCount, isWatching: watchedCount > 0)
         serverCommands = all
+        nodeByteCount += byteCount + ServerCommands.entryByteCount
     }
 
     /// Makes the request for the shard.

@@ -11,7 +11,7 @@ extension LoopServices {
     ) -> CommandError? {
         if executor.table.rows[row].isOnce {
             guard connections[index].transaction.commandCount == 0,
-                connections[index].transaction.serverCommands == nil
+                !connections[index].transaction.hasServerCommands
             else {
                 return .onceOutsideTransaction
             }

@@ -24,7 +24,7 @@ extension LoopCore {
         if case .session(let command) = kind {
             switch command {
             case .discard, .multi, .quit, .reset, .watch: return nil
-            case .exec where services.connections[index].transaction.serverCommands != nil:
+            case .exec where services.connections[index].transaction.hasServerCommands:
                 return execInSteps(request, row: &row, for: requester, now: now)
             case .exec: return exec(request, row: &row, for: requester, now: now)
             default: break
@@ -48,13 +48,16 @@ extension LoopCore {
             }
             return answerQueued(requester)
         }
-        if let error = services.connections[index].transaction.serverCommands?.refusal(
-            isCondition: services.executor.table.rows[row].isCondition,
-            runsScript: services.executor.table.rows[row].mayRunScript)
-        {
-            return services.refuse(requester, error)
+        var database = services.connections[index].database
+        if services.connections[index].transaction.hasServerCommands {
+            if let error = services.connections[index].transaction.serverCommands?.refusal(
+                isCondition: services.executor.table.rows[row].isCondition,
+                runsScript: services.executor.table.rows[row].mayRunScript)
+            {
+                return services.refuse(requester, error)
+            }
+            database = queuingDatabase(of: index)
         }
-        let database = queuingDatabase(of: index)
         // A message, or a script without keys, runs where the other commands do.
         let isMessage = services.executor.table.heard[row].message != nil
         let isKeyless =
@@ -131,7 +134,7 @@ extension LoopCore {
         // These may depend on the server commands before them.
         let isOrdered =
             (command == .client || command == .select)
-            && services.connections[index].transaction.serverCommands != nil
+            && services.connections[index].transaction.hasServerCommands
         guard error != nil || isOrdered else {
             return services.connections[index].transaction.queueForNode(request.bytes)
         }
@@ -326,7 +329,7 @@ extension LoopCore {
                 next: services.connections[index].replies.next)
             let disposition = run(
                 step, of: request, row: row,
-                isFull: steps.byteCount > services.settings.replyByteCount, index, now: now)
+                isFull: steps.replyByteCount > services.settings.replyByteCount, index, now: now)
             services.connections[index].muting.endCapture(
                 next: services.connections[index].replies.next)
             guard services.connections[index].takesRequests else { return .close }
