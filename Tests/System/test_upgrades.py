@@ -152,7 +152,10 @@ def catch_up(release):
         nodes.restart(3)
         harness.MARTLET = MARTLET
         nodes.wait_ready()
-        assert client_of(nodes, 1).pipeline(transaction=False).set("last", 1).wait(2, 60_000).execute() == [True, 2]
+        # Only the leader's WAIT counts more than a majority.
+        wait_until(lambda: any(
+            client_of(nodes, number).pipeline(transaction=False).set("last", 1).wait(2, 500).execute(raise_on_error=False) == [True, 2]
+            for number in (1, 2, 3)), 60, "all replicas have a write")
         assert sum(client_of(nodes, number).info("all")["martlet_wal_entries_read"] for number in (1, 2)) >= 80
         assert client_of(nodes, 3).info("all")["martlet_snapshots_installed"] == 0
 
