@@ -15,6 +15,7 @@ PIPELINES = [
     "SET k 1; MULTI; CONFIG SET timeout x; INCR k; CLIENT SETNAME 'a b'; LPOP k; EXEC; INCR k",
     f"MULTI; SCRIPT FLUSH; SCRIPT EXISTS {SHA}; INCR k; SCRIPT LOAD 'return 7'; EVALSHA {SHA} 0; SCRIPT EXISTS {SHA}; EXEC",
     f'MULTI; FUNCTION LOAD "{LIBRARY}"; FCALL f 0; FUNCTION DELETE lib; EXEC; FCALL f 0',
+    f"MULTI; GET k; FUNCTION LIST; SCRIPT LOAD 'return 7'; EVALSHA {SHA} 0; EXEC",
     "MULTI; SELECT 1; SET k 1; SELECT 16; INCR k; SELECT 0; EXEC; GET k; MULTI; SELECT 1; EXEC; GET k",
     "SET k 0; SELECT 1; SET k 1; MULTI; GET k; FLUSHALL; SET new 1; CLIENT SETNAME a; EXEC; KEYS *; SELECT 0; DBSIZE",
     "SELECT 1; SET k 1; SELECT 0; WATCH k; SET k 0; MULTI; CLIENT SETNAME a; FLUSHALL; SELECT 1; EXEC; CLIENT GETNAME; GET k; "
@@ -67,6 +68,7 @@ def test_default_pipeline_of_redis_py(ports):
     ("EVAL \"redis.call('set','k',1)\" 0; SELECT 1; SET k 1", b"another database"),
     ("SET k 1; FUNCTION FLUSH; FCALL f 0", b"starts a transaction"),
     ("SET k 1; FLUSHALL NOW", b"syntax"),
+    ("SET k 1; ACL DELUSER default", b"own user"),
     ("CLIENT SETNAME a; SET k 1; LOCK.GUARD lock 1", b"must precede"),
     ("ONCE id PX 1000; SET k 1; CLIENT SETNAME a", b"after ONCE"),
 ])

@@ -61,7 +61,7 @@ struct ServerCommands: Sendable {
         } else {
             late.append(entries.count)
             if name.hasPrefix("script|") || name.hasPrefix("function|") {
-                hasLateScriptCommand = true
+                if name.hasPrefix("script|") { hasLateScriptCommand = true }
                 if ["load", "flush", "delete", "restore"].contains(where: { name.hasSuffix($0) }) {
                     hasLateScriptChange = true
                 }

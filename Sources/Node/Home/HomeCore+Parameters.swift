@@ -20,6 +20,7 @@ struct AwaitedChange: Sendable {
 struct SpreadingChange: Sendable {
     var change: AwaitedChange
     var since: Instant
+    var everywhereAt: Instant?
 }
 
 /// `CONFIG SET` and `ACL SETUSER` for the whole cluster: a change goes to the leader of group 0, again and again until the
@@ -28,6 +29,8 @@ struct SpreadingChange: Sendable {
 extension HomeCore {
     /// How long a change waits for a node that doesn't say that it has it.
     private static let spreadMilliseconds = 1000
+    /// For so long, a leader may still admit writes by the free memory that its followers reported under the old limit.
+    private static let memoryReportMilliseconds = 4 * noticeMilliseconds
 
     mutating func change(
         _ wish: DirectoryWish, ticket: UInt64, for core: CoreID, now: Instant,
@@ -126,7 +129,14 @@ extension HomeCore {
                 node == nodeID || healthByGossip(of: node) != .alive
                     || spreadMarks[node]?.covers(first.change.mark) == true
             }
-            guard isEverywhere || now.milliseconds(since: first.since) >= Self.spreadMilliseconds
+            let everywhereAt = first.everywhereAt ?? now
+            if isEverywhere { spreadingChanges[0].everywhereAt = everywhereAt }
+            let delay =
+                first.change.isOfMemory && directory.nodes.count > 1
+                ? Self.memoryReportMilliseconds : 0
+            guard
+                isEverywhere && now.milliseconds(since: everywhereAt) >= delay
+                    || now.milliseconds(since: first.since) >= Self.spreadMilliseconds
             else { return }
             confirm(spreadingChanges.removeFirst().change, into: &effects)
         }
@@ -169,6 +179,11 @@ extension HomeCore {
 }
 
 extension AwaitedChange {
+    fileprivate var isOfMemory: Bool {
+        guard case .parameters(let values) = wish else { return false }
+        return values.contains { $0.name.hasPrefix("maxmemory") }
+    }
+
     fileprivate var isOfUsers: Bool {
         if case .users = wish { true } else { false }
     }

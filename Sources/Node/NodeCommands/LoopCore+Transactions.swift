@@ -151,6 +151,13 @@ extension LoopCore {
         guard !services.connections[index].transaction.isOnce, !subscribers.isTracked(index) else {
             throw CommandError("ERR '\(name)' can't be queued after ONCE or with CLIENT TRACKING")
         }
+        if name == "acl|deluser", let own = services.connections[index].client?.login.user {
+            for position in 2..<request.count where request.copy(position) == own.bytes {
+                throw CommandError(
+                    "ERR deleting the connection's own user can't be queued: EXEC would get no reply"
+                )
+            }
+        }
         let (bytes, database) = ([UInt8](copying: request.bytes), queuingDatabase(of: index))
         if command == .flushall, let slot = database.slot {
             let location = KeyLocation(slot: slot, database: database)
