@@ -44,6 +44,7 @@ package struct LinearizabilityChecker: Sendable {
             stepLimit: stepLimit)
         // What a power cut has not undone was done as its client was told. That leaves far fewer orders to try.
         if history.contains(where: { $0.revoked != nil }) {
+            if isLinearizableWithNothingUndone(history, from: initial) { return .linearizable }
             var search = start
             search.goesByRevoked = true
             if search.run(from: initial) == .linearizable { return .linearizable }
@@ -59,6 +60,21 @@ package struct LinearizabilityChecker: Sendable {
         }
         var search = start
         return search.run(from: initial)
+    }
+
+    /// Most power cuts undo nothing. Assuming so is stricter, and spares the search all subsets of the revoked attempts.
+    private func isLinearizableWithNothingUndone(
+        _ history: [HistoryEntry], from initial: PartitionState
+    ) -> Bool {
+        var restored = history
+        for place in history.indices {
+            guard let outcome = history[place].revoked else { continue }
+            restored[place].reply = outcome.reply
+            restored[place].returned = outcome.returned
+            restored[place].revoked = nil
+        }
+        let quick = Self(model: model, settledAt: settledAt, stepLimit: min(stepLimit, 10_000))
+        return quick.judge(restored, from: initial) == .linearizable
     }
 }
 
