@@ -27,7 +27,7 @@ INSTRUCTIONS = {
     "INCR": 3325,
     "HSET": 3750,  # runs of one program range from 3689 to 3787
     "XADD": 6720,
-    "MULTI": 5025,
+    "MULTI": 5115,
     "EVALSHA": 18780,
     "forwarded SET": 5170,
 }
