@@ -70,12 +70,17 @@ package struct BackupSummary: Equatable, Sendable {
 }
 
 extension [BackupSummary.Row] {
-    /// Counts one more key, and keeps the rows sorted.
-    mutating func count(_ type: String, in database: DatabaseID) {
+    var hasCollections: Bool {
+        ValueType.allCases.contains { type in type.isCollection && contains { $0.type == type.name }
+        }
+    }
+
+    /// Counts more keys, and keeps the rows sorted.
+    mutating func count(_ type: String, in database: DatabaseID, keyCount: Int = 1) {
         if let place = firstIndex(where: { $0.database == database && $0.type == type }) {
-            self[place].keyCount += 1
+            self[place].keyCount += keyCount
         } else {
-            append(BackupSummary.Row(database: database, type: type, keyCount: 1))
+            append(BackupSummary.Row(database: database, type: type, keyCount: keyCount))
             sort { ($0.database, $0.type) < ($1.database, $1.type) }
         }
     }

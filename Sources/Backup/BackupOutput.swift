@@ -35,7 +35,7 @@ struct BackupOutput: ~Copyable {
     }
 
     static func temporaryFile(in folder: String) throws(BackupFailure) -> File {
-        let path = "\(folder)/martlet-backup-\(getpid())"
+        let path = "\(folder)/martlet-backup-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
         return try onDisk { () throws(SystemError) in
             let file = try File(path, O_RDWR | O_CREAT | O_EXCL)
             // It goes away with the process, however that ends.

@@ -107,7 +107,7 @@ package final class BackupTaker {
         try output.write(writer.bytes(of: part), at: offset)
     }
 
-    private func takeShard(_ slot: SlotID) throws(BackupFailure) -> ClusterCaller.ShardFacts {
+    private func takeShard(_ slot: SlotID) throws(BackupFailure) -> ShardFacts {
         let (writerBefore, progressBefore) = (writer, progress)
         return try ShardCopier(caller: caller, slot: slot).run { part throws(BackupFailure) in
             if case .shard = part { (writer, progress) = (writerBefore, progressBefore) }

@@ -20,7 +20,7 @@ package struct ClusterAccess: Sendable {
 }
 
 /// Asks a cluster on a loop of its own, and waits for the answers.
-final class ClusterCaller {
+final class ClusterCaller: ShardSource {
     /// Unanswered requests, and their bytes, from which on ``send(_:slot:about:)`` waits until half of them are
     /// answered: each entry of a shard's log takes what has come while the one before was written.
     private static let unansweredLimit = 10_000
@@ -32,10 +32,14 @@ final class ClusterCaller {
     private let access: ClusterAccess
     private let loop: Loop
     private let client: ClusterClient
+    /// A pipeline is sent at this size: with a rate limit, every 10 ms.
+    private let batchByteCount: Int
+    private var pipelines: [WritePipeline] = []
     private var unansweredCount = 0
     private var unansweredByteCount = 0
     /// How many requests may be unanswered when a wait for them ends.
     private var awaitedCount = 0
+    private var isClosed = false
     private var failure: BackupFailure?
     /// When the bytes so far are within the limit.
     private var due = ContinuousClock.now
@@ -54,17 +58,19 @@ final class ClusterCaller {
         settings.attemptMilliseconds = 20_000
         settings.requestMilliseconds = 60_000
         settings.pauseMilliseconds = 50
-        settings.batchesWrites = access.byteCountPerSecond == nil
+        batchByteCount = min(64 << 10, (access.byteCountPerSecond ?? .max) / 100)
         client = ClusterClient(loop: loop, seeds: access.addresses, settings: settings)
     }
 
     func close() {
+        isClosed = true
         client.close()
         loop.close()
     }
 
     /// Waits for the reply of the node that leads a slot; an error is a reply too.
     func ask(_ words: [[UInt8]], slot: SlotID) throws(BackupFailure) -> Reply {
+        poll()
         var answer: Result<Reply, ClientError>?
         client.send(words, slot: slot, isRepeatable: true) { [loop] result in
             answer = result
@@ -91,6 +97,58 @@ final class ClusterCaller {
         _ words: [[UInt8]], slot: SlotID, orDone doneError: String?,
         about name: @escaping @autoclosure () -> String
     ) throws(BackupFailure) {
+        poll()
+        start(words, slot: slot, orDone: doneError, about: name)
+        try throttle(words.reduce(0) { $0 + $1.count })
+    }
+
+    /// Like ``send(_:slot:orDone:about:)`` for a key of one snapshot record. It is sent with others, at the latest by
+    /// ``waitForAll()``.
+    func write(_ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID)
+        throws(BackupFailure)
+    {
+        let slot = database.slot ?? SlotID(key: key)
+        let pipeline = pipeline(to: client.leaders?[slot] ?? access.addresses[0])
+        pipeline.append(record, of: key, in: database, slot: slot)
+        if pipeline.payloadByteCount >= batchByteCount { try flush(pipeline) }
+    }
+
+    private func pipeline(to address: Address) -> WritePipeline {
+        for pipeline in pipelines where pipeline.address == address { return pipeline }
+        let pipeline = WritePipeline(to: address)
+        pipelines.append(pipeline)
+        return pipeline
+    }
+
+    /// Sends a pipeline. Requests that fail are repeated one by one, which follows redirections and names the key of an error.
+    private func flush(_ pipeline: WritePipeline) throws(BackupFailure) {
+        let batch = pipeline.take()
+        poll()
+        unansweredCount += batch.count
+        unansweredByteCount += batch.payloadByteCount
+        client.send(pipeline: batch.bytes, count: batch.count, to: pipeline.address) {
+            [self] failed in
+            for index in failed where failure == nil && !isClosed {
+                let (words, key, slot) = batch.request(index)
+                start(words, slot: slot, orDone: nil) { "key \(quoted(key: key))" }
+            }
+            unansweredCount -= batch.count
+            unansweredByteCount -= batch.payloadByteCount
+            if unansweredCount <= awaitedCount { loop.stop() }
+        }
+        try throttle(batch.payloadByteCount)
+    }
+
+    /// Runs one iteration of the loop. Timers count from the last one, which may have preceded the reading of a whole file.
+    private func poll() {
+        loop.handle.post { $0.stop() }
+        loop.run()
+    }
+
+    private func start(
+        _ words: [[UInt8]], slot: SlotID, orDone doneError: String?,
+        about name: @escaping () -> String
+    ) {
         let byteCount = words.reduce(0) { $0 + $1.count }
         unansweredCount += 1
         unansweredByteCount += byteCount
@@ -102,6 +160,9 @@ final class ClusterCaller {
             }
             if unansweredCount <= awaitedCount { loop.stop() }
         }
+    }
+
+    private func throttle(_ byteCount: Int) throws(BackupFailure) {
         pace(byteCount)
         if unansweredCount >= Self.unansweredLimit
             || unansweredByteCount >= Self.unansweredByteLimit
@@ -127,7 +188,10 @@ final class ClusterCaller {
         }
     }
 
-    func waitForAll() throws(BackupFailure) { try wait(untilUnanswered: 0) }
+    func waitForAll() throws(BackupFailure) {
+        for pipeline in pipelines where pipeline.payloadByteCount > 0 { try flush(pipeline) }
+        try wait(untilUnanswered: 0)
+    }
 
     private func wait(untilUnanswered count: Int) throws(BackupFailure) {
         awaitedCount = count
@@ -196,32 +260,6 @@ final class ClusterCaller {
         }
     }
 
-    /// How far a shard is.
-    struct ShardFacts {
-        var group: GroupID
-        var index: Int64
-        var time: Int64
-        var keyCount: Int
-        var slots: [ClosedRange<Int>]
-    }
-
-    func shardFacts(of slot: SlotID) throws(BackupFailure) -> ShardFacts {
-        let reply = try ask(words("BACKUP.SHARD \(slot)"), slot: slot)
-        guard let parts = reply.elements, parts.count == 5,
-            let group = parts[0].number.flatMap(UInt32.init(exactly:)),
-            let index = parts[1].number, let time = parts[2].number, let keys = parts[3].number,
-            let bounds = parts[4].elements?.compactMap(\.number), bounds.count.isMultiple(of: 2)
-        else { throw Self.unexpected(reply, to: "BACKUP.SHARD") }
-        let slots = stride(from: 0, to: bounds.count, by: 2).map { position in
-            Int(bounds[position])...Int(max(bounds[position], bounds[position + 1]))
-        }
-        guard slots.contains(where: { $0.contains(Int(slot.rawValue)) }) else {
-            throw .unavailable("slot \(slot) has no shard")
-        }
-        return ShardFacts(
-            group: GroupID(group), index: index, time: time, keyCount: Int(keys), slots: slots)
-    }
-
     /// Asks the current leader, but keeps sending the slot's other requests to the same node as before: a former leader still
     /// serves the snapshot that it has taken.
     func shardFactsKeepingRoute(of slot: SlotID) throws(BackupFailure) -> ShardFacts {
@@ -229,18 +267,6 @@ final class ClusterCaller {
         let facts = try shardFacts(of: slot)
         if let address { client.route(slot, to: address) }
         return facts
-    }
-
-    /// Calls `body` for each shard, with a slot of it, until all slots have been covered.
-    func forEachShard(
-        _ body: (SlotID) throws(BackupFailure) -> ShardFacts
-    ) throws(BackupFailure) {
-        var isCovered = [Bool](repeating: false, count: SlotID.count)
-        while let slot = isCovered.firstIndex(of: false) {
-            for range in try body(SlotID(UInt16(slot))).slots {
-                for slot in range.clamped(to: 0...SlotID.count - 1) { isCovered[slot] = true }
-            }
-        }
     }
 
     /// How many keys all shards have, and the time of the one whose clock is the furthest behind.

@@ -9,33 +9,22 @@ struct HeldKeys {
 
     /// Reads all shards. `visit` is given each key that has not expired, perhaps twice; `report` is told how many bytes have come.
     init(
-        _ caller: ClusterCaller, visit: (_ name: [UInt8], DatabaseID) -> Void = { _, _ in },
+        _ caller: ClusterCaller, visit: (_ name: [UInt8], DatabaseID) -> Void,
         report: (Int) -> Void
     ) throws(BackupFailure) {
         var byteCount = 0
-        let secret = UInt64.random(in: 0...UInt64.max)
         try caller.forEachShard { slot throws(BackupFailure) in
             let countBefore = fingerprints.count
-            var reader: ShardReader?
-            // Of each database, the records of the large value whose pieces come.
-            var large = SortedMap<DatabaseID, [UInt8]>()
-            return try ShardCopier(caller: caller, slot: slot).run { part throws(BackupFailure) in
-                if case .shard(let shard) = part {
-                    fingerprints.removeLast(fingerprints.count - countBefore)
-                    (reader, large, time) = (ShardReader(shard), SortedMap(), max(time, shard.time))
-                }
-                guard case .snapshot(let bytes) = part else { return }
-                try reader?.take(bytes) { piece, database in
-                    guard piece.isLast else {
-                        return large[database, default: []].append(contentsOf: piece.records)
-                    }
-                    let before = piece.isFirst ? [] : large[database] ?? []
-                    if !piece.isFirst { large[database] = nil }
-                    let end = add(
-                        before + piece.records, of: piece.key, in: database, secret: secret)
-                    if end > time { visit(piece.key, database) }
-                }
-                byteCount += bytes.count
+            return try ShardCopier(caller: caller, slot: slot).fingerprints { shardTime in
+                fingerprints.removeLast(fingerprints.count - countBefore)
+                time = max(time, shardTime)
+            } visit: { key, name, database in
+                fingerprints.append(key.contents)
+                fingerprints.append(key.name)
+                if let outline = key.outline { fingerprints.append(outline) }
+                if key.endsAt > time { visit(name, database) }
+            } report: {
+                byteCount += $0
                 report(byteCount)
             }
         }
@@ -49,22 +38,6 @@ struct HeldKeys {
         key.endsAt <= time
             || key.changesAt <= time
                 && contains(Keyspace.fingerprint(ofName: key.name, in: key.database))
-    }
-
-    /// - Returns: When all of the key has expired.
-    private mutating func add(
-        _ records: [UInt8], of key: [UInt8], in database: DatabaseID, secret: UInt64
-    ) -> Int64 {
-        var keyspace = Keyspace(hashSecret: secret, isWhole: true)
-        var place = keyspace.locate(key.span, now: .min)
-        // A key that can't be read counts as missing.
-        guard (try? keyspace.restore(records, of: key.span, at: &place)) == true else {
-            return .max
-        }
-        fingerprints.append(keyspace.fingerprint(of: key, in: database))
-        fingerprints.append(Keyspace.fingerprint(ofName: key, in: database))
-        if let outline = keyspace.outline(of: key, in: database) { fingerprints.append(outline) }
-        return keyspace.locate(key.span, now: .min).end
     }
 }
 

@@ -15,6 +15,9 @@ package struct ImportSummary: Equatable, Sendable {
 
         init(reason: String) { self.reason = reason }
 
+        /// Counts keys without naming them.
+        mutating func raiseCount(to total: Int) { count = max(count, total) }
+
         mutating func add(_ name: [UInt8], in database: UInt64) {
             count += 1
             if examples.count < 5 {
@@ -63,15 +66,40 @@ struct ImportedKey {
     var byteCount: Int { pieces.reduce(0) { $0 + $1.records.count } }
 }
 
-/// An RDB file, which is read once for each step of an import. Only one key is in memory at a time.
+/// Consecutive small keys of an RDB file.
+struct ImportedBatch {
+    let records: RecordBatch
+    /// The database's number in the file.
+    let number: UInt64
+    let database: DatabaseID
+
+    func fingerprint(of key: RecordBatch.Key) -> KeyFingerprint {
+        let name = records.bytes.span.extracting(key.name)
+        return KeyFingerprint(records.bytes, in: key.record, of: name, in: database)
+    }
+
+    func expand(_ key: RecordBatch.Key) -> ImportedKey {
+        ImportedKey(
+            name: Array(records.bytes[key.name]), number: number, database: database,
+            pieces: pieces(of: records.bytes, in: key.record),
+            fingerprint: fingerprint(of: key).contents, changesAt: key.deadline,
+            endsAt: key.deadline, outline: nil)
+    }
+}
+
+/// An RDB file, which is read once for each step of an import. Only one key or batch is in memory at a time.
 final class ImportedFile {
+    typealias BatchVisitor = (ImportedBatch, Int) throws(BackupFailure) -> Void
+
     /// How errors begin.
     private let name: String
     private let file: File?
     /// All of it, where there is no file.
     private var contents: [UInt8] = []
     private let byteCount: Int
-    private var chunkByteCount = 4 << 20
+    private var chunkByteCount = 1 << 20
+    /// Larger values are split into several records, as in a snapshot. A record must fit into one write.
+    var recordByteLimit = 16 << 10
 
     init(named name: String, _ file: consuming File, byteCount: Int) {
         self.name = name
@@ -86,7 +114,7 @@ final class ImportedFile {
         byteCount = contents.count
     }
 
-    init(_ path: String, chunkByteCount: Int = 4 << 20) throws(BackupFailure) {
+    init(_ path: String, chunkByteCount: Int = 1 << 20) throws(BackupFailure) {
         try AppendOnlyFiles.check(path)
         // A named pipe would wait for its writer.
         let file = try onDisk { () throws(SystemError) in try File(path, O_RDONLY | O_NONBLOCK) }
@@ -97,7 +125,7 @@ final class ImportedFile {
             byteCount = try file.byteCount()
         } catch {
             guard error.code == ESPIPE else { throw .file(error.description) }
-            throw .refused("\(path) is a pipe. An import reads its file three times: save it first")
+            throw .refused("\(path) is a pipe. An import reads its file twice: save it first")
         }
         guard beginning != BackupWriter.beginning else {
             throw .badImport("\(path) is a backup of Martlet: 'martlet restore' takes it")
@@ -113,15 +141,35 @@ final class ImportedFile {
     /// - Parameters:
     ///   - zero: Where database 0 goes.
     ///   - now: What has expired by then is left out.
+    ///   - visitBatch: If present, is given small keys instead of `visit`, which saves allocations for each.
     ///   - visit: Is given each key that Martlet takes, and how many percent of the file are read.
     /// - Returns: What the file holds.
     /// - Throws: ``BackupFailure/badImport(_:)``, or whatever `visit` throws.
     func read(
-        zero: DatabaseID, now: Int64, _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
+        zero: DatabaseID, now: Int64, visitBatch: BatchVisitor? = nil,
+        _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
+    ) throws(BackupFailure) -> ImportSummary {
+        try read(
+            zero: zero, now: now, RDBFile.Batching(valueByteLimit: recordByteLimit),
+            visitBatch: visitBatch, visit)
+    }
+
+    /// The same without handing out keys. `report` is given the percentage.
+    func check(zero: DatabaseID, now: Int64, report: @escaping (Int) -> Void) throws(BackupFailure)
+        -> ImportSummary
+    {
+        try read(
+            zero: zero, now: now, RDBFile.Batching(valueByteLimit: 4 << 20, omitsValues: true),
+            visitBatch: { report($1) }, { report($1) })
+    }
+
+    private func read(
+        zero: DatabaseID, now: Int64, _ batching: RDBFile.Batching, visitBatch: BatchVisitor?,
+        _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> ImportSummary {
         var summary = ImportSummary()
         var reader = try reading { () throws(RDBFile.Failure) in
-            try RDBFile(chunkByteCount: chunkByteCount, source: bytes)
+            try RDBFile(chunkByteCount: chunkByteCount, batching: batching, source: bytes)
         }
         let secret = UInt64.random(in: 0...UInt64.max)
         while true {
@@ -129,6 +177,7 @@ final class ImportedFile {
             let item = try reading { () throws(RDBFile.Failure) in
                 try reader.next(into: &keyspace, now: now)
             }
+            let percent = reader.offset * 100 / max(byteCount, reader.offset)
             switch item {
             case nil: return summary
             case .aofBase: summary.isAOFBase = true
@@ -139,19 +188,32 @@ final class ImportedFile {
                 summary.leaveOut(name, in: number, "each holds \(what)")
             case .key(let name, let number):
                 if let key = Self.take(name, in: number, zero: zero, &keyspace, &summary) {
-                    try visit(key, reader.offset * 100 / max(byteCount, reader.offset))
+                    try visit(key, percent)
+                }
+            case .keys(let records, let number, let expiredCount):
+                let database = number == 0 ? zero : .whole(Int(number))
+                let batch = ImportedBatch(records: records, number: number, database: database)
+                summary.endedCount += expiredCount
+                for type in ValueType.allCases {
+                    let count = records.keys.count { $0.type == type }
+                    if count > 0 { summary.rows.count(type.name, in: database, keyCount: count) }
+                }
+                if let visitBatch {
+                    try visitBatch(batch, percent)
+                } else {
+                    for key in records.keys { try visit(batch.expand(key), percent) }
                 }
             }
         }
     }
 
-    /// The same after a first reading, which has found `summary`.
+    /// Reads the keys after a first reading, which has found `summary`.
     func readAgain(
-        _ summary: ImportSummary, zero: DatabaseID, now: Int64,
+        _ summary: ImportSummary, zero: DatabaseID, now: Int64, visitBatch: BatchVisitor? = nil,
         _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
     ) throws(BackupFailure) {
         do throws(BackupFailure) {
-            if try read(zero: zero, now: now, visit) == summary { return }
+            if try read(zero: zero, now: now, visitBatch: visitBatch, visit) == summary { return }
         } catch {
             guard case .badImport = error else { throw error }
         }
@@ -232,18 +294,26 @@ extension Keyspace {
 
     /// The same whatever the key holds.
     static func fingerprint(ofName key: [UInt8], in database: DatabaseID) -> UInt64 {
-        hash(of: key.span) ^ SplitMix64.mix(UInt64(database.rawValue))
+        fingerprint(ofName: key.span, in: database)
+    }
+
+    static func fingerprint(ofName key: Span<UInt8>, in database: DatabaseID) -> UInt64 {
+        hash(of: key) ^ SplitMix64.mix(UInt64(database.rawValue))
     }
 
     fileprivate mutating func snapshotPieces() -> [SnapshotPieces.Piece] {
         beginSnapshot()
         while !continueSnapshot(byteBudget: 1 << 30) {}
         let records = takeSnapshotOutput()
-        var cutter = SnapshotPieces()
-        do {
-            return try cutter.take(records, in: records.indices)
-        } catch {
-            preconditionFailure("a snapshot that was just written has no readable \(error.what)")
-        }
+        return pieces(of: records, in: records.indices)
+    }
+}
+
+private func pieces(of records: [UInt8], in range: Range<Int>) -> [SnapshotPieces.Piece] {
+    var cutter = SnapshotPieces()
+    do {
+        return try cutter.take(records, in: range)
+    } catch {
+        preconditionFailure("a snapshot that was just written has no readable \(error.what)")
     }
 }

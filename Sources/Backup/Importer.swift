@@ -23,6 +23,8 @@ package struct Importer {
         package var expiredCount = 0
         package var differing = ImportSummary.KeyGroup(
             reason: "they are missing in the cluster, or differ from the file")
+        /// Why the verification has used memory instead of a temporary file.
+        package var spillFailure: BackupFailure?
     }
 
     private let path: String
@@ -32,7 +34,7 @@ package struct Importer {
     /// - Parameters:
     ///   - path: The file.
     ///   - isSharded: Whether database 0 goes to the sharded keyspace; else to what the plain listener has as database 0.
-    ///   - report: Called for each key.
+    ///   - report: Called for each key or batch.
     package init(_ path: String, isSharded: Bool, report: @escaping (Progress) -> Void) {
         self.path = path
         self.isSharded = isSharded
@@ -41,9 +43,9 @@ package struct Importer {
 
     /// Checks the file without a cluster.
     package func check() throws(BackupFailure) -> ImportSummary {
-        try ImportedFile(path).read(
+        try ImportedFile(path).check(
             zero: isSharded ? .sharded : .whole(0), now: Int64(time(nil)) * 1000
-        ) { report(.checking(percent: $1)) }
+        ) { report(.checking(percent: $0)) }
     }
 
     /// Imports the file.
@@ -51,11 +53,13 @@ package struct Importer {
     /// - Parameters:
     ///   - access: The cluster.
     ///   - replacesKeys: Whether it may have keys. Those that the file has too are replaced.
+    ///   - temporaryDirectory: For the verification.
     ///   - willBegin: Is told what the file holds before anything is written.
     /// - Returns: What came of it.
     /// - Throws: ``BackupFailure``; its text says if keys were written.
     package func run(
-        to access: ClusterAccess, replacesKeys: Bool, willBegin: (ImportSummary) -> Void
+        to access: ClusterAccess, replacesKeys: Bool, temporaryDirectory: String,
+        willBegin: (ImportSummary) -> Void
     ) throws(BackupFailure) -> Outcome {
         let file = try ImportedFile(path)
         let caller = try ClusterCaller(access)
@@ -69,12 +73,10 @@ package struct Importer {
                 "the cluster has \(keyCount) keys already, in its numbered databases or the sharded keyspace: "
                     + "--replace overwrites keys that are also in the file and keeps the others")
         }
-        var hasCollections = false
-        let summary = try file.read(zero: zero, now: now) { key, percent in
-            if key.pieces[0].type.isCollection { hasCollections = true }
-            report(.checking(percent: percent))
+        let summary = try file.check(zero: zero, now: now) { report(.checking(percent: $0)) }
+        if summary.rows.hasCollections {
+            try caller.checkCollections(else: "nothing was imported: the file")
         }
-        if hasCollections { try caller.checkCollections(else: "nothing was imported: the file") }
         willBegin(summary)
         var outcome = Outcome(summary: summary)
         for library in summary.libraries {
@@ -82,36 +84,75 @@ package struct Importer {
                 outcome.refusedLibraries.append(error)
             }
         }
+        var verifier = ImportVerifier(
+            keyCount: keyCount + summary.keyCount, directory: temporaryDirectory)
         try explaining("The import is not complete. \(KeyWriter.consequence)") {
             () throws(BackupFailure) in
             let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
+            file.recordByteLimit = writer.partByteCount
             try file.readAgain(summary, zero: zero, now: now) {
-                key, percent throws(BackupFailure) in
+                batch, percent throws(BackupFailure) in
+                try writer.write(batch.records, to: batch.database)
+                verifier.expect(batch)
+                report(.writing(percent: percent, keyCount: writer.progress.keyCount))
+            } _: { key, percent throws(BackupFailure) in
                 for piece in key.pieces { try writer.write(piece, to: key.database) }
+                verifier.expect(key)
                 report(.writing(percent: percent, keyCount: writer.progress.keyCount))
             }
             try caller.waitForAll()
         }
-        try explaining("All keys were written, but they are not compared with the file.") {
-            () throws(BackupFailure) in
-            let held = try HeldKeys(caller) { report(.readingBack(byteCount: $0)) }
-            try file.readAgain(summary, zero: zero, now: now) { key, percent in
-                outcome.compare(key, with: held)
-                report(.comparing(percent: percent))
+        let verdict = try explaining(
+            "All keys were written, but they are not compared with the file."
+        ) {
+            () throws(BackupFailure) in try verify(caller, &verifier)
+        }
+        (outcome.equalCount, outcome.expiredCount) = (verdict.equalCount, verdict.expiredCount)
+        outcome.spillFailure = verifier.spillFailure
+        guard verdict.differingCount > 0 else { return outcome }
+        // Only the file has the names.
+        try file.readAgain(summary, zero: zero, now: now) { key, percent in
+            if verdict.examples.contains(key.fingerprint) {
+                outcome.differing.add(key.name, in: key.number)
+            }
+            report(.comparing(percent: percent))
+        }
+        outcome.differing.raiseCount(to: verdict.differingCount)
+        return outcome
+    }
+
+    private func verify(_ caller: ClusterCaller, _ verifier: inout ImportVerifier)
+        throws(BackupFailure) -> ImportVerifier.Verdict
+    {
+        var (time, byteCount) = (Int64.min, 0)
+        try caller.forEachShard { slot throws(BackupFailure) in
+            let checkpoint = verifier
+            return try ShardCopier(caller: caller, slot: slot).fingerprints { shardTime in
+                (verifier, time) = (checkpoint, max(time, shardTime))
+            } visit: { key, _, _ in
+                verifier.find(name: key.name, contents: key.contents)
+            } report: {
+                byteCount += $0
+                report(.readingBack(byteCount: byteCount))
             }
         }
-        return outcome
+        return try verifier.verdict(at: time) { report(.comparing(percent: $0)) }
     }
 }
 
-extension Importer.Outcome {
-    fileprivate mutating func compare(_ key: ImportedKey, with held: HeldKeys) {
-        if held.contains(key.fingerprint) {
-            equalCount += 1
-        } else if held.hasOutlived(key) {
-            expiredCount += 1
-        } else {
-            differing.add(key.name, in: key.number)
+extension ImportVerifier {
+    fileprivate mutating func expect(_ key: ImportedKey) {
+        expect(
+            name: Keyspace.fingerprint(ofName: key.name, in: key.database),
+            contents: key.fingerprint, changesAt: key.changesAt, endsAt: key.endsAt)
+    }
+
+    fileprivate mutating func expect(_ batch: ImportedBatch) {
+        for key in batch.records.keys {
+            let hashes = batch.fingerprint(of: key)
+            expect(
+                name: hashes.name, contents: hashes.contents, changesAt: key.deadline,
+                endsAt: key.deadline)
         }
     }
 }

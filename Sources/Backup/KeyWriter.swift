@@ -12,7 +12,7 @@ final class KeyWriter {
     private static let partByteLimit = 256 << 10
 
     private let caller: ClusterCaller
-    private let partByteCount: Int
+    let partByteCount: Int
     private(set) var progress = BackupProgress()
     /// The large value of each database whose pieces come. Small ones come between them.
     private var large = SortedMap<DatabaseID, PartlySent>()
@@ -31,6 +31,9 @@ final class KeyWriter {
     func write(
         _ piece: SnapshotPieces.Piece, from source: DatabaseID? = nil, to database: DatabaseID
     ) throws(BackupFailure) {
+        if piece.isFirst, piece.isLast {
+            return try write(piece.records.span, of: piece.key.span, to: database)
+        }
         let source = source ?? database
         var value = piece.isFirst ? PartlySent() : large[source, default: PartlySent()]
         // Each part has whole records.
@@ -43,16 +46,31 @@ final class KeyWriter {
         progress.keyCount += 1
     }
 
+    func write(_ batch: RecordBatch, to database: DatabaseID) throws(BackupFailure) {
+        let bytes = batch.bytes.span
+        for key in batch.keys {
+            try write(bytes.extracting(key.record), of: bytes.extracting(key.name), to: database)
+        }
+    }
+
+    private func write(_ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID)
+        throws(BackupFailure)
+    {
+        try caller.write(record, of: key, to: database)
+        progress.keyCount += 1
+        progress.byteCount += record.count
+    }
+
     private func send(
         _ value: inout PartlySent, _ key: [UInt8], isLast: Bool, to database: DatabaseID
     ) throws(BackupFailure) {
         // Parts of one value must arrive in their order.
         let isPart = value.sentByteCount > 0
         if isPart { try caller.waitForAll() }
-        var words = [
-            Array("BACKUP.WRITE".utf8), Array((database.number.map(String.init) ?? "sharded").utf8),
-            key, Array("\(value.sentByteCount)".utf8), value.unsent,
-        ]
+        var words =
+            WritePipeline.beginning(for: database) + [
+                key, Array("\(value.sentByteCount)".utf8), value.unsent,
+            ]
         if isLast { words.append(Array("LAST".utf8)) }
         // Where the last part was done and its reply was lost, there are no parts any more.
         try caller.send(

@@ -5,6 +5,9 @@ import Primitives
 
 /// Restores a backup: writes every key to a cluster, as clients write.
 package enum Restorer {
+    /// Bytes between two progress reports, each of which reads the clock.
+    private static let reportByteCount = 4 << 10
+
     /// What came of it.
     package struct Outcome: Sendable {
         package var summary: BackupSummary
@@ -32,10 +35,7 @@ package enum Restorer {
         isSharded: Bool, willBegin: (BackupSummary) -> Void,
         report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
-        var hasCollections = false
-        var checked = try BackupContents.read(path) { piece, _ throws(BackupFailure) in
-            if piece.type.isCollection { hasCollections = true }
-        }
+        var checked = try BackupContents.read(path)
         var refused: [String] = []
         if isSharded {
             try DatabaseZero.checkMerge(of: checked, at: path)
@@ -50,7 +50,9 @@ package enum Restorer {
             throw .refused(reason)
         }
         let hadKeys = try check(caller, against: checked, replacesKeys: replacesKeys)
-        if hasCollections { try caller.checkCollections(else: "nothing was restored: the backup") }
+        if checked.rows.hasCollections {
+            try caller.checkCollections(else: "nothing was restored: the backup")
+        }
         willBegin(checked)
         try restoreScripts(of: checked, caller, replaces: replacesKeys)
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
@@ -61,12 +63,17 @@ package enum Restorer {
         let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
         let summary = try explaining("The restore is not complete. \(KeyWriter.consequence)") {
             () throws(BackupFailure) in
+            var reportedByteCount = 0
             let summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
                 let key = BackupSummary.Key(database: database, name: piece.key)
                 guard !checked.tooLarge.contains(key) else { return }
                 let target = isSharded && database == .whole(0) ? .sharded : database
                 try writer.write(piece, from: database, to: target)
-                if piece.isLast { report(writer.progress) }
+                guard writer.progress.byteCount - reportedByteCount >= reportByteCount else {
+                    return
+                }
+                reportedByteCount = writer.progress.byteCount
+                report(writer.progress)
             }
             try caller.waitForAll()
             return summary

@@ -11,14 +11,14 @@ struct ShardCopier {
     /// How often it asks for a snapshot that is being taken, every 50 ms: for ten minutes.
     private static let waitLimit = 12_000
 
-    let caller: ClusterCaller
+    let caller: any ShardSource
     let slot: SlotID
 
     /// Gives `write` a ``BackupPart/shard(_:)``, and then the snapshot's bytes. Where another such part comes, the copy has
     /// begun again, and all before it is void.
     func run(
         _ write: (BackupPart) throws(BackupFailure) -> Void
-    ) throws(BackupFailure) -> ClusterCaller.ShardFacts {
+    ) throws(BackupFailure) -> ShardFacts {
         var attempt = 1
         while true {
             let begin = ContinuousClock.now
@@ -46,7 +46,7 @@ struct ShardCopier {
 
     /// - Returns: `false` when the snapshot is gone: its node is lost, or the shard has moved or split.
     private func copy(
-        _ shard: ClusterCaller.ShardFacts, _ write: (BackupPart) throws(BackupFailure) -> Void
+        _ shard: ShardFacts, _ write: (BackupPart) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> Bool {
         var index = shard.index
         var offset = 0

@@ -16,12 +16,6 @@ package final class ClientConnection {
         case ended
     }
 
-    private static let batchByteCount = 64 << 10
-
-    /// Whether pipelined requests share a write. They then leave with a full batch, or when the next reply arrives.
-    var batchesWrites = false
-    private var batchedByteCount = 0
-
     package let address: Address
     private let loop: Loop
     private var dialer: Dialer?
@@ -70,12 +64,16 @@ package final class ClientConnection {
             return
         }
         waiting.append(completion)
-        let before = unsent.count
         unsent.append(request: words)
-        batchedByteCount += unsent.count - before
-        if !batchesWrites || waiting.count == 1 || batchedByteCount >= Self.batchByteCount {
-            flush()
-        }
+        flush()
+    }
+
+    /// Sends `count` encoded requests over a usable connection. `completion` is called for each.
+    func send(pipeline: [UInt8], count: Int, _ completion: @escaping Completion) {
+        precondition(isUsable, "a pipeline for a connection that has ended")
+        waiting.append(contentsOf: repeatElement(completion, count: count))
+        unsent += pipeline
+        flush()
     }
 
     /// Closes the connection; requests without a reply fail, later.
@@ -109,19 +107,18 @@ package final class ClientConnection {
 
     private func flush() {
         guard state == .open, let socket, !unsent.isEmpty else { return }
-        batchedByteCount = 0
         let bytes = unsent
         let count = socket.send(bytes.span)
         unsent.removeFirst(count)
     }
 
     private func didReceive(_ bytes: Span<UInt8>) {
-        for index in bytes.indices { received.append(bytes[index]) }
+        received.append(copying: bytes)
         let whole = received
         var position = 0
         do throws(ReplyDecodingError) {
             while state == .open,
-                let reply = try ReplyDecoder.decode(whole.span, at: &position)
+                let reply = try Self.decode(whole.span, at: &position)
             {
                 guard let completion = waiting.popFirst() else {
                     throw ReplyDecodingError(description: "a reply to no request")
@@ -130,11 +127,21 @@ package final class ClientConnection {
                 completion(.success(reply))
             }
             received.removeFirst(position)
-            if batchedByteCount > 0 { flush() }
         } catch {
             socket?.close()
             end(error.description)
         }
+    }
+
+    /// Recognizes `+OK` without an allocation.
+    private static func decode(_ bytes: Span<UInt8>, at position: inout Int)
+        throws(ReplyDecodingError) -> Reply?
+    {
+        guard bytes.count - position >= 5, bytes[position] == UInt8(ascii: "+"),
+            bytes.littleEndianWord(at: position + 1) == 0x0A0D_4B4F
+        else { return try ReplyDecoder.decode(bytes, at: &position) }
+        position += 5
+        return .simple("OK")
     }
 
     private func end(_ reason: String) {

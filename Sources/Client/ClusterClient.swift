@@ -14,8 +14,6 @@ package final class ClusterClient {
         package var requestMilliseconds = 15_000
         /// The pause before a refused request is tried again.
         package var pauseMilliseconds = 5
-        /// See ``ClientConnection/batchesWrites``.
-        package var batchesWrites = false
         package var access = ServerAccess()
         package init() {}
     }
@@ -73,6 +71,30 @@ package final class ClusterClient {
             try connection(to: address).send(words, completion)
         } catch {
             completion(.failure(error))
+        }
+    }
+
+    /// Sends `count` encoded requests to one node, under one time limit.
+    ///
+    /// `completion` is given the positions of those that got an error or no reply. They may have been executed.
+    package func send(
+        pipeline: [UInt8], count: Int, to address: Address, _ completion: @escaping ([Int]) -> Void
+    ) {
+        guard let connection = try? connection(to: address) else {
+            return completion(Array(0..<count))
+        }
+        let timer = LoopTimer(loop: loop)
+        timer.start(milliseconds: settings.attemptMilliseconds) { [self] in drop(address) }
+        var (position, failed) = (0, [Int]())
+        connection.send(pipeline: pipeline, count: count) { result in
+            switch result {
+            case .success(.error), .failure: failed.append(position)
+            case .success: break
+            }
+            position += 1
+            guard position == count else { return }
+            timer.close()
+            completion(failed)
         }
     }
 
@@ -154,7 +176,6 @@ package final class ClusterClient {
         }
         connections.removeAll { !$0.isUsable }
         let connection = try ClientConnection(loop: loop, address: address, access: settings.access)
-        connection.batchesWrites = settings.batchesWrites
         connections.append(connection)
         if let login = settings.access.login {
             // A refusal shows in the replies to the requests that follow.

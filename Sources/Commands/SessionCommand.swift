@@ -44,6 +44,8 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case backupShard
     case backupRead
     case backupWrite
+    /// `SYNC`, `PSYNC` and `REPLCONF`.
+    case replication
     case subscribe
     case unsubscribe
     case psubscribe

@@ -120,6 +120,8 @@ package enum LoopEffect: Sendable {
     indirect case post(CoreMessage, to: CoreID)
     /// Use these `tls-…` parameters, then call ``LoopCore/tlsChanged(ticket:_:failure:)``.
     case changeTLS(ticket: UInt64, [ParameterValue])
+    /// The client has sent `SYNC`: call ``LoopCore/beginExport(_:)``, and send it an RDB file.
+    case exportRDB(ConnectionID)
     /// Give the memory that the process has freed back to the system.
     case releaseFreeMemory
     /// Have a ``JobRunner`` run it on another thread, then call ``LoopCore/jobFinished(_:now:)``.

@@ -43,6 +43,8 @@ package enum ApplyLevel {
     package static let valkeyCommands: UInt16 = 13
     /// Nodes and proxies answer each other's queries about keys, clients and fsyncs.
     package static let peerQueries: UInt16 = 13
+    /// `SYNC`, `PSYNC` and `REPLCONF`, which scripts must not know earlier.
+    package static let rdbTransfers: UInt16 = 14
     /// The highest that this build knows.
-    package static let newest: UInt16 = 13
+    package static let newest: UInt16 = 14
 }

@@ -25,6 +25,7 @@ struct LoopContext: Sendable {
     let workers = WorkerPool()
     let recoveryMeter = RecoveryMeter()
     let clients = ConnectionPlaces()
+    let rdbTransfers = ConnectionPlaces()
     /// Connections to the peer listener that haven't proven the secret yet.
     let unprovenLinks = ConnectionPlaces()
 

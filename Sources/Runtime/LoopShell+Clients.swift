@@ -72,7 +72,10 @@ extension LoopShell {
 
     /// Sends what the core has for the client, as far as the socket takes it.
     func flush(_ id: ConnectionID) {
-        guard let client = client(id) else { return }
+        guard let client = client(id) else {
+            rdbTransfers[id]?.collectReply()
+            return
+        }
         let connection = client.connection
         if core.hasOutput(id), !connection.isFlushing {
             let pauseByteCount = context.configuration.limits.outputPauseByteCount
@@ -91,7 +94,7 @@ extension LoopShell {
     }
 
     func closeWhenFlushed(_ id: ConnectionID) {
-        guard let client = client(id) else { return }
+        guard let client = client(id) else { return abortRDBTransfer(id) }
         client.isClosing = true
         client.connection.pause()
         flush(id)
@@ -104,9 +107,24 @@ extension LoopShell {
 
     /// Closes a connection that the core has forgotten.
     func dropClient(_ id: ConnectionID) {
-        guard let client = client(id) else { return }
+        guard let client = client(id) else { return abortRDBTransfer(id) }
         client.connection.close()
         clients[Int(id.index)] = nil
+    }
+
+    func beginRDBTransfer(_ id: ConnectionID) {
+        guard let client = client(id) else { return }
+        guard !isDisconnecting, let request = core.beginExport(id) else {
+            return closeWhenFlushed(id)
+        }
+        clients[Int(id.index)] = nil
+        let transfer = RDBTransfer(request, to: client, on: self)
+        rdbTransfers[id] = transfer
+        transfer.start()
+    }
+
+    private func abortRDBTransfer(_ id: ConnectionID) {
+        rdbTransfers[id]?.close(failure: "the node has closed the connection")
     }
 
     private func clientEnded(_ id: ConnectionID) {

@@ -31,6 +31,8 @@ final class LoopShell {
 
     // Clients and peers.
     var clients: [Client?] = []
+    /// Their connections are no longer in ``clients``.
+    var rdbTransfers: [ConnectionID: RDBTransfer] = [:]
     var cluster: ClusterID?
     var links: [OutgoingLink] = []
     var incoming: [IncomingLink] = []
@@ -339,6 +341,7 @@ final class LoopShell {
         case .clientOutput(let id): flush(id)
         case .closeClient(let id): closeWhenFlushed(id)
         case .dropClient(let id): dropClient(id)
+        case .exportRDB(let id): beginRDBTransfer(id)
         case .pauseClient(let id): client(id)?.connection.pause()
         case .resumeClient(let id): resume(id)
         case .frame(let node, let frame, let kind): send(frame, to: node, kind)
@@ -449,6 +452,7 @@ final class LoopShell {
     private func disconnectClients(now: Moment) {
         guard disconnectingSince == nil else { return }
         disconnectingSince = now.boot
+        for transfer in rdbTransfers.values { transfer.close(failure: "the node is stopping") }
         for case let client? in clients {
             client.connection.pause()
             core.stopReading(from: client.id, now: now)

@@ -29,6 +29,10 @@ package struct NodeConfiguration: Sendable {
         @Sendable ([ParameterValue], @escaping @Sendable (String?) -> Void) -> Void = {
             $1("this node has no files")
         }
+    /// Writes the file for a `SYNC`, on a thread of its own. Returns why it failed, or `nil`.
+    package var exportRDB: @Sendable (RDBRequest, RDBChannel) -> String? = { _, _ in
+        "this node has no exporter"
+    }
     package var seeds: [Address] = []
     /// A proxy uses the first. A node accepts all, and no proxy if there are none.
     package var proxySecrets: [[UInt8]] = []

@@ -291,6 +291,9 @@ func tableText(_ rows: [BackupSummary.Row]) -> String {
     return table.text
 }
 
+/// For large temporary files: /tmp is often in memory.
+var spoolDirectory: String { ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp" }
+
 func sizeText(_ byteCount: Int) -> String {
     "\((Double(byteCount) / 1e5).rounded() / 10) MB"
 }

@@ -101,7 +101,7 @@ struct ExportCommand: ParsableCommand {
         }
         return Exporter.Options(
             format: chosen, shardedDatabase: shardedDb,
-            temporaryDirectory: ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp")
+            temporaryDirectory: spoolDirectory)
     }
 
     private func text(of summary: ExportSummary) -> String {
@@ -150,7 +150,7 @@ struct ExportCommand: ParsableCommand {
         }
     }
 
-    private static func text(of loss: RDBLoss) -> String {
+    static func text(of loss: RDBLoss) -> String {
         switch loss {
         case .lock: "locks are omitted"
         case .rateLimit: "rate limits are omitted"

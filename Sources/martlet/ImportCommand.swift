@@ -114,7 +114,9 @@ struct ImportCommand: ParsableCommand {
             }
             let access = try options.access()
             let outcome = try backingUp { () throws(BackupFailure) in
-                try importer.run(to: access, replacesKeys: replace) { show($0, of: file) }
+                try importer.run(
+                    to: access, replacesKeys: replace, temporaryDirectory: spoolDirectory
+                ) { show($0, of: file) }
             }
             try show(outcome)
         }
@@ -152,6 +154,10 @@ struct ImportCommand: ParsableCommand {
     }
 
     private func show(_ outcome: Importer.Outcome) throws {
+        if let failure = outcome.spillFailure {
+            Console.error(
+                "martlet: warning: verification used memory instead of TMPDIR: \(failure)")
+        }
         for refusal in outcome.refusedLibraries {
             Console.error("martlet: left out: the library \(refusal)")
         }

@@ -105,6 +105,43 @@ import Testing
         #expect(keys.map(\.name) == [[], []] && keys[0].fingerprint != keys[1].fingerprint)
     }
 
+    @Test(
+        "the fast path agrees with the general one, also on duplicates",
+        arguments: 0...4 as ClosedRange<UInt8>)
+    func fastPath(type: UInt8) throws {
+        var generator = SeededGenerator(seed: UInt64(type))
+        let scores = ["0", "-0", "1", "-1.5", "inf", "-inf", "1e-300"]
+        var readCount = 0
+        for _ in 0..<200 {
+            let count = type == 0 ? 1 : generator.below(generator.below(4) == 0 ? 200 : 12)
+            var key = [type] + Self.text("key")
+            if type != 0 { key += [0x40, UInt8(count)] }
+            for _ in 0..<count {
+                key += Self.text(
+                    ["", "-", "0", "m"][generator.below(4)] + "\(generator.below(count * count))")
+                if type >= 3 { key += Self.text(scores[generator.below(scores.count)]) }
+            }
+            // Only the general path reads deadlines in seconds.
+            let results = [Self.deadline(0x7000_0000 * 1000), [0xFD, 0, 0, 0, 0x70]].map {
+                deadline in
+                let parts = [Array("REDIS0004".utf8), deadline, key, [0xFF]]
+                return try? read(Array(parts.joined()), chunkByteCount: 1 << 16)
+            }
+            #expect(results[0]?.summary == results[1]?.summary)
+            guard let fast = results[0]?.keys.first, let general = results[1]?.keys.first else {
+                continue
+            }
+            #expect(fast.fingerprint == general.fingerprint && fast.pieces.count == 1)
+            if general.pieces.count == 1 { #expect(fast.pieces == general.pieces) }
+            let records = general.pieces.flatMap(\.records)
+            let hashes = KeyFingerprint(
+                records, in: records.indices, of: general.name.span, in: general.database)
+            #expect(hashes.contents == general.fingerprint)
+            readCount += 1
+        }
+        #expect(readCount > 100 && (type < 2 || readCount < 190))
+    }
+
     @Test("a file that is cut off anywhere, or has any byte changed, is refused") func damaged() {
         let bytes = Self.file(isSealed: true)
         for place in bytes.indices {
@@ -143,7 +180,7 @@ import Testing
                 default: bytes.remove(at: place)
                 }
             }
-            for key in (try? read(bytes))?.keys ?? [] {
+            for key in (try? read(bytes, chunkByteCount: seed < 2 ? 16 : 1000))?.keys ?? [] {
                 var keyspace = Keyspace(hashSecret: 1, isWhole: true)
                 var place = keyspace.locate(key.name.span, now: .min)
                 try keyspace.restore(key.pieces.flatMap(\.records), of: key.name.span, at: &place)

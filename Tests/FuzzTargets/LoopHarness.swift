@@ -132,7 +132,7 @@ final class LoopHarness {
         case .interrupt: break
         case .stop(let reason): stopReason = reason
         case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory,
-            .changeTLS, .log:
+            .changeTLS, .exportRDB, .log:
             break
         }
     }

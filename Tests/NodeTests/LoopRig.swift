@@ -426,7 +426,7 @@ final class LoopRig {
             JobRunner(settings: cores[loop].core.settings).run(job)
             cores[loop].core.jobFinished(job, now: now)
         case .interrupt: break
-        case .changeTLS: break
+        case .changeTLS, .exportRDB: break
         case .pauseClient, .resumeClient, .frame, .tellWhenSent, .stop: break
         }
     }

@@ -17,6 +17,7 @@ import redis
 import harness
 import released
 from key_contents import comparable
+from mixed_keys import FILL
 from released import LATER
 
 KEY_COUNT = int(os.environ.get("MARTLET_EXPORT_KEYS", 3000))
@@ -25,24 +26,6 @@ NEWER = [tuple(server.split("=", 1)) for server in os.environ.get("MARTLET_EXPOR
 LOADERS = list(dict.fromkeys([("redis-7.0", "redis-server"), *(("redis-7.0", path) for _, path in NEWER), *NEWER]))
 LIBRARY = "#!lua name=billing\nredis.register_function('rate', function() return 7 end)"
 DATABASES = (0, 5, 15)
-FILL = """
-for n = tonumber(ARGV[1]), tonumber(ARGV[2]) do
-    local key, kind = 'key:' .. n, n % 20
-    if n % 1000 == 0 then
-        for i = 1, 5 do redis.call('XADD', key, i .. '-1', 'n', n, 'field' .. i % 2, '') end
-        redis.call('XGROUP', 'CREATE', key, 'group', 0)
-        redis.call('XREADGROUP', 'GROUP', 'group', 'worker', 'COUNT', 3, 'STREAMS', key, '>')
-        redis.call('XACK', key, 'group', '1-1')
-        redis.call('XDEL', key, '2-1')
-    elseif kind == 1 then redis.call('HSET', key, 'a', n, 'b', 'text')
-    elseif kind == 2 then redis.call('RPUSH', key, n, '', 'text', n)
-    elseif kind == 3 then redis.call('SADD', key, n, 'text')
-    elseif kind == 4 then redis.call('ZADD', key, n / 8, 'a', '-inf', n)
-    elseif kind == 5 then redis.call('SET', key, -n)
-    else redis.call('SET', key, 'value ' .. n) end
-    if n % 3 == 0 then redis.call('PEXPIREAT', key, ARGV[3] + n) end
-end
-"""
 # DEBUG DIGEST covers only whether a key expires.
 HASH_DEADLINES = """
 local sum = ''

@@ -157,6 +157,9 @@ def sample(name, nodes):
 
 def fill_with_every_encoding(old):
     old.mset({"text": "a\r\nb", "empty": "", "int8": -5, "int16": 300, "int32": 70_000, "compressed": "ab" * 500, b"\xff\0": b"\0"})
+    old.set("medium", "x" * 100_000)
+    old.hset("medium field", "f", "x" * 100_000)
+    old.rpush("medium element", "a", "x" * 100_000)
     old.set("expiring", 1, px=86_400_000)
     for count in (3, 700):
         members = [f"member {number}" for number in range(count)]

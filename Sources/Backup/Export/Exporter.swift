@@ -1,8 +1,10 @@
+import Client
 package import Commands
 import EventLoop
 import Glibc
 import Keyspace
 import Primitives
+import RESP
 
 /// Writes an RDB file from a running cluster or a backup.
 package final class Exporter {
@@ -26,12 +28,12 @@ package final class Exporter {
 
     private static let bufferByteCount = 256 << 10
 
-    private var output: BackupOutput
+    private let output: any ExportOutput
     private var converter: SnapshotConverter
     private let report: (ExportSummary) -> Void
 
     private init(
-        _ output: consuming BackupOutput, _ options: Options,
+        _ output: any ExportOutput, _ options: Options,
         report: @escaping (ExportSummary) -> Void
     ) {
         self.output = output
@@ -54,14 +56,15 @@ package final class Exporter {
     ) throws(BackupFailure) -> ExportSummary {
         guard let path else {
             SignalWatcher.ignoreBrokenPipes()
-            let output = try BackupOutput(streamingBy: options.temporaryDirectory)
+            let output = FileExportOutput(try BackupOutput(streamingBy: options.temporaryDirectory))
             return try Exporter(output, options, report: report).export(source)
         }
         let partial = path + ".partial"
         try refuseExisting(path)
         try refuseExisting(partial, advice: ". Delete it if its export was interrupted")
         let exporter = Exporter(
-            try BackupOutput(path: partial, overwrites: false), options, report: report)
+            FileExportOutput(try BackupOutput(path: partial, overwrites: false)), options,
+            report: report)
         do throws(BackupFailure) {
             let summary = try exporter.export(source)
             try refuseExisting(path)
@@ -73,17 +76,42 @@ package final class Exporter {
         }
     }
 
+    /// Exports from inside a node. After a failure, the output lacks the end marker that loaders require.
+    package static func run(_ relay: ExportRelay, isFunctionsOnly: Bool, options: Options)
+        throws(BackupFailure) -> ExportSummary
+    {
+        let exporter = Exporter(RelayedExportOutput(relay), options) { _ in }
+        var contents = BackupSummary(
+            header: BackupHeader(
+                version: "", clusterName: "", clusterID: "", time: 0, parameters: []))
+        if isFunctionsOnly {
+            let reply = try relay.ask(words("FUNCTION DUMP"), slot: SlotID(0))
+            guard case .bulk(let payload) = reply else {
+                throw ClusterCaller.unexpected(reply, to: "FUNCTION DUMP")
+            }
+            contents.libraries.payload = payload
+        } else {
+            try relay.forEachShard { slot throws(BackupFailure) in
+                try exporter.convertShard(
+                    ShardCopier(caller: relay, slot: slot), contents: &contents)
+            }
+        }
+        return try exporter.finish(with: contents)
+    }
+
     private static func refuseExisting(_ path: String, advice: String = "") throws(BackupFailure) {
         let exists = try onDisk { () throws(SystemError) in try FileSystem.exists(path) }
         if exists { throw .refused("\(path) already exists and will not be overwritten\(advice)") }
     }
 
     private func export(_ source: Source) throws(BackupFailure) -> ExportSummary {
-        let contents: BackupSummary
         switch source {
-        case .cluster(let access): contents = try convertCluster(access)
-        case .backup(let path): contents = try convertBackup(path)
+        case .cluster(let access): try finish(with: convertCluster(access))
+        case .backup(let path): try finish(with: convertBackup(path))
         }
+    }
+
+    private func finish(with contents: BackupSummary) throws(BackupFailure) -> ExportSummary {
         while try converter.mergeNextStream() { try commit() }
         converter.end(with: contents)
         try flush()
@@ -117,7 +145,7 @@ package final class Exporter {
 
     private func convertShard(
         _ copier: ShardCopier, contents: inout BackupSummary
-    ) throws(BackupFailure) -> ClusterCaller.ShardFacts {
+    ) throws(BackupFailure) -> ShardFacts {
         let checkpoint = converter
         var reader: ShardReader?
         let facts = try copier.run { part throws(BackupFailure) in

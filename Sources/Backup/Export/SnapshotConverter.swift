@@ -77,7 +77,7 @@ struct SnapshotConverter {
         encoder.end(libraries: source.libraries.payload)
     }
 
-    mutating func flush(to output: borrowing BackupOutput) throws(BackupFailure) {
+    mutating func flush(to output: any ExportOutput) throws(BackupFailure) {
         try encoder.flush { bytes, offset throws(BackupFailure) in
             try output.write(bytes, at: offset)
         }
@@ -113,7 +113,7 @@ struct SnapshotConverter {
         guard occupant == nil || occupant == database else {
             throw .refused(
                 "database \(options.shardedDatabase) and the sharded keyspace both have keys, whose names may "
-                    + "collide: choose an unused database for the sharded keyspace with --sharded-db"
+                    + "collide: choose an unused database for the sharded keyspace with 'martlet export --sharded-db'"
             )
         }
         occupant = database

@@ -1,7 +1,7 @@
 import Keyspace
 import Primitives
 
-/// Goes through a file that Redis or Valkey has saved, one key at a time. It holds as much of the file as its largest key needs.
+/// Goes through a file that Redis or Valkey has saved. It holds as much of the file as its largest key needs.
 ///
 /// ```
 /// file   "REDIS" and 4 digits or "VALKEY" and 3, records, 0xFF, CRC-64 of all before (0: none was made)
@@ -11,6 +11,8 @@ package struct RDBFile {
     package enum Item: Equatable, Sendable {
         /// The keyspace has it now, unless it has expired or is empty.
         case key(name: [UInt8], database: UInt64)
+        /// Consecutive small keys of a database that Martlet has. The batch lacks the expired ones.
+        case keys(RecordBatch, database: UInt64, expiredCount: Int)
         /// A key whose value was passed over; `what` says what it holds.
         case otherKey(name: [UInt8], database: UInt64, what: String)
         /// The text of a library of functions.
@@ -19,6 +21,18 @@ package struct RDBFile {
         case moduleData(name: String)
         /// The file declares itself the base of a multi-part AOF.
         case aofBase
+    }
+
+    /// Which keys come as ``Item/keys(_:database:expiredCount:)``.
+    package struct Batching {
+        /// Bounds the encoded size of a value.
+        let valueByteLimit: Int
+        /// Whether values are checked but not encoded.
+        let omitsValues: Bool
+
+        package init(valueByteLimit: Int, omitsValues: Bool = false) {
+            (self.valueByteLimit, self.omitsValues) = (valueByteLimit, omitsValues)
+        }
     }
 
     /// Why nothing more can be read. The text goes on a sentence that begins with the file's name.
@@ -73,9 +87,13 @@ package struct RDBFile {
     private var database: UInt64 = 0
     /// That of the next key.
     private var deadline = Keyspace.noDeadline
+    private let transcoder: RDBTranscoder
+    /// Where the transcoder last stopped before a record that it can't convert.
+    private var interruption = 0
 
     /// Reads the header. The rest will be read `chunkByteCount` bytes at a time, or more.
-    package init(chunkByteCount: Int, source: @escaping Source) throws(Failure) {
+    package init(chunkByteCount: Int, batching: Batching, source: @escaping Source) throws(Failure)
+    {
         let header = try source(Self.headerByteCount, 0)
         guard header.count == Self.headerByteCount,
             let name = ["REDIS", "VALKEY"].first(where: { header.starts(with: $0.utf8) }),
@@ -86,6 +104,7 @@ package struct RDBFile {
         }
         (self.source, self.chunkByteCount, self.version) = (source, chunkByteCount, version)
         window = (header, 0, 0)
+        transcoder = RDBTranscoder(batching)
     }
 
     /// Reads up to the next item.
@@ -97,6 +116,7 @@ package struct RDBFile {
     /// - Throws: What is wrong with the file.
     package mutating func next(into keyspace: inout Keyspace, now: Int64) throws(Failure) -> Item? {
         while true {
+            if let keys = transcode(now: now) { return keys }
             let bytes = window.bytes
             var reader = RDBReader(bytes.span.extracting(droppingFirst: offset - window.offset))
             if reader.skip(if: Opcode.end.rawValue) {
@@ -112,6 +132,18 @@ package struct RDBFile {
                 throw failure(error)
             }
         }
+    }
+
+    private mutating func transcode(now: Int64) -> Item? {
+        let bytes = window.bytes
+        guard offset != interruption, deadline == Keyspace.noDeadline,
+            database < DatabaseID.wholeCount,
+            let run = transcoder.convert(
+                bytes.span.extracting(droppingFirst: offset - window.offset), now: now)
+        else { return nil }
+        offset += run.inputByteCount
+        if run.isInterrupted { interruption = offset }
+        return .keys(run.batch, database: database, expiredCount: run.expiredCount)
     }
 
     /// Describes the record at ``offset``, which can't be read.

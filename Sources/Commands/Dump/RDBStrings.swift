@@ -2,8 +2,8 @@ import Primitives
 
 /// The strings of a value that is being read, in one block of memory, and the limit of the value's size.
 struct RDBStrings {
-    private var bytes: [UInt8] = []
-    private var ends: [Int] = []
+    private(set) var bytes: [UInt8] = []
+    private(set) var ends: [Int] = []
     let byteLimit: Int
     /// What has been counted against the limit.
     private(set) var byteCount = 0
@@ -28,6 +28,13 @@ struct RDBStrings {
     /// Whether a string is sorted before another one.
     func precedes(_ one: Int, _ other: Int) -> Bool {
         bytes[range(one)].lexicographicallyPrecedes(bytes[range(other)])
+    }
+
+    /// Keeps the memory for the next value.
+    mutating func removeAll() {
+        bytes.removeAll(keepingCapacity: true)
+        ends.removeAll(keepingCapacity: true)
+        (byteCount, refusedByteCount) = (0, 0)
     }
 
     /// Counts bytes of the value against the limit.

@@ -65,6 +65,14 @@ struct RDBValue {
 
     // MARK: Read
 
+    /// Prepares for another value, and keeps the memory.
+    mutating func reset() {
+        (layout, stride, hasDistantDeadline) = (.string, 1, false)
+        strings.removeAll()
+        if !scores.isEmpty { scores.removeAll(keepingCapacity: true) }
+        if !deadlines.isEmpty { deadlines = [] }
+    }
+
     /// Like ``read(_:from:recountsStream:)``, but also accepts rare forms that Redis loads from files. `RESTORE` must keep refusing them: its
     /// effect is replicated, and has to be the same in every version.
     mutating func readForImport(type byte: UInt8, version: UInt16, from reader: inout RDBReader)
@@ -209,6 +217,15 @@ struct RDBValue {
     }
 
     // MARK: Store
+
+    /// Encodes a value that is no stream and has no field deadlines. Returns `false` if it must be stored to be checked.
+    func encode(as name: RDBStrings, deadline: Int64, into encoder: inout RecordEncoder) -> Bool {
+        guard !isEmpty, !PartitionKey.isOne(name[0]) else { return false }
+        return encoder.append(
+            name[0], effort.type, deadline: deadline,
+            strings: RecordEncoder.Strings(strings.bytes.span, ends: strings.ends.span),
+            stride: stride, scores: scores.span)
+    }
 
     /// Gives the value to a key, in the place of what it has. What has expired at the time of `place` is left out.
     ///

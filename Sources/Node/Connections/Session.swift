@@ -292,6 +292,9 @@ struct ClientState: Sendable {
     var isEvictionExempt = false
     var login = Login()
     var speaksTLS = false
+    var syncOptions = SyncOptions()
+    /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.
+    var isExporting = false
     let connectedAt: Instant
     var lastActiveAt: Instant
     /// The row of its last command in the ``DispatchTable``; -1: none yet.
@@ -304,6 +307,7 @@ struct ClientState: Sendable {
     /// Forgets what the client has said (`RESET`).
     mutating func reset() {
         name = []
+        syncOptions = SyncOptions()
         isReadOnly = false
         isEvictionExempt = false
     }

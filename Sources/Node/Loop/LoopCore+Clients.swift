@@ -105,6 +105,58 @@ extension LoopCore {
         clientClosed(id, now: now)
     }
 
+    // MARK: RDB transfers
+
+    /// Executes `REPLCONF`, `SYNC` or `PSYNC`.
+    mutating func replication(_ request: borrowing Request, for requester: Requester) -> Disposition
+    {
+        let index = requester.session
+        var options = services.connections[index].client?.syncOptions ?? SyncOptions()
+        do throws(CommandError) {
+            if request[0].equalsIgnoringCase(text: "replconf") {
+                try options.configure(request)
+                services.connections[index].changeClient { $0.syncOptions = options }
+                let reply = services.connections.beginReply(to: requester)
+                services.connections.writer.ok()
+                services.endReply(reply)
+                return .executed
+            }
+            try options.check(request)
+            guard services.connections[index].isStandaloneClient else {
+                throw CommandError(
+                    "ERR SYNC is served on the standalone port (listen.plain, usually 6379)")
+            }
+            guard !subscribers.listens(index) else {
+                throw CommandError(
+                    "ERR SYNC needs a connection without subscriptions, tracking or MONITOR")
+            }
+        } catch {
+            return services.refuse(requester, error)
+        }
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        services.outbox.add(.exportRDB(services.connections.id(of: index)))
+        // The rest of the input is discarded, and the shell closes the connection after the file.
+        return .close
+    }
+
+    /// Hands a session over to the node's exporter, whose requests bypass ACLs and may read snapshots. From now on the shell must
+    /// pass neither the socket's input to the session, nor new output to the socket.
+    ///
+    /// - Returns: `nil` if the client has left, or has continued after `SYNC`.
+    package mutating func beginExport(_ id: ConnectionID) -> RDBRequest? {
+        guard let index = services.connections.session(id),
+            let client = services.connections[index].client,
+            services.connections[index].takesRequests, services.connections[index].isOrdinary,
+            services.connections[index].isAnswered, services.connections[index].input.isEmpty,
+            !subscribers.listens(index)
+        else { return nil }
+        services.connections[index].changeClient { $0.isExporting = true }
+        services.connections[index].muting.turnOn(next: services.connections[index].replies.next)
+        return RDBRequest(
+            isFunctionsOnly: client.syncOptions.isFunctionsOnly, redisVersion: redisVersion,
+            client: "user \(client.login.user) at \(services.connections.address(of: index))")
+    }
+
     // MARK: Browsers
 
     /// Closes a connection that speaks HTTP, without an answer, as Redis does.
@@ -255,6 +307,7 @@ extension LoopCore {
         for index in services.connections.indices
         where services.connections[index].hasSocket && !subscribers.expectsNews(index)
             && services.connections[index].takesRequests
+            && services.connections[index].client?.isExporting != true
             && services.connections[index].hasNoPendingReplies
             && services.connections[index].waitReason == nil
             && services.connections[index].unsentByteCount == 0

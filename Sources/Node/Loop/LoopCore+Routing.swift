@@ -570,6 +570,10 @@ extension LoopCore {
         _ request: borrowing Request, _ row: Int, _ record: UnansweredRequests.Record,
         for requester: Requester, now: Moment
     ) -> Disposition {
+        if services.connections[requester.session].client?.isExporting == true {
+            // `forward` can't execute `BACKUP.…` on this loop, so the exporter repeats the request.
+            return services.refuse(requester, CommandError("ERR the shard's leader has changed"))
+        }
         if services.connections[requester.session].isStandaloneClient {
             return forward(
                 request, row, isWrite: record.isWrite, at: record.location, for: requester, now: now

@@ -39,6 +39,7 @@ extension LoopCore {
         case .watch: return watch(request, row: row, from: index, now: now)
         case .backupShard, .backupRead, .backupWrite:
             return backUp(command, request, row: row, for: requester, now: now)
+        case .replication: return replication(request, for: requester)
         case .reset where !services.connections[index].touchesKeys:
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
         default: break
@@ -98,6 +99,7 @@ extension LoopCore {
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
+            .replication,
             .pubsub, .monitor, .memory, .acl:
             preconditionFailure("\(command) is not answered by one loop alone")
         }

@@ -459,7 +459,8 @@ extension LoopCore {
         _ command: SessionCommand, _ request: borrowing Request, row: Int, for requester: Requester,
         now: Moment
     ) -> Disposition {
-        guard !services.connections[requester.session].isStandaloneClient else {
+        let isExporting = services.connections[requester.session].client?.isExporting == true
+        guard isExporting || !services.connections[requester.session].isStandaloneClient else {
             return services.refuse(
                 requester, CommandError("ERR backups go through the cluster listener"))
         }
@@ -468,6 +469,12 @@ extension LoopCore {
             location = try backupLocation(command, request)
         } catch {
             return services.refuse(requester, error)
+        }
+        if isExporting,
+            replicas.shard(of: location.slot).map({ replicas.view(of: $0, now: now).isLeader })
+                != true
+        {
+            return send(request, row, isWrite: false, at: location, for: requester, now: now)
         }
         guard let shard = replicas.shard(of: location.slot) else {
             return sendElsewhere(

@@ -78,6 +78,7 @@ extension LoopCore {
     ) -> Denial? {
         guard let denial = rights.denial(of: request, row: row, work: &services.executor.workInTurn)
         else { return nil }
+        if services.connections[index].client?.isExporting == true { return nil }
         noteDenial(
             AccessLog.Event(
                 reason: AccessLog.Reason(denial),

@@ -15,6 +15,7 @@ extension NodeConfiguration {
                 plain: settings.plainAddress, admin: settings.adminAddress,
                 name: settings.nodeName),
             clusterName: settings.clusterName, log: log)
+        exportRDB = { SyncExport.run($0, over: $1, log: log) }
         plainListen = settings.plainListen
         sentinelListen = settings.sentinelListen
         sentinelAdvertise = settings.sentinelAddress

@@ -1,0 +1,53 @@
+import Client
+import Primitives
+import RESP
+
+/// How far a shard is.
+struct ShardFacts {
+    var group: GroupID
+    var index: Int64
+    var time: Int64
+    var keyCount: Int
+    var slots: [ClosedRange<Int>]
+}
+
+/// A way to send requests to the leaders of a cluster's shards.
+protocol ShardSource {
+    /// Waits for the reply of the node that leads a slot; an error is a reply too.
+    func ask(_ words: [[UInt8]], slot: SlotID) throws(BackupFailure) -> Reply
+    /// Asks the current leader. If possible, the slot's other requests still go to the node that has taken a snapshot.
+    func shardFactsKeepingRoute(of slot: SlotID) throws(BackupFailure) -> ShardFacts
+    /// Waits until so many bytes more are within the rate limit.
+    func pace(_ byteCount: Int)
+}
+
+extension ShardSource {
+    func shardFacts(of slot: SlotID) throws(BackupFailure) -> ShardFacts {
+        let reply = try ask(words("BACKUP.SHARD \(slot)"), slot: slot)
+        guard let parts = reply.elements, parts.count == 5,
+            let group = parts[0].number.flatMap(UInt32.init(exactly:)),
+            let index = parts[1].number, let time = parts[2].number, let keys = parts[3].number,
+            let bounds = parts[4].elements?.compactMap(\.number), bounds.count.isMultiple(of: 2)
+        else { throw ClusterCaller.unexpected(reply, to: "BACKUP.SHARD") }
+        let slots = stride(from: 0, to: bounds.count, by: 2).map { position in
+            Int(bounds[position])...Int(max(bounds[position], bounds[position + 1]))
+        }
+        guard slots.contains(where: { $0.contains(Int(slot.rawValue)) }) else {
+            throw .unavailable("slot \(slot) has no shard")
+        }
+        return ShardFacts(
+            group: GroupID(group), index: index, time: time, keyCount: Int(keys), slots: slots)
+    }
+
+    /// Calls `body` for each shard, with a slot of it, until all slots have been covered.
+    func forEachShard(
+        _ body: (SlotID) throws(BackupFailure) -> ShardFacts
+    ) throws(BackupFailure) {
+        var isCovered = [Bool](repeating: false, count: SlotID.count)
+        while let slot = isCovered.firstIndex(of: false) {
+            for range in try body(SlotID(UInt16(slot))).slots {
+                for slot in range.clamped(to: 0...SlotID.count - 1) { isCovered[slot] = true }
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+import Client
+import Primitives
+import RESP
+
+/// Encoded `BACKUP.WRITE` requests for one node, each with a whole key.
+final class WritePipeline {
+    private static let otherWordsByteCount = 18
+
+    private let heads = DatabaseID.all.map { database in
+        var head: [UInt8] = []
+        head.append(header: "*", 6)
+        for word in beginning(for: database) { head.append(bulk: word.span) }
+        return head
+    }
+    private let offset = Array("0".utf8)
+    private let last = Array("LAST".utf8)
+
+    /// Requests that are ready to be sent.
+    struct Batch {
+        let bytes: [UInt8]
+        fileprivate let requests: [(offset: Int, slot: SlotID)]
+        /// The size of the requests' arguments, which the rate limit counts.
+        let payloadByteCount: Int
+
+        var count: Int { requests.count }
+
+        func request(_ index: Int) -> (words: [[UInt8]], key: [UInt8], slot: SlotID) {
+            var position = requests[index].offset
+            let elements = (try? ReplyDecoder.decode(bytes.span, at: &position))?.elements ?? []
+            var words: [[UInt8]] = []
+            for case .bulk(let word) in elements { words.append(word) }
+            return (words, words[2], requests[index].slot)
+        }
+    }
+
+    let address: Address
+    private var writer = ReplyWriter()
+    private var requests: [(offset: Int, slot: SlotID)] = []
+    private(set) var payloadByteCount = 0
+
+    init(to address: Address) { self.address = address }
+
+    /// The words before the key.
+    static func beginning(for database: DatabaseID) -> [[UInt8]] {
+        words("BACKUP.WRITE \(database.number.map(String.init) ?? "sharded")")
+    }
+
+    func append(_ record: Span<UInt8>, of key: Span<UInt8>, in database: DatabaseID, slot: SlotID) {
+        requests.append((writer.buffer.count, slot))
+        writer.raw(heads[Int(database.rawValue)])
+        writer.bulk(key)
+        writer.bulk(offset)
+        writer.bulk(record)
+        writer.bulk(last)
+        payloadByteCount += key.count + record.count + Self.otherWordsByteCount
+    }
+
+    func take() -> Batch {
+        let batch = Batch(
+            bytes: writer.bytes, requests: requests, payloadByteCount: payloadByteCount)
+        writer.buffer.truncate(to: 0)
+        requests.removeAll(keepingCapacity: true)
+        payloadByteCount = 0
+        return batch
+    }
+}

@@ -1,0 +1,38 @@
+import Backup
+import Commands
+import Node
+import Primitives
+import Runtime
+
+/// Runs the exporter for a client's `SYNC`.
+enum SyncExport {
+    /// See ``NodeConfiguration/exportRDB``. The protocol has no warnings, so losses go to the log.
+    static func run(
+        _ request: RDBRequest, over channel: RDBChannel, log: (LogLevel, String) -> Void
+    ) -> String? {
+        let options = Exporter.Options(
+            format: format(for: request.redisVersion), shardedDatabase: 0,
+            temporaryDirectory: spoolDirectory)
+        do throws(BackupFailure) {
+            let summary = try Exporter.run(
+                ExportRelay(ask: channel.ask, send: channel.send),
+                isFunctionsOnly: request.isFunctionsOnly, options: options)
+            for (loss, keys) in summary.losses {
+                log(
+                    .warning,
+                    "SYNC of \(request.client): \(counted(keys.count, "key")): \(ExportCommand.text(of: loss))"
+                )
+            }
+            return nil
+        } catch {
+            return error.description
+        }
+    }
+
+    /// The newest format that a Redis of this version loads.
+    private static func format(for version: String) -> RDBFormat {
+        let numbers = version.split(separator: ".").compactMap { Int($0) }
+        if numbers.lexicographicallyPrecedes([7, 4]) { return .redis70 }
+        return numbers.lexicographicallyPrecedes([8, 8]) ? .redis74 : .redis88
+    }
+}
