@@ -54,7 +54,8 @@ struct ImportVerifier {
                 let contents = keys.littleEndian(UInt64.self, at: offset + 8)
                 let changesAt = keys.littleEndian(Int64.self, at: offset + 16)
                 let endsAt = keys.littleEndian(Int64.self, at: offset + 24)
-                if held.contains(contents) {
+                // A snapshot may still hold an expired key.
+                if endsAt > time, held.contains(contents) {
                     verdict.equalCount += 1
                 } else if endsAt <= time || changesAt <= time && held.contains(name) {
                     verdict.expiredCount += 1
