@@ -110,7 +110,12 @@ final class ClusterCaller: ShardSource {
         let slot = database.slot ?? SlotID(key: key)
         let pipeline = pipeline(to: client.leaders?[slot] ?? access.addresses[0])
         pipeline.append(record, of: key, in: database, slot: slot)
-        if pipeline.payloadByteCount >= batchByteCount { try flush(pipeline) }
+        if pipeline.payloadByteCount >= batchByteCount { try flushPipelines() }
+    }
+
+    /// Sends all of them, or a database's last keys would wait for the end of the file.
+    private func flushPipelines() throws(BackupFailure) {
+        for pipeline in pipelines where pipeline.payloadByteCount > 0 { try flush(pipeline) }
     }
 
     private func pipeline(to address: Address) -> WritePipeline {
@@ -189,7 +194,7 @@ final class ClusterCaller: ShardSource {
     }
 
     func waitForAll() throws(BackupFailure) {
-        for pipeline in pipelines where pipeline.payloadByteCount > 0 { try flush(pipeline) }
+        try flushPipelines()
         try wait(untilUnanswered: 0)
     }
 
