@@ -33,7 +33,7 @@ enum AdminCommands {
                         """,
                     body: .session(.config)),
                 Command(
-                    "CONFIG RESETSTAT", "Begins the counts of `INFO` anew, on this node.",
+                    "CONFIG RESETSTAT", "Resets the counters of `INFO`.",
                     since: "2.0.0", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale], body: .session(.config)),
                 Command(
@@ -52,25 +52,26 @@ enum AdminCommands {
             since: "2.2.12", group: .server, body: .slowlog,
             [
                 Command(
-                    "SLOWLOG GET [count]", "Answers the newest entries of this node.",
+                    "SLOWLOG GET [count]", "Returns the newest entries.",
                     since: "2.2.12", group: .server, complexity: "O(N) for N entries.",
                     flags: [.admin, .loading, .stale],
                     tips: "request_policy:all_nodes nondeterministic_output",
                     differs: """
-                        Commands are logged by the node that executes them. A command forwarded \
-                        from another node's standalone port has the client address `?:0` and no \
-                        client name. The `CONFIG SET` that enables logging is not logged.
+                        The standalone port merges the logs of all nodes; IDs shift when a node is \
+                        unreachable or restarts. A forwarded command shows its client's address and name \
+                        only on that client's event loop and while it is connected, otherwise `?:0`. \
+                        The `CONFIG SET` that enables logging is not logged.
                         """,
                     body: .session(.slowlog)),
                 Command(
-                    "SLOWLOG LEN", "Counts the entries of this node.",
+                    "SLOWLOG LEN", "Counts the entries.",
                     since: "2.2.12", group: .server, complexity: "O(1)",
                     flags: [.admin, .loading, .stale],
                     tips:
                         "request_policy:all_nodes response_policy:agg_sum nondeterministic_output",
                     body: .session(.slowlog)),
                 Command(
-                    "SLOWLOG RESET", "Removes the entries of this node.",
+                    "SLOWLOG RESET", "Removes all entries.",
                     since: "2.2.12", group: .server, complexity: "O(N) for N entries.",
                     flags: [.admin, .loading, .stale],
                     tips: "request_policy:all_nodes response_policy:all_succeeded",

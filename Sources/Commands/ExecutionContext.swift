@@ -33,6 +33,7 @@ package struct ExecutionContext: Sendable {
     package var isInScript = false
     /// Whether all replicas keep the command's reply: after `ONCE`.
     package var isReplyKept = false
+    package var streamNodeSize = StreamNodeSize.standard
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
     package private(set) var madeByteCount = 0

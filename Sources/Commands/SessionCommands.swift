@@ -159,10 +159,9 @@ enum SessionCommands {
             since: "3.0.0", group: .generic, complexity: "O(1)", flags: [.noScript],
             tips: "request_policy:all_shards response_policy:agg_min", categories: [.connection],
             differs: """
-                Counts the followers that have fsynced the connection's writes (only written them, \
-                with `durability = \"periodic\"`). On the standalone port it may count only the \
-                quorum that every acknowledged write has. Use a timeout: `WAIT n 0` fails with \
-                `-UNBLOCKED` if `n` acknowledgments are impossible.
+                Counts the followers that have fsynced the connection's writes (at least written them, \
+                with `durability = \"periodic\"`). The count is a lower bound once it reaches \
+                `numreplicas`. `WAIT n 0` fails with `-UNBLOCKED` if the client's node stops leading the shard.
                 """,
             body: .session(.wait)),
         Command(

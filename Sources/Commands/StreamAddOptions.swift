@@ -61,7 +61,9 @@ struct StreamAddOptions {
     private var removalLimit: Int64?
     private var hasReferences = false
 
-    init(parsing request: borrowing Request, _ command: Command) throws(CommandError) {
+    init(
+        parsing request: borrowing Request, _ command: Command, nodeSize: StreamNodeSize = .standard
+    ) throws(CommandError) {
         // The usual request has no options.
         if command == .xadd, request[2].is("*") {
             try checkEntry(request)
@@ -76,6 +78,7 @@ struct StreamAddOptions {
             }
             idIndex = next
         }
+        trimming.nodeSize = nodeSize
         try checkTrimming(command)
         if command == .xadd { try checkEntry(request) }
     }
@@ -246,7 +249,7 @@ struct StreamAddOptions {
             }
         }
         guard let removalLimit else {
-            if trimming.isApproximate { trimming.mostRemoved = StreamTrimming.usualMostRemoved }
+            if trimming.isApproximate { trimming.mostRemoved = trimming.nodeSize.removalLimit }
             return
         }
         guard trimming.isApproximate else {

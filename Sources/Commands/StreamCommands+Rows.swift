@@ -4,8 +4,8 @@ extension StreamCommands {
         entryRows + queueRows + scheduleRows + consumerRows + [groupRow, informationRow]
 
     private static let trimmingDiffers = """
-        `~` trims as Redis does with 100 entries per node, regardless of `stream-node-max-entries` \
-        and `stream-node-max-bytes`.
+        `~` trims as if every node held the current `stream-node-max-entries`, whatever the \
+        entries' sizes.
         """
 
     private static let entryRows: [Command] = [

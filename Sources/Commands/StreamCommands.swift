@@ -6,7 +6,8 @@ enum StreamCommands {
     // MARK: Hot path
 
     static let xadd: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try StreamAddOptions(parsing: request, .xadd)
+        let options = try StreamAddOptions(
+            parsing: request, .xadd, nodeSize: context.streamNodeSize)
         var place = try context.locate(request[1], of: .stream, in: keyspace)
         if !place.isPresent {
             guard options.createsStream else { return reply.null() }
@@ -198,7 +199,8 @@ enum StreamCommands {
     }
 
     static let xtrim: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try StreamAddOptions(parsing: request, .xtrim)
+        let options = try StreamAddOptions(
+            parsing: request, .xtrim, nodeSize: context.streamNodeSize)
         let stream = try context.locateStream(request[1], in: keyspace)
         guard let stream else { return reply.integer(0) }
         if options.trimming.mayTakeLong(context) {
@@ -209,7 +211,8 @@ enum StreamCommands {
 
     /// No entries are too many.
     static let peekXtrim: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try StreamAddOptions(parsing: request, .xtrim)
+        let options = try StreamAddOptions(
+            parsing: request, .xtrim, nodeSize: context.streamNodeSize)
         if let stream = try context.locateStream(request[1], in: keyspace),
             options.trimming.excess(in: keyspace[stream]) > 0
         {

@@ -15,11 +15,8 @@ struct StreamTrimming {
     var isApproximate = false
     /// The most entries that go at once; `nil`: any number.
     var mostRemoved: Int?
+    var nodeSize = StreamNodeSize.standard
 
-    /// How many entries Redis keeps in a node of a stream (`stream-node-max-entries`).
-    private static let nodeEntryCount: UInt64 = 100
-    /// What an approximate trimming removes at most when the request doesn't say.
-    static let usualMostRemoved = 100 * Int(nodeEntryCount)
     /// How many entries are looked at before some are removed.
     private static let sliceCount = 1000
     /// See ``CommandReport/work``.
@@ -28,7 +25,7 @@ struct StreamTrimming {
     /// How many of the first entries are to go.
     ///
     /// An approximate trimming leaves some, as in Redis, which then removes whole nodes only. Here there are none:
-    /// it goes by where they would begin if the stream had always been filled up by 100 entries each, which
+    /// it goes by where they would begin if each had been filled up to ``nodeSize``, which
     /// follows from the state that all replicas share.
     func excess(in stream: borrowing Stream) -> Int {
         let excess: Int
@@ -41,7 +38,7 @@ struct StreamTrimming {
         let allowed = min(excess, mostRemoved ?? .max)
         if allowed == stream.count { return allowed }
         let passed = stream.addedCount &- UInt64(stream.count) &+ UInt64(allowed)
-        return max(allowed - Int(passed % Self.nodeEntryCount), 0)
+        return max(allowed - Int(passed % UInt64(nodeSize.entryCount)), 0)
     }
 
     /// Whether trimming visits entries one by one: for their references, or for a script's undo log.

@@ -43,6 +43,12 @@ package enum ApplyLevel {
     package static let valkeyCommands: UInt16 = 13
     /// Nodes and proxies answer each other's queries about keys, clients and fsyncs.
     package static let peerQueries: UInt16 = 13
+    /// Nodes answer queries about their command statistics, slow logs and the denials of scripts.
+    package static let statisticsQueries: UInt16 = 14
+    /// An entry can name the node size by which `~` trims streams.
+    package static let streamNodeSize: UInt16 = 14
+    /// A script gets Redis's error for a `SELECT` out of range.
+    package static let selectRange: UInt16 = 14
     /// The highest that this build knows.
-    package static let newest: UInt16 = 13
+    package static let newest: UInt16 = 14
 }

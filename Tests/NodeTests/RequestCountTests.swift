@@ -86,8 +86,9 @@ import Testing
         #expect(asked["total_commands_processed"] == "3")
         #expect(asked["cmdstat_mset"]?.hasPrefix("calls=1,") == true)
         #expect(leader["cmdstat_mset"] == nil)
-        // What is not split counts where it is executed.
-        #expect(asked["cmdstat_get"] == nil)
+        // What is not split counts where it is executed, and the standalone port adds up all nodes.
+        #expect(fields(rig, rig.connect(0), "commandstats")["cmdstat_get"] == nil)
+        #expect(asked["cmdstat_get"]?.hasPrefix("calls=1,") == true)
         #expect(leader["cmdstat_get"]?.hasPrefix("calls=1,") == true)
     }
 

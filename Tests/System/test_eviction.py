@@ -39,18 +39,18 @@ def connect(nodes, database=WHOLE, number=1):
     return Connection(nodes.nodes[number - 1]["plain_port"], database)
 
 
-def figures(nodes, name):
+def figures(nodes, name, port="plain_port"):
     """A number in INFO, of each node that runs."""
     found = []
     for node in nodes.nodes:
         if node["state"] == "running":
-            with Connection(node["plain_port"]) as client:
+            with Connection(node[port]) as client:
                 found.append(client.info(name))
     return found
 
 
 def evicted(nodes):
-    return sum(figures(nodes, "evicted_keys"))
+    return sum(figures(nodes, "evicted_keys", "cluster_port"))
 
 
 def used(nodes):

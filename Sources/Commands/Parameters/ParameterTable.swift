@@ -125,8 +125,13 @@ package enum ParameterTable {
                 "Maximum elements of a compact list; -1 means 4 KiB, -2 8 KiB and so on (capped at 32 KiB)."
         ),
         Parameter("list-compress-depth", .integer(count), "0"),
-        Parameter("stream-node-max-bytes", .memory(bytes), "4096"),
-        Parameter("stream-node-max-entries", .integer(size), "100"),
+        Parameter(
+            "stream-node-max-bytes", .memory(bytes), "4096", .works,
+            note: "Caps `stream-node-max-entries`, at 10 bytes per entry; 0 means no cap."),
+        Parameter(
+            "stream-node-max-entries", .integer(size), "100", .works,
+            note: "Trimming with `~` removes entries in multiples of this number; 0 means no limit."
+        ),
         Parameter("hll-sparse-max-bytes", .memory(bytes), "3000"),
         Parameter("sanitize-dump-payload", .choice(["no", "yes", "clients"]), "no"),
     ]
@@ -230,8 +235,8 @@ package enum ParameterTable {
     package static let redisVersion = Parameter(
         "redis-version", .version, "7.0.15", .works,
         note:
-            "The Redis version in `INFO` and `HELLO`, for applications that check it. Commands, Lua's "
-            + "`redis.REDIS_VERSION` and the Sentinel port do not change. Martlet only.")
+            "The Redis version in `INFO` and `HELLO`, for applications that check it. Commands and Lua's "
+            + "`redis.REDIS_VERSION` do not change. Martlet only.")
 
     private static let others = [
         redisVersion,
@@ -312,10 +317,11 @@ package enum ParameterTable {
         Parameter("dynamic-hz", .yesNo, "yes"),
         Parameter(
             "cluster-enabled", .yesNo, "yes", Parameter.immutable, note: "Depends on the port."),
+        Parameter("daemonize", .yesNo, "no", Parameter.immutable),
         Parameter("databases", .integer(1...Int64(Int32.max)), "16", Parameter.immutable),
         Parameter(
             "port", .integer(0...65535), "0", .settled,
-            note: "The advertised cluster port."),
+            note: "The advertised number of the port that is queried."),
         Parameter("bind", .text, "", .settled, note: "Always empty; see `[listen]`."),
         Parameter("protected-mode", .yesNo, "no", .settled, note: "`security` decides."),
         Parameter(

@@ -82,6 +82,58 @@ package struct AccessLog: Sendable {
 
     mutating func removeAll() { entries = [] }
 
+    // MARK: Denials in scripts, which the leader logs for the clients of all nodes
+
+    mutating func removeScriptDenials() { entries.removeAll { $0.event.context == .lua } }
+
+    /// Encodes them for a peer, with IDs from `firstID` on. The results of several logs may be concatenated.
+    func encodedScriptDenials(firstID: UInt64, now: Instant) -> [UInt8] {
+        var bytes: [UInt8] = []
+        for entry in entries where entry.event.context == .lua {
+            bytes.append(sized: entry.event.reason.rawValue)
+            bytes.append(sized: entry.event.object)
+            bytes.append(sized: entry.event.user.bytes)
+            bytes.append(littleEndian: UInt32(clamping: entry.count))
+            for time in [entry.at, entry.createdAt] {
+                bytes.append(littleEndian: now.nanoseconds(since: time.boot))
+                bytes.append(littleEndian: time.wallMilliseconds)
+            }
+            bytes.append(littleEndian: firstID + UInt64(entry.id))
+            bytes.append(sized: entry.client)
+        }
+        return bytes
+    }
+
+    /// Reads to the end.
+    init(readingScriptDenials reader: inout ByteReader, now: Instant) throws(DecodingFailure) {
+        self.init()
+        while !reader.isAtEnd {
+            guard let reason = Reason(rawValue: try reader.readText("reason")) else {
+                throw DecodingFailure(what: "reason of a denial", offset: reader.offset)
+            }
+            let event = Event(
+                reason: reason, context: .lua, object: try reader.readSized("object"),
+                user: UserName(try reader.readSized("user")))
+            entries.append(
+                Entry(
+                    event: event, count: Int(try reader.read(UInt32.self, "count")),
+                    at: try Self.readTime(&reader, now: now),
+                    createdAt: try Self.readTime(&reader, now: now),
+                    id: try reader.readQuantity("entry ID"), client: try reader.readText("client")))
+        }
+    }
+
+    private static func readTime(_ reader: inout ByteReader, now: Instant) throws(DecodingFailure)
+        -> Moment
+    {
+        let age = min(try reader.read(UInt64.self, "age"), now.nanoseconds)
+        return Moment(
+            boot: Instant(nanoseconds: now.nanoseconds - age),
+            wallMilliseconds: try reader.read(Int64.self, "time"))
+    }
+
+    // MARK: Reply
+
     func write(newest count: Int, now: Instant, into reply: inout ReplyWriter) {
         reply.array(min(count, entries.count))
         for entry in entries.suffix(count).reversed() {

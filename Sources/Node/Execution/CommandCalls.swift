@@ -11,6 +11,13 @@ package struct CallCount: Equatable, Sendable {
     package var failed: UInt64 = 0
 
     var isZero: Bool { calls == 0 && rejected == 0 }
+
+    mutating func add(_ other: Self) {
+        calls += other.calls
+        nanoseconds &+= other.nanoseconds
+        rejected += other.rejected
+        failed += other.failed
+    }
 }
 
 /// The calls of each command and subcommand. Everything is in arrays by the row of the command table, so
@@ -40,6 +47,9 @@ package struct CommandCalls: Sendable {
     private(set) var eventNanoseconds = UInt64.max
     /// Whether the slow log wants such short calls that a mean would hide them.
     private(set) var timesEach = false
+    var caughtErrors = CaughtErrors()
+    /// By the reads of logged scripts. The lookups of other writes don't count.
+    var scriptLookups = (hits: 0, misses: 0)
 
     /// - Parameters:
     ///   - names: The commands and subcommands, by their rows in the ``DispatchTable``.
@@ -62,6 +72,7 @@ package struct CommandCalls: Sendable {
     }
 
     mutating func reset() {
+        (caughtErrors, scriptLookups) = (CaughtErrors(), (0, 0))
         for index in counts.indices { counts[index] = CallCount() }
         for index in buckets.indices { buckets[index] = 0 }
         for index in bucketNanoseconds.indices { bucketNanoseconds[index] = 0 }
@@ -164,15 +175,22 @@ package struct CommandCalls: Sendable {
 extension CommandCalls {
     /// The calls of all loops together.
     mutating func add(_ other: Self) {
-        for index in counts.indices {
-            counts[index].calls += other.counts[index].calls
-            counts[index].nanoseconds &+= other.counts[index].nanoseconds
-            counts[index].rejected += other.counts[index].rejected
-            counts[index].failed += other.counts[index].failed
-        }
+        caughtErrors.add(other.caughtErrors)
+        scriptLookups.hits += other.scriptLookups.hits
+        scriptLookups.misses += other.scriptLookups.misses
+        for index in counts.indices { counts[index].add(other.counts[index]) }
         for index in buckets.indices { buckets[index] += other.buckets[index] }
         for index in bucketNanoseconds.indices {
             bucketNanoseconds[index] &+= other.bucketNanoseconds[index]
+        }
+    }
+
+    /// Adds another node's calls of a command, unless this release lacks it.
+    mutating func add(_ other: Row) {
+        guard let row = names.firstIndex(of: other.name) else { return }
+        counts[row].add(other.count)
+        for (bucket, count) in other.buckets.enumerated() {
+            buckets[row * LatencyBuckets.count + bucket] += count
         }
     }
 
@@ -180,10 +198,16 @@ extension CommandCalls {
     struct Row {
         /// With its container, as in `client|list`.
         var name: String
-        var count: CallCount
-        var buckets: ArraySlice<UInt64>
+        var count = CallCount()
+        var buckets = ArraySlice<UInt64>(repeating: 0, count: LatencyBuckets.count)
         /// Of the calls in ``buckets``; ``CallCount/nanoseconds`` is of all.
-        var bucketNanoseconds: UInt64
+        var bucketNanoseconds: UInt64 = 0
+
+        mutating func add(_ other: Self) {
+            count.add(other.count)
+            buckets = ArraySlice(zip(buckets, other.buckets).map { $0 + $1 })
+            bucketNanoseconds &+= other.bucketNanoseconds
+        }
     }
 
     /// What has been called.

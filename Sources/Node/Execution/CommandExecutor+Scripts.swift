@@ -100,7 +100,7 @@ extension CommandExecutor {
         // A replica of an earlier release knows no command of a later level.
         lua.level = max(machine.level, ApplyLevel.scripts)
         (context.mayWait, context.isInScript) = (false, true)
-
+        let errorCount = reply.errorCount
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
             self.call(bytes, from: &script, on: machine, &context, into: &answer)
         }
@@ -115,6 +115,11 @@ extension CommandExecutor {
         if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
             let byteCount = context.grownByteCount - script.before.made - script.before.stored
             scriptForecast.record(byteCount, of: request[1], now: present.boot)
+        }
+        if script.hasSeenError, reply.errorCount != errorCount { calls.caughtErrors.notePassedOn() }
+        if !isRead, script.counts {
+            calls.scriptLookups.hits &+= script.hits
+            calls.scriptLookups.misses &+= script.misses
         }
         if !script.counts { lua.messages.removeAll() }
         (context.report.hits, context.report.misses) = (script.hits, script.misses)
@@ -278,6 +283,10 @@ extension CommandExecutor {
             reply.error(error.text)
             if script.counts, !context.report.isSuspended, let row { calls.rejected(row) }
         }
+        if script.counts, reply.isError, !context.report.isSuspended {
+            calls.caughtErrors.note(reply.errorBeginning)
+            script.hasSeenError = true
+        }
         if context.report.isSuspended {
             script.callCount -= 1
             lua.suspendCall()
@@ -407,6 +416,11 @@ extension CommandExecutor {
             reply.bulk("\(context.present % 1000 * 1000)")
         case .select:
             guard let number = request[1].decimalInteger() else { throw .notInteger }
+            if context.level >= ApplyLevel.selectRange,
+                number < 0 || number >= DatabaseID.wholeCount
+            {
+                return reply.error("ERR DB index is out of range")
+            }
             guard number == context.database.number ?? 0 else {
                 throw CommandError(
                     "ERR a script can't SELECT another database: all its keys are in one.")

@@ -39,6 +39,8 @@ struct CommandExecutor: ~Copyable {
     var scriptForecast = ScriptForecast()
     /// For scripts that this node runs as reads; a leader logs the same work limit.
     var scriptTerms = ScriptTerms()
+    /// The configured one, which a leader logs.
+    private(set) var streamNodeSize = StreamNodeSize.standard
     private let inlineWork: Int
     /// Written by a request that is suspended; on a worker, taken by the request that continues.
     var continuation = Continuation()
@@ -258,6 +260,7 @@ struct CommandExecutor: ~Copyable {
         }
         context.level = machine.level
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
+        if machine.level >= ApplyLevel.streamNodeSize { context.streamNodeSize = streamNodeSize }
         var isFinal: Bool
         do throws(CommandError) {
             // A repeated `ONCE` must be recognized here, also while memory is full.
@@ -445,7 +448,7 @@ struct CommandExecutor: ~Copyable {
     /// Notes a call that took long enough for the slow log, for `LATENCY` or for both.
     mutating func noteSlow(
         _ row: Int, _ request: borrowing Request, nanoseconds: UInt64, address: String,
-        name: [UInt8]
+        name: [UInt8], origin: SlowEntry.Origin?
     ) {
         note(
             table.commands[row].flags.contains(.fast) ? .fastCommand : .command,
@@ -453,13 +456,13 @@ struct CommandExecutor: ~Copyable {
         guard nanoseconds >= calls.slowNanoseconds, slowLogCount > 0 else { return }
         slowLog.add(
             SlowEntry(
-                id: 0, seconds: present.wallMilliseconds / 1000,
+                id: 0, milliseconds: present.wallMilliseconds,
                 microseconds: Int64(nanoseconds / 1000), arguments: SlowLog.arguments(of: request),
                 key: table.commands[row].keys.positions.indices(in: request)?.first.map {
                     let key = request[$0]
                     return [UInt8](
                         copying: key.extracting(0..<min(key.count, SlowCommand.keyByteLimit)))
-                }, address: address, name: name),
+                }, address: address, name: name, origin: origin),
             limit: slowLogCount, loop: loop)
     }
 
@@ -467,6 +470,7 @@ struct CommandExecutor: ~Copyable {
     mutating func adopt(_ parameters: LoopParameters) {
         calls.adopt(parameters)
         scriptTerms.workLimit = parameters.scriptWorkLimit
+        streamNodeSize = parameters.streamNodeSize
         slowLogCount = parameters.slowLogCount
         slowLog.trim(to: slowLogCount)
         accessLog.limit = parameters.accessLogCount

@@ -20,6 +20,8 @@ struct ScriptRun {
     var checkpoint: (messageCount: Int, eventCount: Int)?
     var callCount: UInt64 = 0
     var hasWritten = false
+    /// Whether it has added to ``CaughtErrors``.
+    var hasSeenError = false
     var hits = 0
     var misses = 0
     /// The part of the undo log that is charged already.

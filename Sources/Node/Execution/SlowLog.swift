@@ -1,23 +1,35 @@
 import Commands
+import Primitives
 import RESP
 
 /// A command whose execution took long (Redis: `SLOWLOG`).
 package struct SlowEntry: Sendable {
+    /// The client of a forwarded command. Only its own event loop knows its address and name.
+    struct Origin: Sendable {
+        /// Of that event loop.
+        var incarnation: UInt64
+        var connection: ConnectionID
+    }
+
     var id: UInt64
-    var seconds: Int64
+    /// Since 1970.
+    var milliseconds: Int64
     var microseconds: Int64
     var arguments: [[UInt8]]
     /// The first key; `nil` for a command without keys.
     var key: [UInt8]?
     var address: String
     var name: [UInt8]
+    var origin: Origin?
+
+    var seconds: Int64 { milliseconds / 1000 }
 }
 
 /// The slow commands of one loop.
 struct SlowLog: Sendable {
     /// The oldest first.
     private(set) var entries: [SlowEntry] = []
-    private var nextNumber: UInt64 = 0
+    private(set) var nextNumber: UInt64 = 0
     /// The first number that ``takeNews()`` has not given yet.
     private var firstNewNumber: UInt64 = 0
 

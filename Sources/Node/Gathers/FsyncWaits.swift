@@ -1,7 +1,7 @@
 import Primitives
 import Topology
 
-/// The `WAITAOF`s of a loop, by their gathers' numbers. Each polls the nodes until enough replicas of every shard have fsynced
+/// The `WAITAOF`s of a loop and its `WAIT`s for remote leaders, by their gathers' numbers. Each polls the nodes until enough replicas of its shards have fsynced
 /// all that was committed when it began.
 struct FsyncWaits: Sendable {
     /// One shard's reports since the wait began.

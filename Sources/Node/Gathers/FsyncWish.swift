@@ -3,7 +3,7 @@ import Primitives
 import RESP
 import Topology
 
-/// The arguments of `WAITAOF`. The client's node may hold no replica, so the first replica that has fsynced counts as local.
+/// The arguments of `WAITAOF`, or of a `WAIT` that polls. The client's node may hold no replica, so the first replica that has fsynced counts as local.
 package struct FsyncWish: Sendable {
     /// How many replicas must have fsynced, the local one included.
     let count: Int
@@ -11,6 +11,15 @@ package struct FsyncWish: Sendable {
     let certainCount: Int
     /// 0: no timeout.
     let timeoutMilliseconds: Int
+    private var isPlainWait = false
+
+    /// A `WAIT`, for which a quorum is certain in every durability mode.
+    init(_ wish: ReplicaWish, certainFollowerCount: Int) {
+        count = Int(min(wish.count, Int64(largestQuantity))) + 1
+        certainCount = certainFollowerCount + 1
+        timeoutMilliseconds = Int(wish.milliseconds)
+        isPlainWait = true
+    }
 
     init(parsing request: borrowing Request, _ services: borrowing LoopServices)
         throws(CommandError)
@@ -33,9 +42,11 @@ package struct FsyncWish: Sendable {
         certainCount = services.settings.durability == .sync ? quorums.min() ?? 0 : 0
     }
 
-    static func answer(syncedCount: Int, into reply: inout ReplyWriter) {
-        reply.array(2)
-        reply.integer(min(syncedCount, 1))
+    func answer(syncedCount: Int, into reply: inout ReplyWriter) {
+        if !isPlainWait {
+            reply.array(2)
+            reply.integer(min(syncedCount, 1))
+        }
         reply.integer(max(syncedCount - 1, 0))
     }
 }

@@ -122,7 +122,9 @@ struct Gathers: Sendable {
         var gather = gathers[valueAt: position]
         gathers[number] = nil
         // Once the client with the ID is found, silent peers don't matter.
-        if case .count(1...) = gather.result, PeerQuery(gather.query)?.targetClientID != nil {
+        if case .count(1...) = gather.result,
+            PeerQuery.parts(of: gather.query).first?.targetClientID != nil
+        {
             gather.failure = nil
         }
         switch gather.requester {

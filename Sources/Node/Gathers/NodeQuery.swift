@@ -9,11 +9,15 @@ package enum NodeQuery: Sendable {
     case flush
     /// Wait for followers to have what the connection wrote.
     case replicas(ReplicaWish)
-    /// `WAITAOF`, which only the client's loop handles (``FsyncWaits``).
+    /// `WAITAOF` or a polling `WAIT`, which only the client's loop handles (``FsyncWaits``).
     case fsyncs(FsyncWish)
     /// For a peer: the state of each replica's log, and its key counts.
     case logSyncs
     case keyspace
+    /// For a peer: what this node has recorded as it executed commands.
+    case executionCounts(withCalls: Bool)
+    case scriptDenials
+    case resetScriptDenials
     /// What `INFO` tells.
     case report(InfoWish)
     /// The same figures, for `MEMORY STATS` and `MEMORY DOCTOR`.
@@ -27,7 +31,7 @@ package enum NodeQuery: Sendable {
     case unblock(id: UInt64, isError: Bool)
     case pause(PauseKind, until: Instant)
     case unpause
-    case slowLog(count: Int)
+    case slowLog(count: Int, isClusterWide: Bool)
     case slowLogCount
     case resetSlowLog
     case accessLog(count: Int, at: Instant)
@@ -73,11 +77,13 @@ package enum QueryResult: Sendable {
     case keyspace(KeyspaceCounts)
     case logSyncs([LogSync])
     case clients([ClientLine])
-    case slowEntries([SlowEntry])
+    case slowEntries(SlowLogExcerpt)
     case denials(AccessLog)
     case latency(LatencyMonitor)
     case names([String])
-    case calls(CommandCalls)
+    case executionCounts(ExecutionCounts)
+    /// Records in the wire format, for a peer.
+    case encoded([UInt8])
     case keys([[UInt8]])
     case subscriptions([Census.Count])
     case client(NodeConnection)
@@ -100,8 +106,9 @@ package enum QueryResult: Sendable {
             self = .keyspace(sum)
         case (.logSyncs(let left), .logSyncs(let right)): self = .logSyncs(left + right)
         case (.clients(let left), .clients(let right)): self = .clients(left + right)
-        case (.slowEntries(let left), .slowEntries(let right)):
-            self = .slowEntries(left + right)
+        case (.slowEntries(var sum), .slowEntries(let part)):
+            sum.add(part)
+            self = .slowEntries(sum)
         case (.denials(var sum), .denials(let part)):
             sum.add(part)
             self = .denials(sum)
@@ -110,9 +117,10 @@ package enum QueryResult: Sendable {
             self = .latency(sum)
         case (.names(let left), .names(let right)):
             self = .names(left + right.filter { !left.contains($0) })
-        case (.calls(var sum), .calls(let part)):
-            sum.add(part)
-            self = .calls(sum)
+        case (.report(var sum), .executionCounts(let part)):
+            part.add(to: &sum)
+            self = .report(sum)
+        case (.encoded(let left), .encoded(let right)): self = .encoded(left + right)
         case (.keys(let left), .keys(let right)): self = .keys(left + right)
         case (.subscriptions(let left), .subscriptions(let right)):
             self = .subscriptions(left + right)

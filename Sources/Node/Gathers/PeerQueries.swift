@@ -88,6 +88,8 @@ struct PeerQueries: Sendable {
         let peers =
             if case .keyspace = query {
                 Self.keyspaceSources(services)
+            } else if query.isAboutStatistics {
+                Self.statisticsSources(services)
             } else {
                 Self.clientSources(services)
             }
@@ -104,7 +106,7 @@ struct PeerQueries: Sendable {
         _ query: PeerQuery, of asker: Asker, for gather: UInt64, now: Instant,
         using services: inout LoopServices
     ) -> Int {
-        guard asker.header.isToRelay else { return 0 }
+        guard asker.header.isToRelay, !query.isAboutStatistics else { return 0 }
         var count = 0
         for peer in services.outbox.bulkLinks.keys
         where peer != asker.node && services.cluster.directory.nodes[peer] == nil {
@@ -163,7 +165,7 @@ struct PeerQueries: Sendable {
         guard services.outbox.isOwn(header.incarnation),
             var outcome = pending[header.number]?.outcome, outcome.peer == peer
         else { return nil }
-        outcome.result = try outcome.query.result(reading: &reader)
+        outcome.result = try outcome.query.result(reading: &reader, now: now.boot)
         pending[header.number] = nil
         return .answered(outcome)
     }
@@ -203,6 +205,18 @@ struct PeerQueries: Sendable {
             for member in shard.replicas where sources[member.node] == nil {
                 sources[member.node] = .fallback
             }
+        }
+        return sources
+    }
+
+    /// All nodes, since any of them may have led a shard.
+    private static func statisticsSources(_ services: borrowing LoopServices) -> SortedMap<
+        NodeID, Role
+    > {
+        var sources = SortedMap<NodeID, Role>()
+        for node in services.cluster.directory.nodes.keys
+        where services.cluster.knows(ApplyLevel.statisticsQueries, node) {
+            sources[node] = .direct
         }
         return sources
     }

@@ -7,15 +7,44 @@ enum PeerQuery: Sendable {
     case clientList(ClientFilter)
     case killClients(ClientFilter)
     case unblock(id: UInt64, isError: Bool)
+    case executionCounts(withCalls: Bool)
+    case resetStatistics
+    case slowLog(count: Int)
+    case slowLogCount
+    case resetSlowLog
+    case scriptDenials
+    case resetScriptDenials
 
-    /// What a client of the standalone port needs from peers; `nil` if its own node suffices.
-    init?(_ query: NodeQuery) {
+    /// What a client of the standalone port needs from peers; empty if its own node suffices.
+    static func parts(of query: NodeQuery) -> [PeerQuery] {
         switch query {
-        case .report(let wish) where wish.countsAllShards: self = .keyspace
-        case .clientList(let filter): self = .clientList(filter)
-        case .killClients(let filter, _) where filter.ids != nil: self = .killClients(filter)
-        case .unblock(let id, let isError): self = .unblock(id: id, isError: isError)
-        default: return nil
+        case .report(let wish):
+            var parts: [PeerQuery] = wish.countsAllShards ? [.keyspace] : []
+            if wish.takesExecutionCounts {
+                parts.append(.executionCounts(withCalls: wish.takesCalls))
+            }
+            return parts
+        case .clientList(let filter): return [.clientList(filter)]
+        case .killClients(let filter, _) where filter.ids != nil: return [.killClients(filter)]
+        case .unblock(let id, let isError): return [.unblock(id: id, isError: isError)]
+        case .histograms: return [.executionCounts(withCalls: true)]
+        case .resetStatistics: return [.resetStatistics]
+        case .slowLog(let count, _): return [.slowLog(count: count)]
+        case .slowLogCount: return [.slowLogCount]
+        case .resetSlowLog: return [.resetSlowLog]
+        case .accessLog: return [.scriptDenials]
+        case .resetAccessLog: return [.resetScriptDenials]
+        default: return []
+        }
+    }
+
+    /// Whether it concerns what leaders record. Proxies are then not asked.
+    var isAboutStatistics: Bool {
+        switch self {
+        case .keyspace, .logSyncs, .clientList, .killClients, .unblock: false
+        case .executionCounts, .resetStatistics, .slowLog, .slowLogCount, .resetSlowLog,
+            .scriptDenials, .resetScriptDenials:
+            true
         }
     }
 
@@ -27,24 +56,31 @@ enum PeerQuery: Sendable {
         case .clientList(let filter): .clientList(filter)
         case .killClients(let filter): .killClients(filter, isOldForm: false)
         case .unblock(let id, let isError): .unblock(id: id, isError: isError)
+        case .executionCounts(let withCalls): .executionCounts(withCalls: withCalls)
+        case .resetStatistics: .resetStatistics
+        case .slowLog(let count): .slowLog(count: count, isClusterWide: true)
+        case .slowLogCount: .slowLogCount
+        case .resetSlowLog: .resetSlowLog
+        case .scriptDenials: .scriptDenials
+        case .resetScriptDenials: .resetScriptDenials
         }
     }
 
     /// The one client that the query acts on.
     var targetClientID: UInt64? {
         switch self {
-        case .keyspace, .logSyncs, .clientList: nil
         case .killClients(let filter): filter.ids?.first
         case .unblock(let id, _): id
+        default: nil
         }
     }
 
     var timeoutMilliseconds: Int {
         switch self {
         // Health checks call INFO, commonly with a timeout of one second.
-        case .keyspace: 400
-        case .logSyncs, .clientList: 1000
+        case .keyspace, .executionCounts: 400
         case .killClients, .unblock: 3000
+        default: 1000
         }
     }
 
@@ -64,6 +100,15 @@ enum PeerQuery: Sendable {
             bytes.append(5)
             bytes.append(littleEndian: id)
             bytes.append(isError ? 1 : 0)
+        case .executionCounts(let withCalls): bytes += [16, withCalls ? 1 : 0]
+        case .resetStatistics: bytes.append(17)
+        case .slowLog(let count):
+            bytes.append(18)
+            bytes.append(littleEndian: UInt64(count))
+        case .slowLogCount: bytes.append(19)
+        case .resetSlowLog: bytes.append(20)
+        case .scriptDenials: bytes.append(21)
+        case .resetScriptDenials: bytes.append(22)
         }
     }
 
@@ -77,6 +122,13 @@ enum PeerQuery: Sendable {
             self = .unblock(
                 id: try reader.read(UInt64.self, "client ID"),
                 isError: try reader.read(UInt8.self, "unblock reason") != 0)
+        case 16: self = .executionCounts(withCalls: try reader.read(UInt8.self, "sections") != 0)
+        case 17: self = .resetStatistics
+        case 18: self = .slowLog(count: try reader.readQuantity("entry count"))
+        case 19: self = .slowLogCount
+        case 20: self = .resetSlowLog
+        case 21: self = .scriptDenials
+        case 22: self = .resetScriptDenials
         default: throw DecodingFailure(what: "query", offset: reader.offset - 1)
         }
     }
@@ -91,13 +143,24 @@ enum PeerQuery: Sendable {
                 bytes.append(littleEndian: line.id)
                 bytes.append(sized: line.text)
             }
+        case .report(let report): ExecutionCounts(report).encode(into: &bytes)
+        case .slowEntries(let excerpt): excerpt.encode(into: &bytes)
+        case .encoded(let records): if records.count < PeerQueries.byteLimit { bytes += records }
+        case .done: break
         default: preconditionFailure("no peer asks for \(result)")
         }
     }
 
     /// Reads the rest of a frame as the result of this query.
-    func result(reading reader: inout ByteReader) throws(DecodingFailure) -> QueryResult {
+    func result(reading reader: inout ByteReader, now: Instant) throws(DecodingFailure)
+        -> QueryResult
+    {
         switch self {
+        case .resetStatistics, .resetSlowLog, .resetScriptDenials: return .done
+        case .executionCounts: return .executionCounts(try ExecutionCounts(reading: &reader))
+        case .slowLog: return .slowEntries(try SlowLogExcerpt(reading: &reader))
+        case .slowLogCount: return .count(try reader.readQuantity("entry count"))
+        case .scriptDenials: return .denials(try AccessLog(readingScriptDenials: &reader, now: now))
         case .keyspace: return .keyspace(try KeyspaceCounts(reading: &reader))
         case .killClients, .unblock: return .count(try reader.readQuantity("client count"))
         case .logSyncs:

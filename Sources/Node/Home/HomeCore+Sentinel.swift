@@ -1,3 +1,4 @@
+import Commands
 import Gossip
 package import Primitives
 import Topology
@@ -19,6 +20,9 @@ extension HomeCore {
             view.peers.append(
                 SentinelView.Instance(
                     node: node, address: address, isDown: absentNodes.contains(node)))
+        }
+        if let version = directory.parameters[ParameterTable.redisVersion.name] {
+            view.redisVersion = version
         }
         view.epoch = roster.epoch
         view.downAfterMilliseconds = settings.masterDownMilliseconds

@@ -134,6 +134,14 @@ struct ClusterView: Sendable {
         return all.isEmpty ? nil : all[group.loop(of: all.count)]
     }
 
+    /// The reachable replicas besides the leader, of the shard that has the fewest.
+    var connectedFollowerCount: Int {
+        let counts = directory.shards.values.map { shard in
+            shard.replicas.count { !absentNodes.contains($0.node) }
+        }
+        return max((counts.min() ?? 0) - 1, 0)
+    }
+
     func isReplicatedHere(_ group: GroupID) -> Bool {
         directory.shards[group]?.replica(on: nodeID) != nil
     }

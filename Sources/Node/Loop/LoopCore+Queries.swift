@@ -45,8 +45,19 @@ extension LoopCore {
         case .keyspace: result = .keyspace(replicas.keyspaceCounts)
         case .report(let wish):
             var own = report(withCalls: wish.takesCalls)
+            own.add(services.executor.calls.caughtErrors)
             if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
             result = .report(own)
+        case .executionCounts(let withCalls):
+            var own = countersReport(withCalls: withCalls)
+            own.add(services.executor.calls.caughtErrors)
+            result = .report(own)
+        case .scriptDenials:
+            let log = services.executor.accessLog
+            result = .encoded(log.encodedScriptDenials(firstID: firstClientID, now: now.boot))
+        case .resetScriptDenials:
+            services.executor.accessLog.removeScriptDenials()
+            result = .done
         case .memoryStatistics, .memoryFindings: result = .report(report(withCalls: false))
         case .resetStatistics:
             resetStatistics()
@@ -61,7 +72,8 @@ extension LoopCore {
         case .unpause:
             services.connections.pause.cancel()
             result = .done
-        case .slowLog: result = .slowEntries(services.executor.slowLog.entries)
+        case .slowLog(let count, _):
+            result = .slowEntries(SlowLogExcerpt(services.executor.slowLog, count: count))
         case .slowLogCount: result = .count(services.executor.slowLog.entries.count)
         case .resetSlowLog:
             services.executor.slowLog.removeAll()
@@ -72,7 +84,7 @@ extension LoopCore {
             result = .done
         case .latency: result = .latency(services.executor.latency)
         case .resetLatency(let names): result = .names(services.executor.latency.reset(names))
-        case .histograms: result = .calls(services.executor.calls)
+        case .histograms: result = .report(countersReport(withCalls: true))
         case .census(let census): result = .subscriptions(subscribers.counts(for: census))
         case .redirect(let options): result = findRedirect(of: options)
         case .monitor(let loop):

@@ -41,7 +41,7 @@ extension LoopCore {
         let index = requester.session
         let command = services.executor.table.rows[found]
         if command.needsAuthentication, !services.connections[index].isAuthenticated {
-            return services.refuse(requester, .noAuth)
+            return services.refuse(requester, services.authenticationError(for: found))
         }
         if services.cluster.standing != .serves, !command.runsWhileLoading,
             services.connections[index].hasSocket

@@ -143,6 +143,13 @@ struct LoopServices: ~Copyable {
         )
     }
 
+    @inline(never)
+    func authenticationError(for row: Int) -> CommandError {
+        guard case .session(.exec) = executor.table.rows[row].kind else { return .noAuth }
+        return CommandError(
+            "EXECABORT Transaction discarded because of: \(CommandError.noAuth.text)")
+    }
+
     /// Counts the keys that a read has looked up; its reply is written.
     mutating func countLookups(_ context: borrowing ExecutionContext) {
         statistics.keyspaceHits += context.report.hits
@@ -257,10 +264,15 @@ struct LoopServices: ~Copyable {
         var frame = RequestFrame()
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame)
         else { return }
+        var origin: SlowEntry.Origin?
+        if let session, case .channel(let channel) = connections[session].origin {
+            origin = SlowEntry.Origin(
+                incarnation: channel.incarnation, connection: channel.key.connection)
+        }
         executor.noteSlow(
             row, Request(bytes: bytes, frame: frame), nanoseconds: nanoseconds,
             address: session.map { connections.address(of: $0) } ?? "?:0",
-            name: session.flatMap { connections[$0].client?.name } ?? [])
+            name: session.flatMap { connections[$0].client?.name } ?? [], origin: origin)
     }
 }
 

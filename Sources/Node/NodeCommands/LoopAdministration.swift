@@ -59,4 +59,5 @@ struct LoopParameters: Equatable, Sendable {
     var scriptWorkLimit = ScriptTerms.usualWorkLimit
     /// `busy-reply-threshold`.
     var busyMilliseconds = 5000
+    var streamNodeSize = StreamNodeSize.standard
 }

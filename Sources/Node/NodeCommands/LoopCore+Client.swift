@@ -311,7 +311,7 @@ extension LoopCore {
 
     /// A proxy has no number, so its IDs start at a random point above those of nodes.
     /// All stay below 2⁵³, which JavaScript represents exactly.
-    private var firstClientID: UInt64 {
+    var firstClientID: UInt64 {
         let random: UInt64 = services.settings.nodeID.rawValue >> 13
         let isProxy = services.settings.proxyListener != nil
         return isProxy ? 1 << 52 | random : administration.nodeNumber << 36

@@ -15,7 +15,7 @@ extension LoopCore {
         if subcommand == "RESETSTAT" { return run(.resetStatistics, for: index, now: now) }
         let reply = services.connections.beginReply(to: Requester(index))
         switch subcommand {
-        case "GET": writeParameters(request)
+        case "GET": writeParameters(request, for: index)
         default:
             services.connections.writer.error(
                 "ERR The file of settings is not rewritten: what CONFIG SET sets is kept by the "
@@ -27,7 +27,7 @@ extension LoopCore {
 
     // MARK: Getting
 
-    private mutating func writeParameters(_ request: borrowing Request) {
+    private mutating func writeParameters(_ request: borrowing Request, for index: SessionIndex) {
         var names: [String] = []
         func add(_ name: String) { if !names.contains(name) { names.append(name) } }
         for position in 2..<request.count {
@@ -41,7 +41,20 @@ extension LoopCore {
         services.connections.writer.map(names.count)
         for name in names {
             services.connections.writer.bulk(name)
-            services.connections.writer.bulk(value(ofParameter: name))
+            services.connections.writer.bulk(
+                standaloneValue(of: name, for: index) ?? value(ofParameter: name))
+        }
+    }
+
+    /// The value of a parameter that describes the listener, for a client of the standalone port.
+    private func standaloneValue(of name: String, for index: SessionIndex) -> String? {
+        guard services.connections[index].isStandaloneClient else { return nil }
+        switch name.lowercased() {
+        case "cluster-enabled": return "no"
+        case "port":
+            let node = services.cluster.directory.nodes[services.settings.nodeID]
+            return node.map { "\($0.plain.port)" }
+        default: return nil
         }
     }
 
@@ -99,7 +112,7 @@ extension LoopCore {
         }
         let values: [ParameterValue]
         do throws(CommandError) {
-            values = try checkedValues(request)
+            values = try checkedValues(request, from: index)
             if let disposition = try setOthers(values, of: request, from: index) {
                 return disposition
             }
@@ -169,7 +182,7 @@ extension LoopCore {
 
     /// The values that a `CONFIG SET` asks for, without those of parameters that can't change.
     private func checkedValues(
-        _ request: borrowing Request
+        _ request: borrowing Request, from index: SessionIndex
     ) throws(CommandError) -> [ParameterValue] {
         guard request.count % 2 == 0 else { throw .syntax }
         var names: [String] = []
@@ -187,7 +200,7 @@ extension LoopCore {
         var values = SortedMap<String, String>()
         for (position, name) in names.enumerated() {
             guard let parameter = ParameterTable.find(name) else { continue }
-            let present = value(of: parameter)
+            let present = standaloneValue(of: name, for: index) ?? value(of: parameter)
             let value: String
             do throws(ParameterError) {
                 value = try parameter.kind.value(
@@ -330,7 +343,10 @@ extension LoopCore {
             latencyMilliseconds: number("latency-monitor-threshold"),
             tracksLatency: value(ofParameter: "latency-tracking") == "yes",
             compactLimits: limits, scriptWorkLimit: UInt32(clamping: number("script-work-limit")),
-            busyMilliseconds: number("lua-time-limit"))
+            busyMilliseconds: number("lua-time-limit"),
+            streamNodeSize: StreamNodeSize(
+                entryLimit: number("stream-node-max-entries"),
+                byteLimit: number("stream-node-max-bytes")))
         replicas.adopt(administration.parameters.compactLimits)
         replicas.snapshots.sender.moveByteCount = number("cluster-move-rate")
         replicas.splitLimits = SplitLimits(

@@ -93,7 +93,7 @@ extension LoopCore {
             // In a transaction it doesn't wait.
             let wish = try FsyncWish(parsing: request, services)
             let count = services.connections[index].hasNoPendingReplies ? wish.certainCount : 0
-            FsyncWish.answer(syncedCount: count, into: &services.connections.writer)
+            wish.answer(syncedCount: count, into: &services.connections.writer)
         case .module: services.connections.writer.array(0)
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,

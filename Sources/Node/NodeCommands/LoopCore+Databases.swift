@@ -20,10 +20,11 @@ extension LoopCore {
         do throws(CommandError) {
             switch command {
             case .wait:
-                return run(.replicas(try replicaWish(request, of: index)), for: index, now: now)
+                return waitForReplicas(try replicaWish(request, of: index), for: index, now: now)
             case .waitaof:
                 return waitForFsyncs(
-                    try FsyncWish(parsing: request, services), for: index, now: now)
+                    try FsyncWish(parsing: request, services),
+                    of: services.cluster.directory.shards.keys, for: index, now: now)
             case .flushall, .flushdb:
                 try DatabaseCommands.checkFlushMode(request)
                 return run(.flush, for: index, now: now)
@@ -51,6 +52,34 @@ extension LoopCore {
         } catch {
             return services.refuse(Requester(index), error)
         }
+    }
+
+    /// Runs `WAIT`. A leader knows its followers' progress; any other loop has to poll the replicas.
+    private mutating func waitForReplicas(_ wish: ReplicaWish, for index: SessionIndex, now: Moment)
+        -> Disposition
+    {
+        guard services.connections[index].isStandaloneClient,
+            services.cluster.directory.level >= ApplyLevel.peerQueries
+        else { return run(.replicas(wish), for: index, now: now) }
+        let shards = services.cluster.directory.shards
+        let local = replicas.shards.indices.filter {
+            services.connections[index].lastWrite(to: $0) > 0
+        }
+        // Scattered commands leave no record of the shards that they wrote.
+        let remote =
+            services.cluster.plainDatabaseZero.isSharded
+            ? shards.keys : forwarding.groupsWrittenElsewhere(by: index)
+        if remote.isEmpty, !local.isEmpty, local.allSatisfy({ replicas.shards[$0].isLeader }) {
+            return run(.replicas(wish), for: index, now: now)
+        }
+        let written = remote + local.map { replicas.shards[$0].group }
+        let groups = written.isEmpty ? shards.keys : written
+        var certainCount = groups.map { (shards[$0]?.replicas.count ?? 1) / 2 }.min() ?? 0
+        if written.isEmpty, wish.count <= certainCount {
+            certainCount = services.cluster.connectedFollowerCount
+        }
+        return waitForFsyncs(
+            FsyncWish(wish, certainFollowerCount: certainCount), of: groups, for: index, now: now)
     }
 
     private func replicaWish(

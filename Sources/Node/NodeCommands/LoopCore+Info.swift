@@ -42,6 +42,8 @@ package struct InfoWish: Sendable {
 
     var takesCalls: Bool { Self.aboutCalls.contains { takes($0) } }
 
+    var takesExecutionCounts: Bool { takesCalls || takes("stats") || takes("errorstats") }
+
     /// Whether the key counts are those of the cluster, and not of the shards that the node leads.
     var countsAllShards: Bool { isStandaloneClient && takes("keyspace") }
 }
@@ -65,7 +67,7 @@ extension LoopCore {
     func info(_ wish: InfoWish, _ report: LoopReport) -> String {
         let sections = [
             serverSection(wish), clientsSection(report), memorySection(report, wish),
-            persistenceSection(report), statsSection(report), replicationSection(report),
+            persistenceSection(report), statsSection(report), replicationSection(report, wish),
             processorSection(), InfoSection(name: "Modules"), commandSection(report),
             errorSection(report), latencySection(report), clusterSection(wish),
             keyspaceSection(report, wish),
@@ -267,10 +269,13 @@ extension LoopCore {
         return section
     }
 
-    private func replicationSection(_ report: LoopReport) -> InfoSection {
+    private func replicationSection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
         var section = InfoSection(name: "Replication")
         section.add("role", "master")
-        section.add("connected_slaves", 0)
+        // No `slave0` lines follow: Lettuce would take those nodes for read-only replicas.
+        section.add(
+            "connected_slaves",
+            wish.isStandaloneClient ? services.cluster.connectedFollowerCount : 0)
         section.add("martlet_groups_led", report.ledGroupCount)
         section.add("martlet_groups_hosted", report.hostedGroupCount)
         section.add("martlet_groups_halted", report.haltedGroupCount)

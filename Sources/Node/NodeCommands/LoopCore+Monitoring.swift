@@ -3,7 +3,7 @@ import Consensus
 import Primitives
 import RESP
 
-/// `SLOWLOG`, `LATENCY`, `MEMORY` and `LOLWUT`: what was measured on all loops of this node.
+/// `SLOWLOG`, `LATENCY`, `MEMORY` and `LOLWUT`: what was measured on this node, or on all nodes.
 extension LoopCore {
     mutating func slowlog(
         _ request: borrowing Request, from index: SessionIndex, now: Moment
@@ -22,7 +22,10 @@ extension LoopCore {
                     Requester(index),
                     CommandError("ERR count should be greater than or equal to -1"))
             }
-            return run(.slowLog(count: count < 0 ? .max : Int(count)), for: index, now: now)
+            let query = NodeQuery.slowLog(
+                count: min(count < 0 ? .max : Int(count), administration.parameters.slowLogCount),
+                isClusterWide: services.connections[index].isStandaloneClient)
+            return run(query, for: index, now: now)
         default:
             return services.refuse(
                 Requester(index),
@@ -93,8 +96,8 @@ extension LoopCore {
             administration.peakByteCount = max(
                 administration.peakByteCount, report.peakByteCount, report.memoryByteCount)
             services.connections.writer.verbatim(info(wish, report))
-        case (.fsyncs, .count(let count)):
-            FsyncWish.answer(syncedCount: count, into: &services.connections.writer)
+        case (.fsyncs(let wish), .count(let count)):
+            wish.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
             memory.writeStatistics(into: &services.connections.writer)
@@ -104,11 +107,15 @@ extension LoopCore {
         case (.memoryFindings, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
             services.connections.writer.verbatim(memory.findingsText(by: replicas.memory.rules))
-        case (.slowLog(let count), .slowEntries(let entries)): write(entries, count: count)
+        case (.slowLog(let count, isClusterWide: true), .slowEntries(let log)):
+            write(log.merged(count: count)[...])
+        case (.slowLog(let count, _), .slowEntries(let log)):
+            write(log.entries.sorted { ($0.seconds, $0.id) > ($1.seconds, $1.id) }.prefix(count))
         case (.accessLog(let count, let now), .denials(let log)):
             log.write(newest: count, now: now, into: &services.connections.writer)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
-        case (.histograms(let names), .calls(let calls)): writeHistograms(calls, of: names)
+        case (.histograms(let names), .report(let report)):
+            writeHistograms(report.calls?.rows ?? [], of: names)
         case (.census(let census), .subscriptions(let counts)):
             services.connections.writer.write(census.reply(to: counts))
         case (_, .names(let names)): services.connections.writer.integer(names.count)
@@ -130,11 +137,15 @@ extension LoopCore {
         }
     }
 
-    private mutating func write(_ entries: [SlowEntry], count: Int) {
-        let newest = entries.sorted { ($0.seconds, $0.id) > ($1.seconds, $1.id) }
-            .prefix(min(count, administration.parameters.slowLogCount))
-        services.connections.writer.array(newest.count)
-        for entry in newest {
+    private mutating func write(_ entries: ArraySlice<SlowEntry>) {
+        services.connections.writer.array(entries.count)
+        for var entry in entries {
+            if let origin = entry.origin, services.outbox.isOwn(origin.incarnation),
+                let client = services.connections.session(origin.connection)
+            {
+                entry.address = services.connections.address(of: client)
+                entry.name = services.connections[client].client?.name ?? []
+            }
             services.connections.writer.array(6)
             services.connections.writer.integer(Int64(entry.id))
             services.connections.writer.integer(entry.seconds)
@@ -182,9 +193,9 @@ extension LoopCore {
 
     /// For each command, how many calls took no longer than each doubling of a microsecond; those where
     /// no call was added are left out, as Redis does.
-    mutating func writeHistograms(_ calls: CommandCalls, of names: [String]) {
+    mutating func writeHistograms(_ calls: [CommandCalls.Row], of names: [String]) {
         let wanted = names.map { $0.lowercased() }
-        let rows = calls.rows.filter { row in
+        let rows = calls.filter { row in
             row.buckets.contains { $0 > 0 }
                 && (wanted.isEmpty
                     || wanted.contains { row.name == $0 || row.name.hasPrefix($0 + "|") })
@@ -243,10 +254,12 @@ extension LoopCore {
 extension LoopCore {
     /// Adds the parts of other nodes and proxies to a standalone client's query.
     mutating func askPeers(_ query: NodeQuery, _ number: UInt64, now: Moment) {
-        guard let query = PeerQuery(query), replicas.journal.isOpen else { return }
-        if let id = query.targetClientID, client(withID: id) != nil { return }
-        let count = peerQueries.scatter(query, for: number, now: now.boot, using: &services)
-        for _ in 0..<count { gathers.addPart(to: number) }
+        guard replicas.journal.isOpen else { return }
+        for part in PeerQuery.parts(of: query) {
+            if let id = part.targetClientID, client(withID: id) != nil { continue }
+            let count = peerQueries.scatter(part, for: number, now: now.boot, using: &services)
+            for _ in 0..<count { gathers.addPart(to: number) }
+        }
     }
 
     @inline(never)
@@ -286,8 +299,10 @@ extension LoopCore {
         }
     }
 
-    /// Runs `WAITAOF` for a client without pending replies.
-    mutating func waitForFsyncs(_ wish: FsyncWish, for index: SessionIndex, now: Moment)
+    /// Runs `WAITAOF` or a polling `WAIT` for a client without pending replies.
+    mutating func waitForFsyncs(
+        _ wish: FsyncWish, of groups: [GroupID], for index: SessionIndex, now: Moment
+    )
         -> Disposition
     {
         let ticket = services.connections.reserveReply(for: Requester(index))
@@ -296,14 +311,13 @@ extension LoopCore {
             finish(gathers.finishPart(number, .count(wish.certainCount), using: &services))
         } else {
             services.connections[index].waitNumber = number
-            fsyncWaits.begin(
-                wish, number: number, groups: services.cluster.directory.shards.keys, now: now.boot)
+            fsyncWaits.begin(wish, number: number, groups: groups, now: now.boot)
             fsyncWaits.poll(through: &peerQueries, now: now.boot, using: &services)
         }
         return dispositionOfQuery(of: index)
     }
 
-    /// Answers the `WAITAOF` of this number, if there is one, with what it has confirmed so far.
+    /// Answers the polling wait of this number, if there is one, with what it has confirmed so far.
     mutating func endFsyncWait(_ number: UInt64?) {
         guard let number, let count = fsyncWaits.end(number) else { return }
         finish(gathers.finishPart(number, .count(count), using: &services))
@@ -353,13 +367,22 @@ extension LoopCore {
     /// All that this loop counts, for monitoring.
     package func metrics() -> LoopReport { report(withCalls: true) }
 
-    /// This loop's part of what `INFO` says.
-    func report(withCalls: Bool) -> LoopReport {
+    /// The counters of a report, which need no pass over clients or replicas.
+    func countersReport(withCalls: Bool) -> LoopReport {
         var report = LoopReport()
         report.statistics = counters.since(administration.baseline)
+        report.statistics.keyspaceHits += services.executor.calls.scriptLookups.hits
+        report.statistics.keyspaceMisses += services.executor.calls.scriptLookups.misses
         report.errorCount =
             services.connections.writer.errorCount - administration.errorBaseline
         for (code, count) in services.connections.writer.errorCounts { report.errors[code] = count }
+        if withCalls { report.calls = services.executor.calls }
+        return report
+    }
+
+    /// This loop's part of what `INFO` says.
+    func report(withCalls: Bool) -> LoopReport {
+        var report = countersReport(withCalls: withCalls)
         report.commandsPerSecond = administration.rates.commandsPerSecond
         report.inputBytesPerSecond = administration.rates.inputBytesPerSecond
         report.outputBytesPerSecond = administration.rates.outputBytesPerSecond
@@ -367,7 +390,6 @@ extension LoopCore {
         report.denialCounts = services.executor.denialCounts
         report.peakByteCount = administration.peakByteCount
         report.usage = administration.processUsage
-        if withCalls { report.calls = services.executor.calls }
         for index in services.connections.indices where services.connections[index].isOpen {
             if services.connections[index].waitReason != nil {
                 report.queues.waitingClientCount += 1

@@ -78,6 +78,13 @@ package struct LoopReport: Sendable {
     /// Of the process.
     var usage: ProcessUsage?
 
+    mutating func add(_ caught: CaughtErrors) {
+        for (code, count) in caught.counts {
+            errors[code, default: 0] += count
+            errorCount += count
+        }
+    }
+
     mutating func noteScripts(_ scripts: Int, _ functions: Int, _ libraries: Int) {
         scriptCount = max(scriptCount, scripts)
         functionCount = max(functionCount, functions)

@@ -37,6 +37,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case literal = 138
     /// End the waits of the attempts that take the place of the request, a `UInt64` each: see ``Settler``.
     case settle = 140
+    /// The rest of the entry trims by the ``StreamNodeSize`` that takes the place of the request.
+    case streamNodeSize = 150
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

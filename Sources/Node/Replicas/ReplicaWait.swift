@@ -129,8 +129,8 @@ struct ReplicaWaits: ~Copyable {
 /// `WAIT` (redis.io/commands/wait): how many followers have all that the connection wrote.
 ///
 /// Every loop waits for the writes to its own shards; the least of what they find is the answer. Where
-/// nothing was written, all followers have it. Writes that a standalone client made through other loops and
-/// nodes count as being on a majority.
+/// nothing was written, all followers have it. A standalone client whose shards are led elsewhere
+/// uses ``FsyncWaits`` instead.
 extension Replicas {
     /// Begins a loop's part of a `WAIT`; its end is an event, ``ReplicaEvent/waited(gather:followerCount:)``.
     ///

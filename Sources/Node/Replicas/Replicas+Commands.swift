@@ -218,6 +218,9 @@ extension Replicas {
         case .scriptTerms:
             guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.scriptTerms = terms
+        case .streamNodeSize:
+            guard let size = StreamNodeSize(bytes) else { return applying.stopBeforeUnreadable() }
+            applying.context.streamNodeSize = size
         case .endWait:
             applyEndOfWait(
                 bytes, on: applying.shard, context: &applying.context, now: now, using: &services)

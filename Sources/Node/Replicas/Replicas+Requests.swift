@@ -341,6 +341,12 @@ extension Replicas {
         EntryPayload.begin(
             in: &shards[shard].payload, level: shards[shard].level,
             seed: services.generator.next())
+        guard services.executor.streamNodeSize != .standard, shards[shard].kind == .shard,
+            shards[shard].level >= ApplyLevel.streamNodeSize
+        else { return }
+        let size = services.executor.streamNodeSize.bytes
+        EntryPayload.append(size.span, at: .none, kind: .streamNodeSize, to: &shards[shard].payload)
+        shards[shard].open.commandCount += 1
     }
 
     /// Whether the shard may take an operation of `byteCount` bytes if `limit` may be in flight. A large one gets an

@@ -6,7 +6,6 @@ import RESP
 struct SentinelReplies {
     private typealias Fields = [(String, String)]
 
-    static let redisVersion = "7.0.15"
     static let noSuchMaster = CommandError("ERR No such master with that name")
 
     let view: SentinelView
@@ -48,7 +47,7 @@ struct SentinelReplies {
         var texts: [[String]] = []
         if isAll || sections.contains("server") {
             texts.append([
-                "# Server", "redis_version:\(Self.redisVersion)", "redis_mode:sentinel",
+                "# Server", "redis_version:\(view.redisVersion)", "redis_mode:sentinel",
                 "run_id:\(view.node.clusterName)",
             ])
         }

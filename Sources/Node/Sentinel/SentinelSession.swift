@@ -141,7 +141,7 @@ package struct SentinelSession: ~Copyable {
         let replies = SentinelReplies(view: view, name: settings.masterName)
         switch command {
         case .auth: try auth(arguments)
-        case .hello: try hello(arguments)
+        case .hello: try hello(arguments, view)
         case .info: replies.info(sections: arguments.map { text($0).lowercased() }, into: &writer)
         case .ping: ping(arguments.first)
         case .quit:
@@ -219,7 +219,7 @@ package struct SentinelSession: ~Copyable {
         parser.isAuthenticated = true
     }
 
-    private mutating func hello(_ arguments: [[UInt8]]) throws(CommandError) {
+    private mutating func hello(_ arguments: [[UInt8]], _ view: SentinelView) throws(CommandError) {
         var version = writer.version
         if let first = arguments.first {
             guard let number = Int64(text(first)) else {
@@ -246,7 +246,7 @@ package struct SentinelSession: ~Copyable {
         guard parser.isAuthenticated else { throw .helloWithoutAuthentication }
         writer.version = version
         writer.map(6)
-        for word in ["server", "redis", "version", SentinelReplies.redisVersion, "proto"] {
+        for word in ["server", "redis", "version", view.redisVersion, "proto"] {
             writer.bulk(word)
         }
         writer.integer(Int(version.rawValue))

@@ -1,3 +1,4 @@
+import Commands
 package import Primitives
 
 /// What a node currently tells Sentinel clients.
@@ -19,6 +20,7 @@ package struct SentinelView: Equatable, Sendable {
     /// The size of a majority of the metadata voters, which a change of master needs.
     package var quorum = 1
     package var hasQuorum = true
+    var redisVersion = ParameterTable.redisVersion.standard
 
     var isMasterUp: Bool { master?.isDown == false }
 }
