@@ -33,6 +33,12 @@ CHANGES = {"maxmemory": {
     "$used + 10*1024": "$used*16/15 + 10*1024", "r set k2 v2": "r set k2 v2; after 300",
     "set numkeys 0": "set numkeys 0; set evicted [s evicted_keys]",
     "[s used_memory]+4096 > $limit": "[s used_memory]+4096 > $limit || [s evicted_keys] > $evicted"}}
+# INFO memory describes the node's own replicas, so these wait until a follower has applied the write.
+CHANGES["lazyfree"] = {
+    "set peak_mem": 'wait_for_condition 600 100 {[s used_memory] > $orig_mem+1000000} else {fail "no growth"}; set peak_mem'}
+CHANGES["scripting"] = {
+    f"assert {condition}": f'wait_for_condition 600 100 {condition} else {{fail "wrong number of scripts"}}'
+    for condition in (f'{{ [string match "*number_of_cached_scripts:{count}*" [r info Memory]] }}' for count in (0, 100))}
 
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 STATUS = re.compile(r"\[(?:\d+/\d+ )?([A-Za-z]+)\]: (.*)")
@@ -212,13 +218,13 @@ def suite_with(unit, source):
 
 @contextlib.contextmanager
 def suite_for(unit):
-    """The suite, or a copy in which a unit runs that wants a server of its own but doesn't need one."""
-    if unit not in NEED_NO_OWN_SERVER:
+    """The suite, or a copy with the unit adapted to NEED_NO_OWN_SERVER and CHANGES."""
+    if unit not in NEED_NO_OWN_SERVER and unit not in CHANGES:
         yield fetch()
         return
     with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
         blocks = itertools.count()
-        text = re.sub("external:skip", lambda tag: "external" if next(blocks) in NEED_NO_OWN_SERVER[unit] else tag[0],
+        text = re.sub("external:skip", lambda tag: "external" if next(blocks) in NEED_NO_OWN_SERVER.get(unit, ()) else tag[0],
                       original.read())
         for old, new in CHANGES.get(unit, {}).items():
             assert old in text, old

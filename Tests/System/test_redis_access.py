@@ -6,6 +6,7 @@ import shutil
 import tempfile
 
 from certificates import RSA, Authority
+from followers import follower_port
 from harness import CALM, Suite, cluster, folder, redis_server
 from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit, suite_with
 
@@ -47,21 +48,16 @@ def check(unit, node_count=1, authority=None):
         theirs = run_unit(place, unit, port, flags)
         nodes = stack.enter_context(cluster(node_count, settings))
         nodes.wait_ready()
-        ours = run_unit(place, unit, nodes.nodes[-1]["plain_port"], flags, skipped)
+        port = follower_port(nodes) if node_count > 1 else nodes.nodes[0]["plain_port"]
+        ours = run_unit(place, unit, port, flags, skipped)
     print(f"       {unit}: {ours.passed.total()} passed, {ours.skipped.total()} skipped; redis-server: {theirs.passed.total()} passed")
     problems = skips.errors + judge(ours, theirs, skipped) + [name for name in skipped if name not in theirs.passed]
     assert not problems, "\n".join(problems)
 
 
-@suite.test
-def acl():
-    """acl passes what redis-server does, on one node: it looks for a script's denial in that node's log"""
-    check("acl")
-
-
-@suite.test_each("acl-v2", "auth")
+@suite.test_each("acl", "acl-v2", "auth")
 def on_three_nodes(unit):
-    """passes what redis-server does, on one of three nodes"""
+    """passes what redis-server does, on a follower of three nodes"""
     check(unit, node_count=3)
 
 
