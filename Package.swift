@@ -140,6 +140,7 @@ let package = Package(
             name: "Backup",
             dependencies: [
                 "Primitives", "RESP", "Keyspace", "Commands", "Node", "EventLoop", "Client",
+                "Journal", "Topology",
             ],
             swiftSettings: strict),
         .target(
@@ -187,7 +188,7 @@ let package = Package(
         tests("RuntimeTests", ["Runtime", "Node", "Journal", "EventLoop", "Primitives"]),
         tests("ClientTests", ["Client", "EventLoop", "RESP", "Primitives"]),
         tests("BenchTests", ["Bench", "Client", "EventLoop", "RESP", "Primitives"]),
-        tests("BackupTests", ["Backup", "Keyspace", "Node", "Primitives", "RESP"]),
+        tests("BackupTests", ["Backup", "Journal", "Keyspace", "Node", "Primitives", "RESP"]),
         tests("SettingsTests", ["Settings", "Primitives"]),
         tests(
             "MartletTests",

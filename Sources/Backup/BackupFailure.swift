@@ -8,6 +8,8 @@ package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible 
     case damaged(String)
     /// The file is no whole RDB file, or has what can't be passed over.
     case badImport(String)
+    /// The data directories can't supply the requested state.
+    case badHistory(String)
     /// It would do harm, or the command line is wrong.
     case refused(String)
     /// The server that an import follows doesn't answer for now.
@@ -16,7 +18,7 @@ package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible 
     package var description: String {
         switch self {
         case .unavailable(let text), .file(let text), .badImport(let text), .refused(let text),
-            .sourceLost(let text):
+            .sourceLost(let text), .badHistory(let text):
             text
         case .damaged(let text): "the backup can't be used: \(text)"
         }

@@ -40,6 +40,9 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case discard
     case watch
     case unwatch
+    case save
+    case bgsave
+    case lastsave
     case backupCluster
     case backupShard
     case backupRead

@@ -42,6 +42,7 @@ extension RaftGroup {
             let promise = min(requested, settings.electionMilliseconds)
             promisedUntil = max(promisedUntil, now.boot.advanced(milliseconds: promise))
             clock.observe(stamp: heartbeat.clock, of: term, now: now)
+            lastHeartbeat = (term, heartbeat.commitIndex, heartbeat.clock)
             advanceCommit(toward: heartbeat.commitIndex, into: &effects)
             endAmnesiaIfCaughtUp(into: &effects)
             let body = RaftMessage.Body.heartbeatResponse(

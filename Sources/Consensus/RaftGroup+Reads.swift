@@ -32,6 +32,20 @@ extension RaftGroup {
         return reads.confirmedSent?.advanced(milliseconds: leaseMilliseconds) ?? .zero
     }
 
+    /// The last committed entry, and the time on the shard's clock until which no later one was committed.
+    package func commitPoint(now: Moment) -> (index: LogIndex, term: Term, time: Int64)? {
+        guard commitIndex > .zero, let entryTerm = log.term(at: commitIndex),
+            var time = log.stamp(at: commitIndex)
+        else { return nil }
+        if hasCommittedOwnTerm, let confirmed = isSoleVoter ? now.boot : reads.confirmedSent {
+            time = max(time, stamp(now: now) - Int64(now.boot.milliseconds(since: confirmed)))
+        } else if lastHeartbeat.term == entryTerm, lastHeartbeat.commitIndex <= commitIndex {
+            time = max(time, lastHeartbeat.clock)
+        }
+        // That millisecond was not over.
+        return (commitIndex, entryTerm, max(0, time - 1))
+    }
+
     /// Sends a heartbeat to every follower, which begins a round.
     mutating func broadcastHeartbeat(now: Moment, into effects: inout [RaftEffect]) {
         heartbeatDue = now.boot.advanced(milliseconds: settings.heartbeatMilliseconds)

@@ -69,6 +69,8 @@ package struct RaftGroup: Sendable {
     /// The log equals that of the leader of ``term`` up to here.
     var matchedIndex: LogIndex
     var leaderSession: UInt32 = 0
+    /// See ``commitPoint(now:)``.
+    var lastHeartbeat = (term: Term.zero, commitIndex: LogIndex.zero, clock: Int64(0))
     var electionDeadline: Instant
     /// Votes are refused until then, unless the leader itself asked for the election, or is suspected.
     var refusalDeadline: Instant

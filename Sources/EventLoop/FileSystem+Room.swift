@@ -46,6 +46,16 @@ extension FileSystem {
         return status
     }
 
+    /// A file's disk usage, and its modification time in milliseconds since the epoch.
+    package static func usage(of path: String) throws(SystemError) -> (
+        byteCount: Int, modifiedAt: Int64
+    ) {
+        var status = stat()
+        guard unsafe lstat(path, &status) == 0 else { throw .last("look at \(path)") }
+        let time = status.st_mtim
+        return (Int(status.st_blocks) * 512, Int64(time.tv_sec * 1000 + time.tv_nsec / 1_000_000))
+    }
+
     /// What a folder with all that is in it takes of the disk. Files that go away meanwhile don't count, nor
     /// does what is in folders that the process may not read, such as `lost+found`.
     package static func occupiedByteCount(of path: String) throws(SystemError) -> Int {

@@ -83,6 +83,11 @@ package enum FileSystem {
         guard unsafe unlink(path) == 0 || errno == ENOENT else { throw .last("remove \(path)") }
     }
 
+    /// Sets a file's modification time to the present.
+    package static func touch(_ path: String) throws(SystemError) {
+        guard unsafe utimes(path, nil) == 0 else { throw .last("touch \(path)") }
+    }
+
     /// Removes an empty folder.
     package static func removeFolder(_ path: String) throws(SystemError) {
         guard unsafe rmdir(path) == 0 else { throw .last("remove folder \(path)") }

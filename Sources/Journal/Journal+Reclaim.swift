@@ -80,6 +80,7 @@ extension Journal {
     /// Keeps a segment's file as a spare one if it is sound and there are few, and removes it otherwise.
     private mutating func retire(_ file: SegmentFile, into requests: inout [DiskRequest]) {
         guard file.byteCount == settings.segmentByteCount, file.isReusable,
+            !settings.isArchived || lacksSegment,
             spare == nil && (cancelMaking() || lacksSegment)
                 || fileCount < JournalLimits.keptSegmentCount
         else {

@@ -14,6 +14,9 @@ package enum JournalFile: Hashable, Comparable, Sendable {
     /// A ``JournalHead``.
     case head
 
+    /// The subdirectory in which segments and snapshots are kept for point-in-time recovery.
+    package static let archiveName = "archive"
+
     /// `segment-<16 digits>.log` or `snapshot-<8 digits>-<16 digits>.bin`, digits hexadecimal; `.part`
     /// instead of `.bin` while it is being written.
     package var name: String {

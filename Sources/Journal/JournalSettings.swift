@@ -9,6 +9,8 @@ package struct JournalSettings: Equatable, Sendable {
     package var heldByteCount: Int
     /// At most this many bytes are copied forward at the start of one segment.
     package var carriedByteCount: Int
+    /// Whether the host archives the segments that it is asked to remove. They are then recycled only on a full disk.
+    package var isArchived = false
     package var fault: JournalFault?
 
     /// - Parameters:

@@ -14,7 +14,7 @@ extension BatchHeader {
 package struct LogPage: Equatable, Sendable {
     package var first: LogIndex
     package var last: LogIndex
-    let term: Term
+    package let term: Term
     package internal(set) var range: SegmentRange
 
     /// Picks the entries out of what was read at ``range``. That also holds other groups' records, and truncated entries.

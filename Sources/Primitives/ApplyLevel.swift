@@ -43,6 +43,8 @@ package enum ApplyLevel {
     package static let valkeyCommands: UInt16 = 13
     /// Nodes and proxies answer each other's queries about keys, clients and fsyncs.
     package static let peerQueries: UInt16 = 13
+    /// `SAVE`, `BGSAVE` and `LASTSAVE`, which scripts must not know earlier.
+    package static let saves: UInt16 = 14
     /// The highest that this build knows.
-    package static let newest: UInt16 = 13
+    package static let newest: UInt16 = 14
 }

@@ -30,6 +30,8 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
     package let path: String
     private let zeros: SegmentZeros
     private let shortage: DescriptorShortage
+    /// Set if removed files go to the ``Archive``.
+    private let archiveFailed: (@Sendable (String) -> Void)?
     private let remover = FileRemover()
     private let lock = Lock()
     /// The first failure. After it nothing is written: a later sync that succeeds would prove nothing.
@@ -45,8 +47,10 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
 
     package init(
         path: String, zeros: SegmentZeros = .written,
-        shortage: DescriptorShortage = DescriptorShortage()
+        shortage: DescriptorShortage = DescriptorShortage(),
+        archiveFailed: (@Sendable (String) -> Void)? = nil
     ) {
+        self.archiveFailed = archiveFailed
         self.path = path
         self.zeros = zeros
         self.shortage = shortage
@@ -245,7 +249,19 @@ package final class JournalFolder: JournalDisk, @unchecked Sendable {
             if case .segment(let number) = file {
                 open.removeAll { $0.number == number }
             }
-            try remover.remove(path(of: file))
+            if try !archive(file) { try remover.remove(path(of: file)) }
+        }
+    }
+
+    /// A failure leaves a gap in the history rather than stop the node.
+    private func archive(_ file: JournalFile) throws(SystemError) -> Bool {
+        guard let archiveFailed else { return false }
+        do throws(SystemError) {
+            return try Archive.keep(file, of: path)
+        } catch {
+            if error.isOutOfDescriptors { throw error }
+            archiveFailed("journal.retention is not met: \(file) can't be archived: \(error)")
+            return false
         }
     }
 

@@ -19,6 +19,7 @@ struct LoopContext: Sendable {
     /// How many file descriptors the process can have.
     let descriptorCount: Int
     let shortage: DescriptorShortage
+    var archive: Archive?
     /// Taken before any loop has read its data.
     let host = HostFacts.current()
     let trimmer = HeapTrimmer()

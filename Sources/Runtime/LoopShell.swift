@@ -77,6 +77,7 @@ final class LoopShell {
     static let tickMilliseconds = 10
     private static let homeTicks = 5
     private static let usageTicks = 100
+    private static let markTicks = 10
     /// Rounds of effects in one turn before other events get theirs.
     private static let roundLimit = 16
     private static let inlineWriteByteCount = 256 << 10
@@ -153,6 +154,7 @@ final class LoopShell {
     /// Ends the disk threads; the loop doesn't run any more.
     func finish() {
         context.shortage.end()
+        context.archive?.report(core.commitMarks(now: SystemClock.now()))
 
         for task in tasks { context.workers.interrupt(task) }
         if index == 0 { context.workers.close() }
@@ -184,6 +186,7 @@ final class LoopShell {
         if tickCount % Self.usageTicks == 0, let usage = ProcessUsage.current() {
             core.processMeasured(usage)
         }
+        if tickCount % Self.markTicks == 0 { context.archive?.report(core.commitMarks(now: now)) }
         tickCount += 1
         if tickCount % Self.homeTicks == 0 { home?.tick(now: now) }
         continueDraining(now: now)

@@ -90,10 +90,14 @@ struct LoopThread: Sendable {
             listeners = opened
         }
         guard let nodeID else { preconditionFailure("loop \(index) has no node id") }
+        let warn: @Sendable (String) -> Void = { [log = context.configuration.log] in
+            log(.warning, $0)
+        }
         let journal = JournalFolder(
             path: context.folder.journalPath(index),
             zeros: context.configuration.durability == .periodic ? .setAside : .written,
-            shortage: context.shortage)
+            shortage: context.shortage,
+            archiveFailed: context.configuration.retentionMilliseconds > 0 ? warn : nil)
         let core = try makeCore(nodeID, journal, now: now)
         let shell = LoopShell(
             context: context, index: index, nodeID: nodeID, loop: loop, journal: journal,
@@ -156,6 +160,7 @@ struct LoopThread: Sendable {
             journal: JournalSettings(
                 segmentByteCount: configuration.segmentByteCount,
                 durability: configuration.durability))
+        settings.journal.isArchived = configuration.retentionMilliseconds > 0
         settings.loopIndex = index
         settings.isDataCopied = context.dataFolder?.probation.isCopy ?? false
         settings.loopCount = context.loopCount

@@ -51,6 +51,10 @@ package struct NodeConfiguration: Sendable {
     /// What database 0 of plain connections is in a cluster that this node founds.
     package var plainDatabaseZero = DatabaseID.whole(0)
     package var segmentByteCount = 64 << 20
+    /// How long history is kept for point-in-time recovery; 0 for not at all.
+    package var retentionMilliseconds = 0
+    /// The disk space that retention leaves free; 0 chooses it by the size of the disk.
+    package var retentionFreeByteCount = 0
     package var raft = RaftSettings()
 
     package var limits = NodeLimits()

@@ -9,17 +9,19 @@ package final class NodeRuntime: Sendable {
 
     private let state: RunState
     private let folder: DataFolder
+    private let archive: Archive?
     private let mailboxes: [Mailbox<ShellMail>]
     private let threads: [WorkerThread]
 
     private init(
         ready: Startup.Ready, listeners: BoundAddresses, state: RunState, folder: DataFolder,
-        mailboxes: [Mailbox<ShellMail>], threads: [WorkerThread]
+        archive: Archive?, mailboxes: [Mailbox<ShellMail>], threads: [WorkerThread]
     ) {
         nodeID = ready.nodeID
         self.listeners = listeners
         self.state = state
         self.folder = folder
+        self.archive = archive
         self.mailboxes = mailboxes
         self.threads = threads
     }
@@ -73,7 +75,8 @@ package final class NodeRuntime: Sendable {
             bootID: bootID,
             processID: SystemRandom.number(), crashRecorder: crashRecorder(configuration, folder),
             descriptorCount: try allowDescriptors(configuration, loopCount: folder.journalCount),
-            shortage: DescriptorShortage(log: configuration.log))
+            shortage: DescriptorShortage(log: configuration.log),
+            archive: Archive(configuration, folder))
         return try start(context) {
             if let status = context.recoveryMeter.sample(folder) { whileRecovering(status) }
         }
@@ -151,10 +154,11 @@ package final class NodeRuntime: Sendable {
             guard let listeners = first.listeners else {
                 preconditionFailure("loop 0 has opened no listeners")
             }
+            do throws(SystemError) { try context.archive?.start() } catch { throw .system(error) }
             startup.decide(mailboxes)
             return NodeRuntime(
                 ready: first, listeners: listeners, state: context.state, folder: context.folder,
-                mailboxes: mailboxes, threads: threads)
+                archive: context.archive, mailboxes: mailboxes, threads: threads)
         } catch {
             startup.decide(nil)
             for thread in threads { thread.join() }
@@ -177,6 +181,7 @@ package final class NodeRuntime: Sendable {
     /// Waits until the node has ended. Call it once.
     package func run() -> ExitReason {
         for thread in threads { thread.join() }
+        archive?.finish()
         // Each loop has joined its disk threads.
         folder.unlock()
         return state.exitReason ?? .requested

@@ -77,6 +77,10 @@ package struct NodeSettings: Equatable, Sendable {
     package var readsName = "lease"
 
     package var segmentByteCount = 64 << 20
+    /// How long history is kept for point-in-time recovery; 0 for not at all.
+    package var retentionMilliseconds = 0
+    /// The disk space that retention leaves free; 0 chooses it by the size of the disk.
+    package var retentionFreeByteCount = 0
     package var stateCheckMilliseconds = 600_000
 
     package var logLevelName = LogThreshold.info.rawValue

@@ -19,7 +19,7 @@ package struct Setting: Sendable {
         case byteCount(Path<Int>, ClosedRange<Int>)
         /// The same, or `"auto"`.
         case optionalByteCount(Path<Int?>, ClosedRange<Int>)
-        /// A text with `ms`, `s`, `m` or `h` (`"300ms"`).
+        /// A text with `ms`, `s`, `m`, `h` or `d` (`"300ms"`).
         case milliseconds(Path<Int>, ClosedRange<Int>)
         case flag(Path<Bool>)
         case choice(Path<String>, [String])

@@ -64,7 +64,7 @@ extension Setting {
                 found == .text("auto") ? nil : try byteCount(found, range: range)
         case .milliseconds(let path, let range):
             guard let value = parseMilliseconds(try text(found)) else {
-                throw refused(found, units: "ms, s, m or h")
+                throw refused(found, units: "ms, s, m, h or d")
             }
             guard range.contains(value) else { throw refused(found) }
             settings[keyPath: path] = value

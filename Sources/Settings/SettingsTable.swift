@@ -467,6 +467,18 @@ extension Setting {
             """
             Total outgoing snapshot bandwidth per second, for followers too far behind to catch up from the log.
             """),
+        Setting(
+            "journal.retention", .milliseconds(\.retentionMilliseconds, 0...3650 * 86_400_000),
+            """
+            How long snapshots and WAL are kept for point-in-time recovery (martlet recover), such as 24h or 7d. \
+            0s disables it.
+            """),
+        Setting(
+            "journal.retention-min-free", .byteCount(\.retentionFreeByteCount, 0...maximumLimit),
+            """
+            Free disk space below which the oldest history is deleted early. 0 means a quarter of the disk, up \
+            to 10gb.
+            """),
     ]
 
     private static let log: [Setting] = [

@@ -29,7 +29,8 @@ package func parseByteCount(_ text: String) -> Int? {
 
 /// Reads a duration with its unit.
 package func parseMilliseconds(_ text: String) -> Int? {
-    parse(text, units: [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)])
+    parse(
+        text, units: [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)])
 }
 
 private func parse(_ text: String, units: [(suffix: String, factor: Int)]) -> Int? {

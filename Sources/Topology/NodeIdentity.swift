@@ -69,9 +69,9 @@ package struct NodeIdentity: Equatable, Sendable {
 
     /// - Parameters:
     ///   - bytes: The contents of the identity file.
-    ///   - clusterName: The name in the configuration; the file must hold the same.
+    ///   - clusterName: The name in the configuration; the file must hold the same. `nil` accepts any.
     /// - Throws: Why the folder can't be used with this configuration.
-    package init(decoding bytes: [UInt8], clusterName: String) throws(IdentityError) {
+    package init(decoding bytes: [UInt8], clusterName: String?) throws(IdentityError) {
         let headByteCount = Self.magic.count + 2
         guard bytes.count >= headByteCount + 4, bytes.starts(with: Self.magic) else {
             throw .damaged("it does not begin as an identity file does")
@@ -92,7 +92,7 @@ package struct NodeIdentity: Equatable, Sendable {
         } catch {
             throw .damaged("it has no valid \(error.what) at byte \(error.offset)")
         }
-        guard identity.clusterName == clusterName else {
+        if let clusterName, identity.clusterName != clusterName {
             throw .otherCluster(found: identity.clusterName, configured: clusterName)
         }
         self = identity

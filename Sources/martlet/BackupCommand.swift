@@ -70,14 +70,20 @@ struct ClusterAccessOptions: ParsableArguments {
         }
     }
 
-    /// Writes a line a second to standard error.
     func reporter<Progress>(_ text: @escaping (Progress) -> String) -> (Progress) -> Void {
-        var last = Date()
-        return { progress in
-            guard !quiet, Date().timeIntervalSince(last) >= 1 else { return }
-            last = Date()
-            Console.error(text(progress))
-        }
+        progressReporter(isQuiet: quiet, text)
+    }
+}
+
+/// Writes a line a second to standard error.
+func progressReporter<Progress>(isQuiet: Bool, _ text: @escaping (Progress) -> String) -> (Progress)
+    -> Void
+{
+    var last = Date()
+    return { progress in
+        guard !isQuiet, Date().timeIntervalSince(last) >= 1 else { return }
+        last = Date()
+        Console.error(text(progress))
     }
 }
 
@@ -304,7 +310,7 @@ func backingUp<Result>(
         switch error {
         case .unavailable, .sourceLost: throw CommandFailure(.unavailable, error.description)
         case .file: throw CommandFailure(.disk, error.description)
-        case .damaged, .badImport: throw CommandFailure(.badData, error.description)
+        case .damaged, .badImport, .badHistory: throw CommandFailure(.badData, error.description)
         case .refused: throw CommandFailure(.usage, error.description)
         }
     }

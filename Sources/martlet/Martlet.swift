@@ -22,6 +22,7 @@ struct Martlet: ParsableCommand {
             ClusterCommand.self,
             BackupCommand.self,
             RestoreCommand.self,
+            PointInTimeCommand.self,
             ImportCommand.self,
             ExportCommand.self,
             HealthCommand.self,

@@ -188,9 +188,9 @@ def test_check_warns_of_paths_that_cannot_be_written() -> None:
 
 
 def test_errors_list_the_units() -> None:
-    for size, duration in (("512Mi", "1d"), ("1.5gb", "1h30m")):
+    for size, duration in (("512Mi", "1w"), ("1.5gb", "1h30m")):
         text = martlet("serve", "--check", f"--limits.max-memory={size}", f"--cluster.replace-after={duration}").stderr
-        assert "kb, mb, gb" in text and "ms, s, m or h" in text
+        assert "kb, mb, gb" in text and "ms, s, m, h or d" in text
 
 
 def test_seeds_may_have_spaces_around_commas() -> None:

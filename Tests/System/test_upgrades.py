@@ -14,7 +14,7 @@ from harness import MARTLET, Suite, admin, client_of, cluster, folder, wait_unti
 from released import RELEASES, archive_of, contents, fill, program_of, server
 
 # The apply level of this release.
-LEVEL = 13
+LEVEL = 14
 
 suite = Suite("upgrades")
 

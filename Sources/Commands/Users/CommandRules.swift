@@ -116,8 +116,8 @@ struct CommandRules: Sendable {
     }
 
     private static let leftOut = """
-        bgrewriteaof bgsave failover lastsave migrate move pfdebug pfselftest psync replconf replicaof restore-asking \
-        save shutdown slaveof swapdb sync module|load module|loadex module|unload \
+        bgrewriteaof failover migrate move pfdebug pfselftest psync replconf replicaof restore-asking \
+        shutdown slaveof swapdb sync module|load module|loadex module|unload \
         cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots \
         cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|meet cluster|replicate \
         cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot \

@@ -15,6 +15,8 @@ struct Transaction: Sendable {
     private var mayGrow = false
     /// Whether it begins with `ONCE`.
     private(set) var isOnce = false
+    /// The widest flush that is queued, for the log.
+    var flush: SessionCommand?
     /// Where all of the keys are; `nil` while there is none.
     private(set) var location: KeyLocation?
     /// Where its scripts run if it has no key.

@@ -363,6 +363,10 @@ extension CommandExecutor {
             write(row, request, on: machine, &context, into: &reply)
             if context.report.isSuspended { return }
             script.hasWritten = true
+            if table.rows[row].isScriptOrFlush, script.counts, !reply.isError {
+                scriptFlush = FlushNotice(
+                    scriptIn: context.database, stamp: context.now, user: script.rights?.user)
+            }
             var byteCount = 0
             if table.heard[row].message == nil {
                 script.lacksMemory = false

@@ -46,6 +46,8 @@ struct CommandExecutor: ~Copyable {
     var isForReceiptOnly = false
     /// For the log. Scripts are aborted only on workers.
     var abortWarning: String?
+    /// For the log, if the running script has flushed its database.
+    var scriptFlush: FlushNotice?
 
     init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
@@ -401,6 +403,7 @@ struct CommandExecutor: ~Copyable {
     /// What a worker's executor has recorded for `INFO`, `ACL LOG` and the log.
     struct Records {
         let abortWarning: String?
+        fileprivate let scriptFlush: FlushNotice?
         fileprivate let calls: CommandCalls
         fileprivate let accessLog: AccessLog
         fileprivate let denialCounts: [Int]
@@ -412,7 +415,7 @@ struct CommandExecutor: ~Copyable {
         defer { calls.reset() }
         let zeros = denialCounts.map { _ in 0 }
         return Records(
-            abortWarning: abortWarning.take(), calls: calls,
+            abortWarning: abortWarning.take(), scriptFlush: scriptFlush.take(), calls: calls,
             accessLog: exchange(&accessLog, with: AccessLog()),
             denialCounts: exchange(&denialCounts, with: zeros),
             messages: exchange(&lua.messages, with: []))
@@ -420,6 +423,7 @@ struct CommandExecutor: ~Copyable {
 
     mutating func add(_ records: Records) {
         calls.add(records.calls)
+        scriptFlush = records.scriptFlush
         accessLog.adopt(records.accessLog)
         denialCounts = zip(denialCounts, records.denialCounts).map(+)
         lua.messages += records.messages

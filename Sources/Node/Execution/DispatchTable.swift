@@ -73,6 +73,8 @@ struct DispatchTable: Sendable {
         var isSimple = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
         var isBudgeted = false
+        /// One flag for both, so that routing tests other commands only once.
+        var isScriptOrFlush = false
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         var onlyLoggedCount: Int16 = 0
 
@@ -275,6 +277,7 @@ struct DispatchTable: Sendable {
                 mayRunScript: runsScript,
                 runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
                 differsByReplica: repliesOfOneReplica.contains(command.fullName)))
+        rows[rows.count - 1].isScriptOrFlush = runsScript || command.name == "flushdb"
         rows[rows.count - 1].isBudgeted =
             runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)
         rows[rows.count - 1].isSimple =

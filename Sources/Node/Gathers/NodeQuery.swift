@@ -7,6 +7,10 @@ package enum NodeQuery: Sendable {
     case keyCount
     /// Remove every key.
     case flush
+    /// Snapshot every replica; `second` becomes the reply to `LASTSAVE`.
+    case save(second: Int64)
+    case backgroundSave(second: Int64, isQueued: Bool)
+    case lastSave
     /// Wait for followers to have what the connection wrote.
     case replicas(ReplicaWish)
     /// `WAITAOF`, which only the client's loop handles (``FsyncWaits``).

@@ -40,6 +40,11 @@ extension LoopCore {
                 number: number, now: now, using: &services)
             return takeReplicaEvents(now: now)
         case .flush: return `continue`(.flush(number), now: now)
+        case .save(let second): return replicas.saves.request(second: second, gather: number)
+        case .backgroundSave(let second, _):
+            replicas.saves.request(second: second, gather: nil)
+            result = .done
+        case .lastSave: result = .least(replicas.saves.status.lastSecond)
         case .fsyncs: preconditionFailure("WAITAOF has no part for each loop")
         case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
         case .keyspace: result = .keyspace(replicas.keyspaceCounts)
@@ -118,7 +123,7 @@ extension LoopCore {
             case .waited(let number, nil): fail(number, .unblocked)
             case .announces(let announcement): announcements.add(announcement)
             case .settled(let attempts): settler.noteApplied(attempts)
-
+            case .saved(let number): finish(gathers.finishPart(number, .done, using: &services))
             case .shardDone(let number): finish(gathers.partDone(number, using: &services))
             case .shardFailed(let number, let text, let mayBeDone):
                 finish(

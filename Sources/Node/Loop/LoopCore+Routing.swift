@@ -105,8 +105,11 @@ extension LoopCore {
         switch services.executor.table.rows[found].slot(
             of: request, in: database, else: shardSlot, hint: hint)
         {
-        case .one(let slot) where services.executor.table.rows[found].mayRunScript:
+        case .one(let slot) where services.executor.table.rows[found].isScriptOrFlush:
             let location = KeyLocation(slot: slot, database: database)
+            guard services.executor.table.rows[found].mayRunScript else {
+                return sendFlush(request, found, at: location, for: requester, now: now)
+            }
             return sendScript(request, found, at: location, for: requester, now: now)
         case .one(let slot):
             return send(

@@ -220,6 +220,15 @@ package struct LoopCore: ~Copyable {
         takeReplicaEvents(now: now)
     }
 
+    /// How far each replica knows its log to be committed.
+    package func commitMarks(now: Moment) -> [CommitMark] {
+        replicas.shardIndexes.compactMap { group, index in
+            replicas.shards[index].raft.commitPoint(now: now).map {
+                CommitMark(group: group, index: $0.index, term: $0.term, time: $0.time)
+            }
+        }
+    }
+
     /// Takes note of whether the process has no file descriptor left.
     package mutating func noteDescriptors(areUsedUp: Bool) {
         replicas.diskWatch.isOutOfDescriptors = areUsedUp

@@ -55,6 +55,8 @@ extension LoopServices {
         }
         defer {
             context.scriptTerms = terms
+            // A worker thread leaves that to the event loop.
+            if executor.scriptFlush != nil, !countsWithoutSession { logScriptFlush(by: session) }
             if context.report.isSuspended {
                 executor.continuation.grownBefore = grownBefore
             } else {

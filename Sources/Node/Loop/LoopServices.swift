@@ -99,6 +99,32 @@ struct LoopServices: ~Copyable {
         executor.lua.messages.removeAll()
     }
 
+    /// Logs a flush on the node that its client is connected to. `database` defaults to the selected one.
+    @inline(never)
+    mutating func logFlush(
+        _ command: SessionCommand, in database: DatabaseID? = nil, by session: SessionIndex,
+        now: Moment
+    ) {
+        guard connections[session].hasSocket else { return }
+        log(FlushNotice(command, in: database ?? connections[session].database, now: now), session)
+    }
+
+    /// Logs the flush of the script that has just ended.
+    @inline(never)
+    mutating func logScriptFlush(by session: SessionIndex?) {
+        if let notice = executor.scriptFlush.take() { log(notice, session) }
+    }
+
+    private mutating func log(_ notice: FlushNotice, _ session: SessionIndex?) {
+        var notice = notice
+        if let session, case .channel(let channel) = connections[session].origin {
+            notice.address = "a client of node \(channel.origin.node)"
+        } else if let session, let user = connections[session].client?.login.user {
+            (notice.user, notice.address) = (user, connections.address(of: session))
+        }
+        outbox.log(.info, notice.text)
+    }
+
     /// Ends a reply that was written into the connections' writer.
     mutating func endReply(_ reply: consuming OpenReply) {
         connections.endReply(reply, into: &outbox)
@@ -182,6 +208,7 @@ struct LoopServices: ~Copyable {
         _ request: borrowing Request, to session: SessionIndex?
     ) {
         guard suspended.ticket != nil else { return }
+        logScriptFlush(by: session)
         let (row, hasFailed) = (suspended.row, outcome.reply.first == UInt8(ascii: "-"))
         if hasFailed {
             connections.writer.relay(outcome.reply.span)

@@ -22,7 +22,7 @@ extension LoopCore {
             return isStandaloneClient
                 ? runOverCluster(command, request, row: row, from: index, now: now)
                 : runOverNode(command, request, from: index, now: now)
-        case .flushall, .info, .wait, .waitaof:
+        case .flushall, .info, .wait, .waitaof, .save, .bgsave, .lastsave:
             return runOverNode(command, request, from: index, now: now)
         case .debug: return debug(request, row: row, for: requester, now: now)
         case .client: return client(request, row: row, from: index, now: now)
@@ -98,7 +98,7 @@ extension LoopCore {
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
-            .pubsub, .monitor, .memory, .acl:
+            .pubsub, .monitor, .memory, .acl, .save, .bgsave, .lastsave:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }

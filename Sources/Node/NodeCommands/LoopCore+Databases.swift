@@ -26,7 +26,11 @@ extension LoopCore {
                     try FsyncWish(parsing: request, services), for: index, now: now)
             case .flushall, .flushdb:
                 try DatabaseCommands.checkFlushMode(request)
+                services.logFlush(command, by: index, now: now)
                 return run(.flush, for: index, now: now)
+            case .save, .bgsave:
+                return run(try saveQuery(command, request, index, now: now), for: index, now: now)
+            case .lastsave: return run(.lastSave, for: index, now: now)
             case .info:
                 let wish = InfoWish(
                     request,
@@ -51,6 +55,24 @@ extension LoopCore {
         } catch {
             return services.refuse(Requester(index), error)
         }
+    }
+
+    private func saveQuery(
+        _ command: SessionCommand, _ request: borrowing Request, _ index: SessionIndex, now: Moment
+    ) throws(CommandError) -> NodeQuery {
+        let maySchedule = request.count == 2 && request[1].equalsIgnoringCase(text: "schedule")
+        guard request.count == 1 || maySchedule else { throw .syntax }
+        guard services.settings.proxyListener == nil else {
+            throw CommandError("ERR a proxy holds no data to save: send the command to a node")
+        }
+        let (second, status) = (now.wallMilliseconds / 1000, replicas.saves.status)
+        if command == .save { return .save(second: second) }
+        // A cluster client sends it to the port of each event loop.
+        guard !status.isRunning || maySchedule || services.connections[index].seesOneLoop else {
+            throw CommandError("ERR Background save already in progress")
+        }
+        return .backgroundSave(
+            second: max(second, status.lastSecond + 1), isQueued: status.isRunning)
     }
 
     private func replicaWish(
@@ -213,6 +235,9 @@ extension LoopCore {
             if subrequests.contains(where: \.location.database.isSharded) {
                 noteCoverage(of: request, from: index)
             }
+            if command == .flushall || command == .flushdb {
+                services.logFlush(command, by: index, now: now)
+            }
             return split(subrequests, rule, row: row, for: index, now: now)
         } catch {
             return services.refuse(Requester(index), error)
@@ -250,6 +275,19 @@ extension LoopCore {
             return [Subrequest(location: location, words: [Array("DBSIZE".utf8)]), subrequest]
         }
         return (subrequests, rule)
+    }
+
+    /// Sends `FLUSHDB` to the one shard that it concerns.
+    @inline(never)
+    mutating func sendFlush(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation,
+        for requester: Requester, now: Moment
+    ) -> Disposition {
+        let disposition = send(request, row, isWrite: true, at: location, for: requester, now: now)
+        if case .accepted = disposition, (try? DatabaseCommands.checkFlushMode(request)) != nil {
+            services.logFlush(.flushdb, by: requester.session, now: now)
+        }
+        return disposition
     }
 
     /// `FLUSHALL` without one database. Database 0 is not sharded.
@@ -439,19 +477,9 @@ extension LoopCore {
         services.connections.writer.bulk(directory.name)
         services.connections.writer.bulk("\(directory.clusterID)")
         services.connections.writer.integer(services.settings.limits.writeByteCount)
-        services.connections.writer.array(
-            (directory.parameters.count + directory.users.count) * 2 + 2)
-        services.connections.writer.bulk(DatabaseID.kindSetting)
-        services.connections.writer.bulk(directory.plainDatabaseZero.kindName)
-        for (name, value) in directory.parameters {
-            services.connections.writer.bulk(name)
-            services.connections.writer.bulk(value)
-        }
-        for (name, record) in directory.users {
-            let words = [name.bytes] + User(decoding: record.rules).words
-            services.connections.writer.bulk(BackupCommands.userParameter)
-            services.connections.writer.bulk([UInt8](sizedWords: words).hexadecimalDigits)
-        }
+        let texts = directory.backupParameters
+        services.connections.writer.array(texts.count)
+        for text in texts { services.connections.writer.bulk(text) }
     }
 
     /// Does what a client asks of one shard to back it up or to restore it.

@@ -155,11 +155,14 @@ extension LoopCore {
         var section = InfoSection(name: "Persistence")
         section.add("loading", report.isLoading ? 1 : 0)
         section.add("rdb_changes_since_last_save", report.changeCount)
-        section.add("rdb_bgsave_in_progress", min(report.takingSnapshotCount, 1))
         section.add(
-            "rdb_last_save_time", max(report.snapshotStamp, startedAt.wallMilliseconds) / 1000)
-        section.add("rdb_last_bgsave_status", report.isSnapshotRefused ? "err" : "ok")
-        section.add("rdb_saves", report.statistics.snapshotsTaken)
+            "rdb_bgsave_in_progress",
+            report.saves.isRunning ? 1 : min(report.takingSnapshotCount, 1))
+        section.add("rdb_last_save_time", report.saves.lastSecond)
+        section.add(
+            "rdb_last_bgsave_status",
+            report.isSnapshotRefused || report.saves.hasFailed ? "err" : "ok")
+        section.add("rdb_saves", report.saves.count)
         // The WAL can't be turned off.
         section.add("aof_enabled", 1)
         section.add("aof_last_write_status", report.hindrance.diskState == "ok" ? "ok" : "err")

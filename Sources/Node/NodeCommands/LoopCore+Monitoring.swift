@@ -93,6 +93,9 @@ extension LoopCore {
             administration.peakByteCount = max(
                 administration.peakByteCount, report.peakByteCount, report.memoryByteCount)
             services.connections.writer.verbatim(info(wish, report))
+        case (.backgroundSave(_, isQueued: false), _):
+            services.connections.writer.simple("Background saving started")
+        case (.backgroundSave, _): services.connections.writer.simple("Background saving scheduled")
         case (.fsyncs, .count(let count)):
             FsyncWish.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):

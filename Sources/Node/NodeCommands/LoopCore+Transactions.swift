@@ -95,10 +95,14 @@ extension LoopCore {
                 services.statistics.memoryRefusals += 1
                 return services.refuse(requester, .outOfMemory)
             }
-            if command.mayRunScript, let use = scriptUse(of: request, row, from: index, now: now),
-                scriptCache.contains(use.key)
-            {
-                services.connections[index].transaction.note(use)
+            if command.isScriptOrFlush {
+                if !command.mayRunScript, services.connections[index].transaction.flush == nil {
+                    services.connections[index].transaction.flush = .flushdb
+                } else if let use = scriptUse(of: request, row, from: index, now: now),
+                    scriptCache.contains(use.key)
+                {
+                    services.connections[index].transaction.note(use)
+                }
             }
             services.connections[index].transaction.queue(
                 request.bytes,
@@ -163,6 +167,7 @@ extension LoopCore {
             let location = KeyLocation(slot: slot, database: database)
             try DatabaseCommands.checkFlushMode(request)
             if let error = services.refusal(of: location, for: index) { throw error }
+            services.connections[index].transaction.flush = .flushall
             var own: [UInt8] = []
             own.append(request: [Array("FLUSHDB".utf8)])
             services.connections[index].transaction.queue(
@@ -199,6 +204,7 @@ extension LoopCore {
             return CommandError(
                 "ERR SELECT of another database can't be queued while database 0 is sharded"
             )
+        case .save: return CommandError("ERR Command not allowed inside a transaction")
         case .flushall, .flushdb, .dbsize, .keys, .scan, .randomkey:
             return CommandError(
                 "ERR '\(name)' can't be queued here: it concerns several shards, and a transaction one"
@@ -306,6 +312,9 @@ extension LoopCore {
         case .wait: return disposition
         case .refused: break
         case .executed, .executedThenWait, .accepted, .acceptedThenWait, .close:
+            if let flush = services.connections[index].transaction.flush {
+                services.logFlush(flush, in: location.database, by: index, now: now)
+            }
             // The queued commands count their errors themselves.
             services.countCall(
                 row, request.bytes, of: index, hasFailed: false, isFollowed: true)

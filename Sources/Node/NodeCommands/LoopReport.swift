@@ -56,8 +56,7 @@ package struct LoopReport: Sendable {
     var hindrance = Hindrance.none
     /// Snapshots that are being taken.
     var takingSnapshotCount = 0
-    /// The time of the newest snapshot's last entry, in milliseconds since 1970.
-    var snapshotStamp: Int64 = 0
+    var saves = Saves.Status(lastSecond: 0)
     /// Whether the disk had no space for the last snapshot.
     var isSnapshotRefused = false
     /// How much of the disk is reserved for snapshots, and how much should be.
@@ -179,7 +178,7 @@ package struct LoopReport: Sendable {
         changeCount += other.changeCount
         keyspace.add(other.keyspace)
         peakByteCount = max(peakByteCount, other.peakByteCount)
-        snapshotStamp = max(snapshotStamp, other.snapshotStamp)
+        saves.add(other.saves)
         isSnapshotRefused = isSnapshotRefused || other.isSnapshotRefused
         usage = usage ?? other.usage
     }

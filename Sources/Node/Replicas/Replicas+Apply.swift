@@ -142,7 +142,7 @@ extension Replicas {
     /// Applies one entry, or as much of it as `budget` allows: the next turn goes on with it.
     ///
     /// - Returns: What its commands have cost.
-    private mutating func apply(
+    mutating func apply(
         _ entry: LogEntry, to index: ShardIndex, budget: Int, now: Moment,
         using services: inout LoopServices
     ) -> Int {

@@ -236,8 +236,7 @@ extension Replicas {
     }
 
     /// A founded shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
-    private mutating func makeReady(_ index: ShardIndex, _ state: DirectoryState, fault: NodeFault?)
-    {
+    mutating func makeReady(_ index: ShardIndex, _ state: DirectoryState, fault: NodeFault?) {
         let group = shards[index].group
         guard let record = state.shards[group.family] else { return }
         let first =

@@ -119,9 +119,6 @@ extension Replicas {
             report.noteScripts(
                 scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
             if !shards[shard].isReady { report.isLoading = true }
-            if shards[shard].kind == .shard, let stored = shards[shard].storedSnapshot {
-                report.snapshotStamp = max(report.snapshotStamp, stored.metadata.stamp)
-            }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
             report.queues.proposalByteCount +=
                 shards[shard].proposedByteCount + shards[shard].openByteCount
@@ -146,6 +143,7 @@ extension Replicas {
         report.reservedByteCount = snapshots.reserve.byteCount ?? 0
         report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
         report.takingSnapshotCount = snapshots.writer.group == nil ? 0 : 1
+        report.saves = saves.status
         report.isSnapshotRefused = diskWatch.isSnapshotRefused
         report.outgoingSnapshotCount = snapshots.sender.targets.count
     }

@@ -90,6 +90,7 @@ struct Replicas: ~Copyable {
     var snapshots: SnapshotManager
     var snapshotEffects: [SnapshotEffect] = []
     var copies = SnapshotCopies()
+    var saves: Saves
 
     // Lagging replicas.
     var logLoader: LogLoader
@@ -131,6 +132,7 @@ struct Replicas: ~Copyable {
     ) throws(LoopStartFailure) {
         self.bootID = bootID
         startedAt = now.boot
+        saves = Saves(now: now)
         diskWatch = DiskWatch(now: now.boot)
         catchUpWindow = CatchUpWindow(
             limit: services.settings.limits.entryCacheByteCount,
@@ -181,6 +183,7 @@ struct Replicas: ~Copyable {
         endOverdueWaits(now: now, using: &services)
         tickAudiences(now: now, using: &services)
         busyKeySearch.tick(shards, now: now)
+        if saves.status.isRunning { events += saves.advance(shards, now: now) }
     }
 
     /// Proposes what no client has asked for: the removal of expired keys, and comparisons of states.
@@ -390,5 +393,6 @@ enum ReplicaEvent: Sendable {
     case announces(Announcement)
     /// Nothing more of these attempts can take effect.
     case settled([UInt64])
-
+    /// This loop's part of a `SAVE` is done.
+    case saved(gather: UInt64)
 }

@@ -19,6 +19,8 @@ extension Replicas {
                 shards[index].mustRenewSnapshot
                 || snapshots.sender.awaitsSnapshot(of: group)
                 || copies.wantSnapshot(of: group, at: shards[index].appliedIndex)
+                || saves.wantsSnapshot(
+                    of: index, stored: shards[index].storedSnapshot?.metadata.index ?? .zero)
             let byteCount =
                 journal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
             guard
@@ -215,6 +217,7 @@ extension Replicas {
             if let file = purpose.writtenFile {
                 diskWatch.snapshotRetryAt = now.boot.advanced(
                     milliseconds: snapshotRetryMilliseconds)
+                saves.noteFullDisk()
                 dropCopies(using: &services)
                 snapshots.refused(file.group, file.index, into: &snapshotEffects)
             }

@@ -35,6 +35,8 @@ extension NodeConfiguration {
         loopCount = settings.loopCount
         durability = settings.durability
         segmentByteCount = settings.segmentByteCount
+        retentionMilliseconds = settings.retentionMilliseconds
+        retentionFreeByteCount = settings.retentionFreeByteCount
         raft.heartbeatMilliseconds = settings.heartbeatMilliseconds
         raft.electionMilliseconds = settings.electionMilliseconds
         // Nine tenths, because clocks may differ in rate (docs/guarantees.md).

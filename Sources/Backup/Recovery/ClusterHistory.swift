@@ -1,0 +1,200 @@
+import EventLoop
+import Journal
+import Node
+import Primitives
+import Topology
+
+/// The history that some data directories of one cluster hold together.
+package final class ClusterHistory {
+    /// Findings that may explain why a time is out of reach.
+    package private(set) var warnings: [String] = []
+    /// Ascending, so the metadata comes first and parents precede their children.
+    private(set) var groups = SortedMap<GroupID, GroupHistory>()
+    /// When the metadata first names each shard.
+    private var plannedAt: [GroupID: Int64] = [:]
+
+    /// Reads the directories, without locking or changing them. `report` gets the bytes read so far.
+    package init(directories: [String], report: (Int) -> Void) throws(BackupFailure) {
+        try recovering {
+            let clusters = try directories.map(Self.cluster)
+            if let other = clusters.firstIndex(where: { $0 != clusters[0] }) {
+                throw BackupFailure.refused(
+                    "\(directories[0]) and \(directories[other]) belong to different clusters")
+            }
+            var findings: [GroupID: GroupHistory.Findings] = [:]
+            var byteCount = 0
+            for directory in directories {
+                try read(directory, into: &findings) {
+                    byteCount += $0
+                    report(byteCount)
+                }
+            }
+            let metadata = try GroupHistory(.directory, findings[.directory] ?? .init(), older: [])
+            groups[.directory] = metadata
+            try findShards(in: metadata)
+            for group in plannedAt.keys.sorted() {
+                let history = try GroupHistory(
+                    group, findings[group] ?? .init(), older: groups.values)
+                groups[group] = history
+            }
+        }
+    }
+
+    /// The times at which the metadata and all shards can be rebuilt, in milliseconds since the epoch.
+    package var recoverableTimes: [ClosedRange<Int64>] {
+        guard groups.count > 1 else { return [] }
+        var times = RangeSet<Int64>(0..<Int64.max)
+        for history in groups.values {
+            var own = RangeSet<Int64>(0..<beginning(of: history))
+            for period in history.periods { own.insert(contentsOf: Range(period.times)) }
+            times.formIntersection(own)
+        }
+        return times.ranges.map { ClosedRange($0) }
+    }
+
+    /// The recoverable times in words, or why there are none.
+    package var summary: String {
+        let lines = recoverableTimes.map {
+            "recoverable from \(timestampText($0.lowerBound)) to \(timestampText($0.upperBound))"
+        }
+        let absent = groups.values.filter(\.periods.isEmpty).map(\.group)
+        let advice =
+            "these directories have no history of \(Self.names(of: absent)): add those of other nodes"
+        return
+            ((lines.isEmpty ? ["no time is recoverable"] : lines)
+            + (absent.isEmpty ? [] : [advice]))
+            .joined(separator: "\n")
+    }
+
+    static func names(of groups: [GroupID]) -> String {
+        let shards = groups.filter { $0 != .directory }.map(\.description)
+        var parts = groups.contains(.directory) ? ["the cluster metadata"] : []
+        if !shards.isEmpty {
+            parts.append(
+                (shards.count == 1 ? "shard " : "shards ") + shards.joined(separator: ", "))
+        }
+        return parts.joined(separator: " and ")
+    }
+
+    /// The time from which a backup needs the group.
+    func beginning(of history: GroupHistory) -> Int64 {
+        history.group.isChild ? history.birth?.time ?? plannedAt[history.group] ?? 0 : 0
+    }
+
+    /// Rebuilds the metadata, and shows `visit` each state with its time.
+    @discardableResult
+    static func metadata(
+        _ history: GroupHistory, from base: GroupHistory.Base, through index: LogIndex,
+        visit: (DirectoryState, Int64) -> Void = { _, _ in }
+    ) throws -> DirectoryState {
+        var state = DirectoryState()
+        if case .snapshot(let snapshot, let journal) = base.source {
+            state = try history.read(snapshot, in: journal) { next in
+                var blocks = SnapshotBlocks(index: snapshot.index)
+                while case let bytes = try next(), !bytes.isEmpty { blocks.append(bytes[...]) }
+                guard let block = try blocks.next() else {
+                    throw DecodingFailure(what: "end", offset: 0)
+                }
+                return try DirectoryState(decoding: Array(blocks.pending[block]))
+            }
+        }
+        visit(state, base.time)
+        try history.log.read(after: base.index, through: index) { entries in
+            for entry in entries where entry.kind == .command {
+                if case .unknown(let reason) = state.apply(entry.payload.array) {
+                    throw BackupFailure.badHistory(
+                        "the cluster metadata needs a later release: \(reason)")
+                }
+                visit(state, entry.stamp)
+            }
+        }
+        return state
+    }
+
+    private func findShards(in metadata: GroupHistory) throws {
+        for period in metadata.periods {
+            let base = metadata.base(of: period.indexes.lowerBound)
+            try Self.metadata(metadata, from: base, through: period.indexes.upperBound) {
+                state, time in
+                for group in state.shards.keys + state.splits.values.map(\.child)
+                where plannedAt[group] == nil {
+                    plannedAt[group] = time
+                }
+            }
+        }
+    }
+
+    private func read(
+        _ directory: String, into findings: inout [GroupID: GroupHistory.Findings],
+        report: (Int) -> Void
+    ) throws {
+        // Before the log, so that a running node has written the entries that they name.
+        for mark in try marks(in: directory) {
+            findings[mark.group, default: .init()].marks.append(mark)
+        }
+        let prefix = "journal-"
+        for name in try FileSystem.names(in: directory)
+        where name.hasPrefix(prefix) && Int(name.dropFirst(prefix.count)) != nil {
+            let journal = StoredJournal(path: directory + "/" + name)
+            let scan = try journal.scan(report: report)
+            warnings += scan.corruptSegments.map {
+                "\(JournalFile.segment($0)) of \(journal.path) is corrupt or incomplete"
+            }
+            for log in scan.logs {
+                findings[log.group, default: .init()].logs.append(
+                    log.pages.map { CommittedLog.Page(journal: journal, page: $0) })
+            }
+            for (group, snapshots) in scan.snapshots {
+                for (index, snapshot) in snapshots {
+                    findings[group, default: .init()].snapshots[index] = snapshot
+                }
+            }
+            for case .snapshot(let group, let index) in try journal.files() {
+                findings[group, default: .init()].files[index] = journal
+            }
+        }
+    }
+
+    private func marks(in directory: String) throws -> [CommitMark] {
+        let path = directory + "/" + CommitMarks.fileName
+        guard try FileSystem.exists(path) else {
+            warnings.append(
+                "\(directory) was written without journal.retention. Restart its node with that "
+                    + "setting to recover from the log that it still has")
+            return []
+        }
+        let bytes = try FileSystem.read(path)
+        do { return try CommitMarks(decoding: bytes).all } catch {
+            warnings.append("\(path) is ignored: it has no valid \(error.what)")
+            return []
+        }
+    }
+
+    private static func cluster(of directory: String) throws -> ClusterID {
+        let path = directory + "/identity"
+        guard try FileSystem.exists(path) else {
+            throw BackupFailure.refused("\(directory) is not a data directory: there is no \(path)")
+        }
+        let bytes = try FileSystem.read(path)
+        guard let identity = try? NodeIdentity(decoding: bytes, clusterName: nil) else {
+            throw BackupFailure.badHistory("\(path) is corrupt, or needs a later release")
+        }
+        guard case .member(let membership) = identity.phase else {
+            throw BackupFailure.refused("the node of \(directory) has never joined a cluster")
+        }
+        return membership.clusterID
+    }
+}
+
+/// Turns the errors of recovery's layers into a ``BackupFailure``.
+func recovering<Result>(_ body: () throws -> Result) throws(BackupFailure) -> Result {
+    do {
+        return try body()
+    } catch let failure as BackupFailure {
+        throw failure
+    } catch let error as SystemError {
+        throw .file(error.description)
+    } catch {
+        throw .badHistory("\(error)")
+    }
+}

@@ -1,0 +1,116 @@
+import Journal
+import Primitives
+
+/// The entries of one group that are provably committed, merged from all its replicas. There may be gaps.
+///
+/// A commit mark or a snapshot proves one entry. By Raft's log matching, that proves the earlier entries of its term on every
+/// replica, and whatever precedes a proven entry in the same log.
+struct CommittedLog {
+    struct Page {
+        let journal: StoredJournal
+        var page: LogPage
+    }
+
+    let group: GroupID
+    /// Ascending, without overlaps.
+    private let pages: [Page]
+
+    /// - Parameters:
+    ///   - group: The group.
+    ///   - logs: The pages of each ``HistoryScan/Log``.
+    ///   - proofs: Entries that are committed.
+    init(_ group: GroupID, logs: [[Page]], proofs: [(term: Term, index: LogIndex)]) {
+        self.group = group
+        let committed = Self.committedIndexes(logs, proofs)
+        var descending: [Page] = []
+        let all = logs.joined().sorted {
+            ($0.page.term, $0.page.last) > ($1.page.term, $1.page.last)
+        }
+        // The later term wins where a forced recovery or a power failure has replaced committed entries.
+        for var item in all {
+            item.page.last = min(item.page.last, committed[item.page.term] ?? .zero)
+            if let next = descending.last {
+                item.page.last = min(item.page.last, next.page.first.previous)
+            }
+            if item.page.first <= item.page.last { descending.append(item) }
+        }
+        pages = descending.reversed()
+    }
+
+    /// The last entry that follows `index` without a gap; `index` itself if there is none.
+    func end(after index: LogIndex) -> LogIndex {
+        var end = index
+        for item in pages[position(of: index.next)...] {
+            guard item.page.first <= end.next else { break }
+            end = item.page.last
+        }
+        return end
+    }
+
+    func isReplaced(_ snapshot: SnapshotMetadata) -> Bool {
+        let item = pages[position(of: snapshot.index)...].first
+        return item.map { $0.page.first <= snapshot.index && $0.page.term > snapshot.term } ?? false
+    }
+
+    /// Reads entries, which must have no gap, a page at a time.
+    func read(after start: LogIndex, through end: LogIndex, _ body: ([LogEntry]) throws -> Void)
+        throws
+    {
+        guard start < end else { return }
+        for var item in pages[position(of: start.next)...position(of: end)] {
+            item.page.first = max(item.page.first, start.next)
+            item.page.last = min(item.page.last, end)
+            try body(try item.journal.entries(of: group, in: item.page))
+        }
+    }
+
+    func entry(at index: LogIndex) throws -> LogEntry? {
+        guard var item = pages[position(of: index)...].first, item.page.first <= index else {
+            return nil
+        }
+        (item.page.first, item.page.last) = (index, index)
+        return try item.journal.entries(of: group, in: item.page).first
+    }
+
+    /// The last index in `range` that is stamped no later than `time`, or else the first. Stamps never decrease.
+    func lastIndex(until time: Int64, in range: ClosedRange<LogIndex>) throws -> LogIndex {
+        var (low, high) = (range.lowerBound, range.upperBound)
+        while low < high {
+            let middle = low + (high - low + 1) / 2
+            if let entry = try entry(at: middle), entry.stamp <= time {
+                low = middle
+            } else {
+                high = middle.previous
+            }
+        }
+        return low
+    }
+
+    /// The first page that ends at `index` or later.
+    private func position(of index: LogIndex) -> Int {
+        var (low, high) = (0, pages.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if pages[middle].page.last < index { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    /// The highest committed index of each term.
+    private static func committedIndexes(
+        _ logs: [[Page]], _ proofs: [(term: Term, index: LogIndex)]
+    ) -> [Term: LogIndex] {
+        var committed = Dictionary(proofs.map { ($0.term, $0.index) }) { max($0, $1) }
+        while true {
+            let before = committed
+            for log in logs {
+                let proven = log.filter { $0.page.first <= committed[$0.page.term] ?? .zero }
+                guard let term = proven.map(\.page.term).max() else { continue }
+                for page in log.map(\.page) where page.term < term {
+                    committed[page.term] = max(page.last, committed[page.term] ?? .zero)
+                }
+            }
+            if committed == before { return committed }
+        }
+    }
+}

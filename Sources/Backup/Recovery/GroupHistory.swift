@@ -1,0 +1,119 @@
+import EventLoop
+import Journal
+import Node
+import Primitives
+
+/// The states of one group that can be rebuilt, and from what.
+final class GroupHistory {
+    /// What the data directories hold of a group.
+    struct Findings {
+        var logs: [[CommittedLog.Page]] = []
+        var marks: [CommitMark] = []
+        var snapshots: [LogIndex: SnapshotMetadata] = [:]
+        var files: [LogIndex: StoredJournal] = [:]
+    }
+
+    /// A state from which replay can start.
+    struct Base {
+        enum Source {
+            case empty
+            case snapshot(SnapshotMetadata, StoredJournal)
+            /// The parent's state at the same index.
+            case split(GroupHistory)
+        }
+
+        let index: LogIndex
+        let time: Int64
+        let source: Source
+    }
+
+    /// A base and the entries that follow it without a gap.
+    struct Period {
+        let indexes: ClosedRange<LogIndex>
+        let times: ClosedRange<Int64>
+    }
+
+    let log: CommittedLog
+    /// The entry that split this shard off, if the parent's log still has it.
+    private(set) var birth: (parent: GroupID, index: LogIndex, time: Int64)?
+    private(set) var periods: [Period] = []
+    private var bases: [Base] = []
+
+    /// `older` are the groups with lower IDs, among which is a split shard's parent.
+    init(_ group: GroupID, _ findings: Findings, older: [GroupHistory]) throws {
+        log = CommittedLog(
+            group, logs: findings.logs,
+            proofs: findings.marks.map { ($0.term, $0.index) }
+                + findings.snapshots.values.map { ($0.term, $0.index) })
+        if group.isChild {
+            // A split records the child's first state as a snapshot, which may never get a file.
+            if let first = findings.snapshots.keys.min() { try findBirth(at: first, in: older) }
+        } else if let first = try log.entry(at: LogIndex(1)) {
+            bases.append(Base(index: .zero, time: first.stamp, source: .empty))
+        }
+        for (index, journal) in findings.files {
+            guard let snapshot = findings.snapshots[index], !log.isReplaced(snapshot) else {
+                continue
+            }
+            bases.append(
+                Base(index: index, time: snapshot.stamp, source: .snapshot(snapshot, journal)))
+        }
+        bases.sort { $0.index < $1.index }
+        try findPeriods(findings.marks)
+    }
+
+    var group: GroupID { log.group }
+
+    func period(at time: Int64) -> Period? { periods.last { $0.times.contains(time) } }
+
+    /// The nearest base of an index that is in a period.
+    func base(of index: LogIndex) -> Base {
+        guard let base = bases.last(where: { $0.index <= index }) else {
+            preconditionFailure("entry \(index) of group \(group) is in no period")
+        }
+        return base
+    }
+
+    /// Lends `body` a function that returns a snapshot file's next bytes, and names the file if it is corrupt.
+    func read<Result>(
+        _ snapshot: SnapshotMetadata, in journal: StoredJournal,
+        _ body: (() throws -> [UInt8]) throws -> Result
+    ) throws -> Result {
+        let file = try journal.open(.snapshot(group, snapshot.index))
+        var offset = 0
+        do {
+            return try body {
+                let bytes = try file.read(1 << 20, at: offset)
+                offset += bytes.count
+                return bytes
+            }
+        } catch let error as DecodingFailure {
+            throw BackupFailure.badHistory(
+                "\(file.path) is unusable: no readable \(error.what). Use another node's data directory instead"
+            )
+        }
+    }
+
+    private func findBirth(at index: LogIndex, in older: [GroupHistory]) throws {
+        for parent in older where parent.group.family == group.family {
+            guard let entry = try parent.log.entry(at: index), entry.child == group else {
+                continue
+            }
+            birth = (parent.group, index, entry.stamp)
+            if parent.periods.contains(where: { $0.indexes.contains(index.previous) }) {
+                bases.append(Base(index: index, time: entry.stamp, source: .split(parent)))
+            }
+        }
+    }
+
+    private func findPeriods(_ marks: [CommitMark]) throws {
+        for base in bases where periods.last?.indexes.contains(base.index) != true {
+            let end = log.end(after: base.index)
+            // The next entry could have the same stamp.
+            var time = (try log.entry(at: end)?.stamp ?? base.time) - 1
+            for mark in marks where mark.index <= end { time = max(time, mark.time) }
+            guard time >= base.time else { continue }
+            periods.append(Period(indexes: base.index...end, times: base.time...time))
+        }
+    }
+}

@@ -1,0 +1,164 @@
+import EventLoop
+import Glibc
+import Journal
+import Node
+import Primitives
+
+/// Retention for point-in-time recovery: stores the commit marks, and deletes the files that ``JournalFolder`` has archived once
+/// they expire or the disk runs low.
+///
+/// A file's age counts from its archiving. The files that were live at any instant suffice to rebuild that instant's state, so
+/// expiry needs no knowledge of their contents.
+///
+/// Sendable: `reported`, `isEnded` and `thread` are guarded by the lock, and only the archive's thread uses the other variables.
+final class Archive: @unchecked Sendable {
+    private struct Item {
+        let path: String
+        let byteCount: Int
+        let archivedAt: Int64
+    }
+
+    private static let intervalMilliseconds = 500
+    private static let warningMilliseconds = 60_000
+
+    private let configuration: NodeConfiguration
+    private let folders: [String]
+    private let marksPath: String
+    private let lock = Lock()
+    private var reported = SortedMap<GroupID, CommitMark>()
+    private var isEnded = false
+    private var thread: WorkerThread?
+    private var marks = CommitMarks()
+    private var nextExpiry = Int64.min
+    private var nextWarningAt: [String: Instant] = [:]
+
+    /// `nil` if retention is off and has left no files.
+    init?(_ configuration: NodeConfiguration, _ folder: DataFolder) {
+        self.configuration = configuration
+        folders = (0..<folder.journalCount).map {
+            folder.journalPath($0) + "/" + JournalFile.archiveName
+        }
+        marksPath = folder.path + "/" + CommitMarks.fileName
+        guard configuration.retentionMilliseconds == 0 else { return }
+        guard (try? items().isEmpty) == false else { return nil }
+        configuration.log(
+            .warning,
+            "journal.retention is off, but \(folder.path)/journal-*/\(JournalFile.archiveName) still has files. "
+                + "They stay until you delete them or the disk runs low")
+    }
+
+    /// Moves a file that the WAL no longer needs into its archive.
+    ///
+    /// - Returns: `false` if it holds no history, or is gone.
+    static func keep(_ file: JournalFile, of journal: String) throws(SystemError) -> Bool {
+        let (path, folder) = (journal + "/" + file.name, journal + "/" + JournalFile.archiveName)
+        guard try FileSystem.exists(path) else { return false }
+        switch file {
+        case .segment(let sequence):
+            let header = try File(path, O_RDONLY).read(HistoryScan.headerByteCount, at: 0)
+            guard HistoryScan.isUsed(sequence, header: header) else { return false }
+        case .snapshot: break
+        case .partialSnapshot, .suspect, .head: return false
+        }
+        try FileSystem.makeFolder(folder)
+        try FileSystem.touch(path)
+        try FileSystem.rename(path, to: folder + "/" + file.name)
+        return true
+    }
+
+    func start() throws(SystemError) {
+        let started = try WorkerThread(name: "archive") { [self] in run() }
+        lock.withLock { thread = started }
+    }
+
+    func report(_ marks: [CommitMark]) {
+        lock.withLock { for mark in marks { reported[mark.group] = mark } }
+    }
+
+    /// Stores the last marks, and waits for the thread.
+    func finish() {
+        let running = lock.withLock {
+            isEnded = true
+            lock.signal()
+            return thread.take()
+        }
+        running?.join()
+    }
+
+    private func run() {
+        if let stored = try? CommitMarks(decoding: FileSystem.read(marksPath)) { marks = stored }
+        while true {
+            let (news, isLast) = lock.withLock {
+                if !isEnded { lock.wait(milliseconds: Self.intervalMilliseconds) }
+                return (exchange(&reported, with: SortedMap()).values, isEnded)
+            }
+            do { try prune() } catch { warn("archived files can't be deleted", "\(error)") }
+            do { try store(news) } catch {
+                warn("point-in-time recovery can't reach the latest writes", "\(error)")
+            }
+            if isLast { return }
+        }
+    }
+
+    private func store(_ news: [CommitMark]) throws(SystemError) {
+        guard !news.isEmpty, configuration.retentionMilliseconds > 0 else { return }
+        for mark in news { marks.add(mark) }
+        marks.expire(afterMilliseconds: configuration.retentionMilliseconds)
+        try FileSystem.replace(marksPath, with: marks.encode())
+    }
+
+    private func prune() throws(SystemError) {
+        let now = SystemClock.now().wallMilliseconds
+        let retention = Int64(configuration.retentionMilliseconds)
+        let room = try FileSystem.room(at: configuration.dataDirectory)
+        let wanted = leastFreeByteCount(ofDisk: room.byteCount)
+        // Some file systems report freed space late, so the shortfall is counted down instead of measured again.
+        var shortfall = room.byteCount == 0 ? 0 : wanted - room.availableByteCount
+        guard shortfall > 0 || retention > 0 && now >= nextExpiry else { return }
+        var next = now + retention
+        for item in try items() {
+            if retention == 0 || item.archivedAt + retention > now {
+                guard shortfall > 0 else {
+                    next = min(next, item.archivedAt + retention)
+                    break
+                }
+                warn(
+                    "journal.retention is not met",
+                    "deleting history archived \((now - item.archivedAt) / 1000) s ago, because only "
+                        + "\(room.availableByteCount >> 20) MB of disk space are free and "
+                        + "journal.retention-min-free requires \(wanted >> 20) MB")
+            }
+            try FileSystem.remove(item.path)
+            shortfall -= item.byteCount
+        }
+        nextExpiry = next
+    }
+
+    private func leastFreeByteCount(ofDisk size: Int) -> Int {
+        let chosen = configuration.retentionFreeByteCount
+        return max(
+            chosen > 0 ? chosen : min(size / 4, 10 << 30),
+            2 * folders.count * configuration.segmentByteCount)
+    }
+
+    /// Oldest first.
+    private func items() throws(SystemError) -> [Item] {
+        var items: [Item] = []
+        for folder in folders where try FileSystem.exists(folder) {
+            for name in try FileSystem.names(in: folder) where JournalFile(name: name) != nil {
+                let path = folder + "/" + name
+                let usage = try FileSystem.usage(of: path)
+                items.append(
+                    Item(path: path, byteCount: usage.byteCount, archivedAt: usage.modifiedAt))
+            }
+        }
+        return items.sorted { ($0.archivedAt, $0.path) < ($1.archivedAt, $1.path) }
+    }
+
+    private func warn(_ subject: String, _ cause: String) {
+        let now = SystemClock.sinceBoot()
+        guard now >= nextWarningAt[subject, default: .zero] else { return }
+        nextWarningAt[subject] = now.advanced(milliseconds: Self.warningMilliseconds)
+        configuration.log(.warning, "\(subject): \(cause)")
+    }
+}

@@ -1,0 +1,41 @@
+import Primitives
+import Testing
+
+@testable import Backup
+@testable import Journal
+
+@Suite("The committed log of several replicas") struct CommittedLogTests {
+    private typealias Run = (term: UInt64, indexes: ClosedRange<UInt64>)
+
+    /// The last entry that is usable from the beginning on.
+    private func end(of logs: [[Run]], proof: (term: UInt64, index: UInt64)) -> UInt64 {
+        let pages = logs.map { log in
+            log.map { run in
+                CommittedLog.Page(
+                    journal: StoredJournal(path: ""),
+                    page: LogPage(
+                        first: LogIndex(run.indexes.lowerBound),
+                        last: LogIndex(run.indexes.upperBound),
+                        term: Term(run.term), range: SegmentRange(segment: 1, bytes: 0..<0)))
+            }
+        }
+        return CommittedLog(
+            GroupID(1), logs: pages, proofs: [(Term(proof.term), LogIndex(proof.index))]
+        )
+        .end(after: .zero).rawValue
+    }
+
+    @Test("ends at the proven entry") func tail() {
+        #expect(end(of: [[(1, 1...5), (2, 6...9)]], proof: (2, 7)) == 7)
+    }
+
+    @Test("does not bridge a gap with a deposed leader's entries") func deposed() {
+        #expect(end(of: [[(1, 1...8)], [(2, 9...12)]], proof: (2, 12)) == 0)
+        #expect(end(of: [[(1, 1...8)], [(1, 5...5), (2, 9...12)]], proof: (2, 12)) == 5)
+    }
+
+    @Test("carries a proof from one replica to the next") func chain() {
+        #expect(
+            end(of: [[(1, 1...3), (2, 4...9)], [(2, 5...6), (3, 7...8)]], proof: (3, 8)) == 8)
+    }
+}
