@@ -8,6 +8,7 @@ package struct CommandTable: Sendable {
             StreamCommands.rows, LockCommands.rows, RateCommands.rows, CacheCommands.rows,
             SessionCommands.rows, TransactionCommands.rows, AdminCommands.rows, BackupCommands.rows,
             SyncCommands.rows,
+            SaveCommands.rows,
             ListCommands.rows, SetCommands.rows, SortedSetCommands.rows, BitmapCommands.rows,
             HyperLogLogCommands.rows, GeoCommands.rows, SortCommands.rows, DumpCommands.rows,
             ScriptCommands.rows, MessageCommands.rows, UserCommands.rows,

@@ -51,6 +51,8 @@ package enum ApplyLevel {
     package static let streamNodeSize: UInt16 = 14
     /// A script gets Redis's error for a `SELECT` out of range.
     package static let selectRange: UInt16 = 14
+    /// `SAVE`, `BGSAVE` and `LASTSAVE`, which scripts must not know earlier.
+    package static let saves: UInt16 = 14
     /// The highest that this build knows.
     package static let newest: UInt16 = 14
 }

@@ -96,6 +96,9 @@ extension LoopCore {
             administration.peakByteCount = max(
                 administration.peakByteCount, report.peakByteCount, report.memoryByteCount)
             services.connections.writer.verbatim(info(wish, report))
+        case (.backgroundSave(_, isQueued: false), _):
+            services.connections.writer.simple("Background saving started")
+        case (.backgroundSave, _): services.connections.writer.simple("Background saving scheduled")
         case (.fsyncs(let wish), .count(let count)):
             wish.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):
