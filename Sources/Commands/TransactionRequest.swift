@@ -22,7 +22,7 @@ package enum TransactionRequest {
         /// `EXEC` of commands that only read.
         case read = "exec-read"
         case write = "exec-write"
-        /// The same, with a command that may make more than its request brings.
+        /// The same, with a command that may make more than its request brings, or that publishes.
         case growing = "exec-growing"
 
         package var isWrite: Bool { self == .write || self == .growing }

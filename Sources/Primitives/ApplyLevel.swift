@@ -43,6 +43,10 @@ package enum ApplyLevel {
     package static let valkeyCommands: UInt16 = 13
     /// Nodes and proxies answer each other's queries about keys, clients and fsyncs.
     package static let peerQueries: UInt16 = 13
+    /// One shard owns all ordinary channels, and the log has the subscriber counts that scripts and transactions read.
+    package static let channelHub: UInt16 = 14
+    /// Scripts may call `INFO`.
+    package static let scriptInfo: UInt16 = 14
     /// The highest that this build knows.
-    package static let newest: UInt16 = 13
+    package static let newest: UInt16 = 14
 }

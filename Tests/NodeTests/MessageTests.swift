@@ -4,7 +4,7 @@ import Topology
 
 @testable import Node
 
-/// Node 0 leads at first. Group 1 has database 0 and the channel `b`, group 2 the channel `a`.
+/// Node 0 leads at first. Group 1 has database 0 and all ordinary channels; group 2 has database 9 and the sharded channel `a`.
 @Suite("Messages, events and tracking") struct MessageTests {
     private let rig: ClusterRig
 
@@ -126,7 +126,7 @@ import Topology
 
     @Test("a subscriber gets nothing behind a message that was lost")
     func lostChunk() {
-        let (subscriber, other) = (client(["SUBSCRIBE", "b"]), client(["SUBSCRIBE", "a"]))
+        let (subscriber, other) = (client(["SUBSCRIBE", "b"]), client(["SSUBSCRIBE", "a"]))
         rig.deliversBulk = { _, to in to != 2 }
         #expect(ask("PUBLISH", "b", "lost") == ":1\r\n")
         rig.deliversBulk = { _, _ in true }
@@ -138,7 +138,7 @@ import Topology
     @Test("the death of a home disconnects its subscribers and those of patterns, and no others")
     func death() {
         rig.lead(1, group: 2)
-        let clients = [["SUBSCRIBE", "b"], ["PSUBSCRIBE", "x*"], ["SUBSCRIBE", "a"]].map {
+        let clients = [["SUBSCRIBE", "b"], ["PSUBSCRIBE", "x*"], ["SSUBSCRIBE", "a"]].map {
             client($0)
         }
         kill(0)
@@ -172,11 +172,11 @@ import Topology
         let subscriber = client(["SUBSCRIBE", "a"])
         let replies = rig.run(
             [
-                ["MULTI"], ["SET", "k", "v"], ["PUBLISH", "a", "1"], ["EXEC"],
+                ["SELECT", "9"], ["MULTI"], ["SET", "k", "v"], ["PUBLISH", "a", "1"], ["EXEC"],
                 ["PUBLISH", "a", "2"],
             ],
             on: rig.connect(1, .plain))
-        #expect(replies.hasSuffix("*2\r\n+OK\r\n:0\r\n:1\r\n"))
+        #expect(replies.hasSuffix("*2\r\n+OK\r\n:1\r\n:1\r\n"))
         #expect(rig.take(subscriber) == message("a", "1") + message("a", "2"))
     }
 
@@ -185,16 +185,16 @@ import Topology
     )
     func committedAndLost() {
         rig.lead(1, group: 2)
-        let subscriber = client(["SUBSCRIBE", "a"])
+        let subscriber = client(["SSUBSCRIBE", "a"])
         rig.deliversBulk = { from, _ in from != 0 }
         #expect(
-            ask("EVAL", "redis.call('SET', 'k', 1) redis.call('PUBLISH', 'a', 1)", "0", node: 0)
+            ask("EVAL", "redis.call('SET', 'k', 1) redis.call('SPUBLISH', 'a', 1)", "0", node: 0)
                 == "")
         kill(0)
         #expect(ask("GET", "k") == "$1\r\n1\r\n")
         #expect(rig.isClosed(subscriber))
         // Once is enough.
-        let next = client(["SUBSCRIBE", "a"])
+        let next = client(["SSUBSCRIBE", "a"])
         rig.deliversBulk = { _, _ in true }
         rig.lead(rig.leader(of: 1) == 1 ? 2 : 1)
         rig.advance(milliseconds: 2000)

@@ -224,23 +224,19 @@ import Topology
     @Test("subscribers stay connected, and hear the child from its first message on")
     func subscribers() throws {
         let rig = try Self.rig()
-        let (publisher, named, wide) = (
-            rig.connect(0), rig.connect(2, .plain), rig.connect(2, .plain)
-        )
-        _ = rig.run([["SUBSCRIBE", "{c}"]], on: named) + rig.run([["PSUBSCRIBE", "*"]], on: wide)
+        let (publisher, subscriber) = (rig.connect(0), rig.connect(2, .plain))
+        _ = rig.run([["SSUBSCRIBE", "{c}"]], on: subscriber)
         rig.advance(milliseconds: 50)
-        _ = rig.run([["PUBLISH", "{c}", "one"]], on: publisher)
+        _ = rig.run([["SPUBLISH", "{c}", "one"]], on: publisher)
         Self.splitUnheard(rig)
-        _ = rig.run([["PUBLISH", "{c}", "two"]], on: publisher)
+        _ = rig.run([["SPUBLISH", "{c}", "two"]], on: publisher)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.run([["PUBLISH", "{c}", "three"]], on: publisher) == ":2\r\n")
-        for client in [named, wide] {
-            let heard = rig.take(client).split(separator: "\r\n").filter {
-                ["one", "two", "three"].contains(String($0))
-            }
-            #expect(heard == ["one", "two", "three"] && !rig.isClosed(client))
+        #expect(rig.run([["SPUBLISH", "{c}", "three"]], on: publisher) == ":1\r\n")
+        let heard = rig.take(subscriber).split(separator: "\r\n").filter {
+            ["one", "two", "three"].contains(String($0))
         }
+        #expect(heard == ["one", "two", "three"] && !rig.isClosed(subscriber))
     }
 
     @Test("a subscriber whose node doesn't learn of the split is disconnected")

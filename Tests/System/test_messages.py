@@ -8,7 +8,7 @@ import threading
 import time
 
 from harness import CALM, Suite, cluster, redis_cluster_node, redis_server, request, wait_until
-from messages import Client, compare, configure, connect, databases_at, leaders, loops_of, names_at, slot
+from messages import Client, compare, configure, connect, databases_at, leaders, loops_of, names_at, slot, slot_leaders
 
 suite = Suite("messages")
 
@@ -52,6 +52,13 @@ COUNTS = """
     p PUBSUB SHARDCHANNELS none; p PUBSUB SHARDNUMSUB {t}one {t}none; a UNSUBSCRIBE one; p PUBSUB CHANNELS
     a PUNSUBSCRIBE y*; p PUBSUB NUMPAT; b SUNSUBSCRIBE; p PUBSUB SHARDCHANNELS
 """
+COUNTS_IN_SCRIPTS = """
+    p SELECT {0}; p EVAL "return redis.call(ARGV[1], 'one', 'x')" 0 PUBLISH; a SUBSCRIBE one; b PSUBSCRIBE o*; b SSUBSCRIBE one
+    p EVAL "return redis.call(ARGV[1], 'one', 'x')" 0 publish; p EVAL "return redis.call(ARGV[1], 'one', 'x')" 0 SPUBLISH
+    p EVAL "return redis.call('PUBSUB', 'NUMSUB', 'one', 'two')" 0; p EVAL "return redis.call('PUBSUB', 'CHANNELS')" 0
+    p MULTI; p PUBLISH one x; p PUBLISH other y; p PUBLISH two z; p EXEC; a UNSUBSCRIBE; p EVAL "return redis.call('PUBLISH','one','x')" 0
+    p EVAL "return redis.call('INFO', 'cluster')" 0; p EVAL "return redis.call('INFO'):match('redis_version:(%d+).*role:master')" 0
+"""
 IN_RESP3 = """
     a SUBSCRIBE one; a SET key 1; p PUBLISH one x; a GET key; a MULTI; a INCR key; p PUBLISH one y; a EXEC
 
@@ -88,6 +95,31 @@ def plain_replies(nodes):
         ports = ports_of(nodes, "plain", (1, 2, 3))
         compare("\n".join([CHANNELS, SHARDED, COUNTS]), ports, port, reset=lambda: wait_for_no_subscribers(nodes, port))
         compare(IN_RESP3, ports, port, (3,), reset=lambda: wait_for_no_subscribers(nodes, port))
+
+
+@suite.test
+def counts_in_scripts(nodes):
+    """scripts and transactions count subscribers as redis-server does, on each node and whichever node leads their database"""
+    dialogues = "\n".join(COUNTS_IN_SCRIPTS.format(databases_at(nodes, number)[0]) for number in (1, 2, 3))
+    with redis_server() as (port, _):
+        for numbers in ((1, 2, 3), (2, 3, 1), (3, 1, 2)):
+            compare(dialogues, ports_of(nodes, "plain", numbers), port, (2,), reset=lambda: wait_for_no_subscribers(nodes, port))
+
+
+@suite.test
+def order_across_channels(nodes):
+    """a connection's messages keep their order across channels, in pipelines, transactions and scripts"""
+    script = "for i = 1, #ARGV do redis.call('PUBLISH', ARGV[i], 'x') end"
+    channels = [f"across{index}" for index in range(120)]
+    for number, leader in itertools.product((1, 2, 3), repeat=2):
+        commands = [["SELECT", databases_at(nodes, leader)[0]]]
+        for start in range(0, len(channels), 12):
+            plain = [["PUBLISH", channel, "x"] for channel in channels[start:start + 9]]
+            commands += [*plain[:3], ["MULTI"], *plain[3:6], ["EXEC"], *plain[6:], ["EVAL", script, 0, *channels[start + 9:start + 12]]]
+        with connect(nodes, number) as publisher, connect(nodes, 2) as subscriber:
+            subscriber.subscribe("across*", command="psubscribe")
+            publisher.send_raw(b"".join(map(request, commands)))
+            assert [subscriber.next()[2] for _ in channels] == channels
 
 
 @suite.test
@@ -182,8 +214,8 @@ def written_then_published(kind, nodes):
         subscriber.subscribe(*channels)
         for number, (database, channel) in enumerate(itertools.product(range(16), channels)):
             both = [["SET", kind, number], ["PUBLISH", channel, number]]
-            commands, last = {"pipeline": (both, 1), "MULTI": ([["MULTI"], *both, ["EXEC"]], ["OK", 0]),
-                              "script": ([["EVAL", script, 1, kind, channel, number]], 0)}[kind]
+            commands, last = {"pipeline": (both, 1), "MULTI": ([["MULTI"], *both, ["EXEC"]], ["OK", 1]),
+                              "script": ([["EVAL", script, 1, kind, channel, number]], 1)}[kind]
             for client in (writer, reader):
                 client.ok("SELECT", database)
             writer.send_raw(b"".join(map(request, commands)))
@@ -208,13 +240,13 @@ def transactions(nodes):
             client.ok("WATCH", "watched")
             other.ok("SET", "watched", channel)
             assert transaction(never) is None
-            assert transaction(["PUBLISH", channel, 1], ["PUBLISH", channel, 2]) == [0, 0]
+            assert transaction(["PUBLISH", channel, 1], ["PUBLISH", channel, 2]) == [1, 1]
             assert other.ask("PUBLISH", channel, 3) == 1
             # What a script has done before it fails stays, as in Redis.
             assert client.ask("EVAL", "redis.call('PUBLISH', ARGV[1], 4) error('no')", 0, channel).startswith("-ERR")
             assert other.ask("PUBLISH", channel, 5) == 1
             assert [subscriber.next() for _ in range(5)] == [["message", channel, text] for text in "12345"]
-            assert transaction(["SPUBLISH", channel, 6]) == [0]
+            assert transaction(["SPUBLISH", channel, 6]) == [1]
             assert subscriber.next() == ["smessage", channel, "6"]
 
 
@@ -286,21 +318,28 @@ def slow_subscriber(limit, nodes):
         configure(nodes, "client-output-buffer-limit", "pubsub 32mb 8mb 60")
 
 
-class Publisher(threading.Thread):
-    """Publishes 0, 1, 2 and so on through node 1, and notes which of them were answered with a number."""
+def roles(nodes):
+    """The node that owns the ordinary channels, then the others."""
+    hub = slot_leaders(nodes)(0)
+    return [hub, *(number for number in (1, 2, 3) if number != hub)]
 
-    def __init__(self, nodes, channel, in_transaction=False):
+
+class Publisher(threading.Thread):
+    """Publishes 0, 1, 2 and so on through a node, and notes which of them were answered with a number."""
+
+    def __init__(self, nodes, number, channel, command="PUBLISH", in_transaction=False):
         super().__init__(daemon=True)
         self.nodes, self.channel, self.in_transaction = nodes, channel, in_transaction
         self.accepted, self.uncertain, self.stop = [], set(), threading.Event()
-        self.database = databases_at(nodes, 3)[0] if in_transaction else 0
+        self.number, self.command = number, command
+        self.database = databases_at(nodes, roles(nodes)[0])[-1] if in_transaction else 0
         self.start()
 
     def run(self):
-        with connect(self.nodes, 1) as client:
+        with connect(self.nodes, self.number) as client:
             client.ok("SELECT", self.database)
             for number in itertools.takewhile(lambda _: not self.stop.is_set(), itertools.count()):
-                commands = [["PUBLISH", self.channel, number]]
+                commands = [[self.command, self.channel, number]]
                 if self.in_transaction:
                     commands = [["MULTI"], ["SET", "last", number], *commands, ["EXEC"]]
                 reply = [client.ask(*command) for command in commands][-1]
@@ -328,8 +367,8 @@ class Publisher(threading.Thread):
         assert certain and certain == expected, f"{self.channel}: these differ: {sorted(set(certain) ^ set(expected))}"
 
 
-def all_until_end(nodes, subscriber, channel, command="PUBLISH"):
-    with connect(nodes, 1) as client:
+def all_until_end(nodes, number, subscriber, channel, command="PUBLISH"):
+    with connect(nodes, number) as client:
         assert client.ask(command, channel, "end") >= 1, f"{channel} has no subscribers"
     return list(itertools.takewhile(lambda message: message[-1] != "end", iter(subscriber.next, None)))
 
@@ -337,49 +376,51 @@ def all_until_end(nodes, subscriber, channel, command="PUBLISH"):
 @suite.test
 def home_is_stopped(nodes):
     """subscribers stay and miss nothing when the home gets SIGTERM, and when it takes its channels back"""
-    channels = names_at(nodes, 3, "stopped", 2)
+    hub, first, second = roles(nodes)
+    channels = names_at(nodes, hub, "stopped", 2)
     with contextlib.ExitStack() as stack:
         subscribers = [(stack.enter_context(connect(nodes, number)).subscribe(channel, command=command), index)
-                       for number, command in ((1, "subscribe"), (2, "subscribe"), (2, "psubscribe"))
+                       for number, command in ((first, "subscribe"), (second, "subscribe"), (second, "psubscribe"))
                        for index, channel in enumerate(channels)]
-        sharded = stack.enter_context(connect(nodes, 2)).subscribe(channels[0], command="ssubscribe")
-        publishers = [Publisher(nodes, channels[0]), Publisher(nodes, channels[1], in_transaction=True)]
+        sharded = stack.enter_context(connect(nodes, second)).subscribe(channels[0], command="ssubscribe")
+        publishers = [Publisher(nodes, first, channels[0]), Publisher(nodes, first, channels[1], in_transaction=True)]
         for publisher in publishers:
             stack.callback(publisher.stop.set)
             publisher.wait_for_more()
-        nodes.restart(3)
+        nodes.restart(hub)
         nodes.wait_ready()
         nodes.wait_balanced()
         for publisher in publishers:
             publisher.finish()
         for subscriber, index in subscribers:
-            publishers[index].check(all_until_end(nodes, subscriber, channels[index]), is_whole=True)
-        assert all_until_end(nodes, sharded, channels[0], "SPUBLISH") == []
+            publishers[index].check(all_until_end(nodes, first, subscriber, channels[index]), is_whole=True)
+        assert all_until_end(nodes, first, sharded, channels[0], "SPUBLISH") == []
 
 
 @suite.test
 def home_is_lost(nodes):
     """when a home is killed, or silent, its subscribers are disconnected without a gap, and those of other homes stay"""
-    lost, kept = names_at(nodes, 3, "lost")[0], names_at(nodes, 2, "kept")[0]
+    hub, first, second = roles(nodes)
+    lost, kept = names_at(nodes, hub, "lost")[0], names_at(nodes, second, "kept")[0]
     with contextlib.ExitStack() as stack:
         concerned = [stack.enter_context(connect(nodes, number)).subscribe(lost, command=command)
-                     for number, command in ((1, "subscribe"), (2, "subscribe"), (2, "psubscribe"))]
-        other = stack.enter_context(connect(nodes, 1)).subscribe(kept)
-        publishers = [Publisher(nodes, lost), Publisher(nodes, kept)]
+                     for number, command in ((first, "subscribe"), (second, "subscribe"), (second, "psubscribe"))]
+        other = stack.enter_context(connect(nodes, first)).subscribe(kept, command="ssubscribe")
+        publishers = [Publisher(nodes, first, lost), Publisher(nodes, first, kept, "SPUBLISH")]
         for publisher in publishers:
             stack.callback(publisher.stop.set)
             publisher.wait_for_more()
         # Each of the two clusters meets one of the faults.
-        (nodes.pause if loops_of(nodes) == 1 else nodes.kill)(3)
-        stack.callback(nodes.local, "kill", 3, check=False)
+        (nodes.pause if loops_of(nodes) == 1 else nodes.kill)(hub)
+        stack.callback(nodes.local, "kill", hub, check=False)
         got = [subscriber.rest() for subscriber in concerned]
         for publisher in publishers:
             publisher.finish()
         for messages in got:
             publishers[0].check(messages, is_whole=False)
-        publishers[1].check(all_until_end(nodes, other, kept), is_whole=True)
-        again = stack.enter_context(connect(nodes, 2)).subscribe(lost)
-        assert all_until_end(nodes, again, lost) == []
+        publishers[1].check(all_until_end(nodes, first, other, kept, "SPUBLISH"), is_whole=True)
+        again = stack.enter_context(connect(nodes, second)).subscribe(lost)
+        assert all_until_end(nodes, first, again, lost) == []
 
 
 for loops in (1, 2):

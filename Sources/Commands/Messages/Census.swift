@@ -46,18 +46,23 @@ package struct Census: Sendable {
         }
     }
 
-    /// Asks the homes. `slots` has one of each shard.
-    package func step(slots: [SlotID]) -> PartitionStep {
+    /// Asks the homes. `slots` has one of each shard; `hub` owns all ordinary channels.
+    package func step(slots: [SlotID], hub: SlotID?) -> PartitionStep {
         let first = [Array(Self.requestName.utf8)]
+        let owner = kind == .channel ? hub : nil
         let requests: [PartitionRequest] =
             switch form {
-            case .names: slots.map { PartitionRequest(slot: $0, words: first + words) }
+            case .names:
+                (owner.map { [$0] } ?? slots).map {
+                    PartitionRequest(slot: $0, words: first + words)
+                }
             // Each shard knows all patterns.
             case .nameCount: [PartitionRequest(slot: SlotID(0), words: first + words)]
             case .counts(let names):
                 Self.sum(names.map { Count(name: $0, count: 0) }).map {
                     PartitionRequest(
-                        slot: SlotID(key: $0.name.span), words: first + [words[0], $0.name])
+                        slot: owner ?? SlotID(key: $0.name.span),
+                        words: first + [words[0], $0.name])
                 }
             }
         return .ask(requests) { replies, _ in

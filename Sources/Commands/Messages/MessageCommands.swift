@@ -85,7 +85,7 @@ package enum MessageCommands {
     }
 
     private static let inTransactions = """
-        In a transaction or script it returns 0, and the message is published after the commit.
+        In a transaction or script the message is published after the commit.
         """
 
     private static func row(
@@ -115,7 +115,7 @@ package enum MessageCommands {
             "PUBSUB " + line, summary, since: since,
             differs: """
                 Covers the whole cluster on the standalone port, and only this node on the cluster \
-                port. Not allowed in transactions or scripts.
+                port. In a script, which must not be read-only, it covers the cluster.
                 """, .session(.pubsub))
     }
 }

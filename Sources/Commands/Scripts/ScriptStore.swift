@@ -28,7 +28,9 @@ package struct ScriptStore: Sendable {
     private var evaluated: [ScriptID] = []
     private var evaluatedByteCount = 0
     private var hashOfScripts: UInt64 = 0
-    package internal(set) var libraries = Libraries()
+    package internal(set) var libraries = Libraries() { didSet { inspectLibraries() } }
+    /// Whether a function, or a script since the last flush, was among the ``PublishingScripts``. Replicas may differ.
+    package private(set) var mayPublish = false
     var lastChange: FunctionChange?
     /// The timestamp of the last `SCRIPT FLUSH` from ``ApplyLevel/longCommands`` on, strictly increasing; 0 if there was none.
     private(set) var flushedAt: Int64 = 0
@@ -107,7 +109,16 @@ package struct ScriptStore: Sendable {
         (libraries, flushedAt) = kept
     }
 
+    private mutating func inspectLibraries() {
+        for library in libraries.all.values { inspect(library.source.text) }
+    }
+
+    private mutating func inspect(_ text: [UInt8]) {
+        if !mayPublish { mayPublish = PublishingScripts.isNamed(in: text.span) }
+    }
+
     private mutating func add(_ entry: Entry) {
+        inspect(entry.script.source.text)
         entries[entry.script.source.id] = entry
         hashOfScripts ^= entry.stateHash
         guard entry.usedAt != nil else { return loadedByteCount += entry.byteCount }
@@ -126,15 +137,17 @@ package struct ScriptStore: Sendable {
     // MARK: In snapshots
 
     /// A `UInt32` count; for each script a `UInt64`, 0 if it is loaded and else 1 more than where it was used, and its text;
-    /// then the libraries; then ``flushedAt`` as a `UInt64`, unless it is 0. Nothing may follow.
-    package func encode(into bytes: inout [UInt8]) {
+    /// then the libraries; then ``flushedAt`` as a `UInt64`, unless it is 0 and nothing follows.
+    package func encode(into bytes: inout [UInt8], isFollowed: Bool = false) {
         bytes.append(littleEndian: UInt32(entries.count))
         for entry in entries.values {
             bytes.append(littleEndian: entry.usedAt.map { $0 + 1 } ?? 0)
             bytes.append(sized: entry.script.source.text)
         }
         libraries.encode(into: &bytes)
-        if flushedAt != 0 { bytes.append(littleEndian: UInt64(bitPattern: flushedAt)) }
+        if flushedAt != 0 || isFollowed {
+            bytes.append(littleEndian: UInt64(bitPattern: flushedAt))
+        }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -147,9 +160,10 @@ package struct ScriptStore: Sendable {
             add(Entry(script: script, usedAt: use == 0 ? nil : use - 1))
         }
         libraries = try Libraries(reading: &reader)
+        inspectLibraries()
         guard !reader.isAtEnd else { return }
         let time = try reader.read(UInt64.self, "time of SCRIPT FLUSH")
-        guard (1..<1 << 62).contains(time) else {
+        guard time < 1 << 62, time > 0 || !reader.isAtEnd else {
             throw DecodingFailure(what: "time of SCRIPT FLUSH", offset: reader.offset)
         }
         flushedAt = Int64(time)

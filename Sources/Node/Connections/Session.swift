@@ -130,6 +130,8 @@ struct Session: ~Copyable, Sendable {
 
     /// The number of the reply behind that to its last `PUBLISH`.
     var publishedEnd: UInt64 = 0
+    /// Whether a `PUBLISH` is unanswered, which the messages of a script or transaction could overtake.
+    var isPublishing: Bool { @inline(__always) get { publishedEnd > replies.head } }
     /// Of a channel: ``AttemptPin/attempt``, or 0 if its requests get no tags.
     var pinnedAttempt: UInt64 = 0
     var unloggedReplies = UnloggedReplies()
@@ -248,8 +250,8 @@ struct Session: ~Copyable, Sendable {
 
     /// The session's next requests are subrequests, each of which is done where `locations` says.
     mutating func begin(subrequestsAt locations: [KeyLocation]) {
-        subrequests?.locations = locations
-        subrequests?.number = 0
+        subrequests = Subrequests(locations: locations)
+        lastWaitReason = nil
     }
 
     /// Goes to the database and the slot of the next subrequest, where each has its own.

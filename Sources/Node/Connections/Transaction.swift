@@ -11,7 +11,7 @@ struct Transaction: Sendable {
     private(set) var hasFailed = false
     /// Whether a queued command may change something.
     private(set) var isWrite = false
-    /// Whether a queued command may make more than its request brings.
+    /// Whether a queued command may make more than its request brings, or publishes: admission must inspect it.
     private var mayGrow = false
     /// Whether it begins with `ONCE`.
     private(set) var isOnce = false

@@ -39,9 +39,10 @@ extension CommandExecutor {
         // The channel may have another home, and all replicas must have the same reply.
         machine.loggedMessages.append(
             LoggedMessage(kind: command.kind, channel: request.copy(1), text: request.copy(2)))
-        context.report.work += workOfLoggedMessage + request.bytes.count
-        context.report.commonWork = workOfLoggedMessage + request.bytes.count
-        reply.integer(0)
+        var work = workOfLoggedMessage + request.bytes.count
+        reply.integer(machine.subscriberCounts.receivers(of: request[1], command.kind, work: &work))
+        context.report.work += work
+        context.report.commonWork = work
     }
 
     /// Answers a shard's part of `PUBSUB`.
@@ -50,11 +51,29 @@ extension CommandExecutor {
         _ request: borrowing Request, on machine: StateMachine, into reply: inout ReplyWriter
     ) throws(CommandError) {
         let census = try Census(request)
-        // Every shard knows the channels of events.
+        // Every shard knows the channels of events, and the hub all channels.
+        let ownsAll =
+            census.kind == .pattern
+            || census.kind == .channel && machine.slots.serves(ChannelOwners.hubSlot)
         let counts = (machine.local?.audience.counts(for: census) ?? []).filter {
-            census.kind == .pattern || machine.slots.serves(SlotID(key: $0.name.span))
+            ownsAll || machine.slots.serves(SlotID(key: $0.name.span))
         }
         Census.write(counts, into: &reply)
+    }
+
+    /// Answers `PUBSUB` for a script, from the log's counts.
+    @inline(never)
+    static func count(
+        forScript request: borrowing Request, mayWrite: Bool, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        // Such a script may bypass the log, which would then have outdated counts.
+        guard mayWrite else {
+            throw CommandError("ERR PUBSUB is not allowed from read-only scripts")
+        }
+        let census = try Census(request)
+        let counts = machine.subscriberCounts.counts(for: census, work: &context.report.commonWork)
+        reply.write(census.reply(to: counts))
     }
 
     // MARK: Keys

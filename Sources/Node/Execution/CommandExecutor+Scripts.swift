@@ -388,6 +388,11 @@ extension CommandExecutor {
             }
             script.hits += context.report.hits
             script.misses += context.report.misses
+        case .session(.pubsub) where machine.level >= ApplyLevel.channelHub:
+            try Self.count(
+                forScript: request, mayWrite: script.mayWrite, on: machine, &context, into: &reply)
+        case .session(.info) where machine.level >= ApplyLevel.scriptInfo:
+            try machine.read(ScriptInfo.body, request, &context, &reply)
         case .session(let command): try Self.answer(command, request, context, into: &reply)
         }
     }

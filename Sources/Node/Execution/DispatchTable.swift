@@ -263,7 +263,7 @@ struct DispatchTable: Sendable {
                         || command.documentation.complexity == "O(1)"),
                 arity: Int16(command.arity), level: command.level,
                 // A message goes by its channel, whatever database the client has selected.
-                keys: message?.isPublishing ?? false ? .none : command.keys.positions,
+                keys: message != nil ? .none : command.keys.positions,
                 isBlocking: command.flags.contains(.blocking),
                 coordinates: command.flags.contains(.coordinates),
                 handsOut: command.flags.contains(.handsOut),

@@ -11,6 +11,8 @@ struct GrowthEstimate {
     var scriptByteCount = 0
     /// How many of its commands copy from keys, which writes in flight may still enlarge.
     var copyCount = 0
+    /// Whether it may read the ``SubscriberCounts``.
+    var countsSubscribers = false
 }
 
 extension CommandExecutor {
@@ -38,11 +40,20 @@ extension CommandExecutor {
         guard table.rows[row].mayGrow else { return GrowthEstimate() }
         guard let body = table.bodies[row].growthEstimate else {
             return GrowthEstimate(
-                scriptByteCount: scriptForecast.byteCount(of: request[1], now: present.boot))
+                scriptByteCount: scriptForecast.byteCount(of: request[1], now: present.boot),
+                countsSubscribers: mayPublish(row, request, on: machine))
         }
         return GrowthEstimate(
             byteCount: machine.estimateGrowth(body, request, &context),
             copyCount: table.rows[row].isBudgeted && !table.rows[row].isSimple ? 1 : 0)
+    }
+
+    private func mayPublish(_ row: Int, _ request: borrowing Request, on machine: StateMachine)
+        -> Bool
+    {
+        guard case .run(let form)? = table.rows[row].script else { return false }
+        if machine.scripts.mayPublish { return true }
+        return PublishingScripts.isNamed(in: request, form)
     }
 
     private func estimate(
@@ -79,6 +90,9 @@ extension CommandExecutor {
             sum.byteCount += one.byteCount
             sum.scriptByteCount += one.scriptByteCount
             sum.copyCount += one.copyCount
+            if one.countsSubscribers || table.heard[row].message != nil {
+                sum.countsSubscribers = true
+            }
         }
         return sum
     }

@@ -180,8 +180,10 @@ extension StateMachine {
             waiters.encode(into: &bytes)
             bytes.append(littleEndian: lastToken)
             let parts = missesParts ? RequestInParts() : requestInParts
-            if !parts.isEmpty || !scripts.isEmpty { parts.encode(into: &bytes) }
-            if !scripts.isEmpty { scripts.encode(into: &bytes) }
+            let hasCounts = !subscriberCounts.isEmpty
+            if !parts.isEmpty || !scripts.isEmpty || hasCounts { parts.encode(into: &bytes) }
+            if !scripts.isEmpty || hasCounts { scripts.encode(into: &bytes, isFollowed: hasCounts) }
+            if hasCounts { subscriberCounts.encode(into: &bytes) }
             return bytes
         }
     }

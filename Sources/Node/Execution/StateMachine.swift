@@ -53,6 +53,8 @@ final class StateMachine {
     var requestInParts = RequestInParts()
     /// Part of the replicated state.
     var scripts = ScriptStore()
+    /// Part of the replicated state, until the term ends.
+    var subscriberCounts = SubscriberCounts()
     /// The same on all replicas while an entry is applied.
     var budget = EntryBudget()
     /// Memory for what that request will store; no part of the state.
@@ -156,6 +158,7 @@ final class StateMachine {
         level = ApplyLevel.first
         requestInParts = RequestInParts()
         scripts = ScriptStore()
+        subscriberCounts = SubscriberCounts()
         budget = EntryBudget()
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
@@ -179,6 +182,7 @@ final class StateMachine {
     var stateHashBesideKeys: UInt64 {
         var hash =
             slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
+            ^ subscriberCounts.stateHash
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
         return lastToken == 0 ? hash : hash ^ SplitMix64.mix(lastToken)
     }

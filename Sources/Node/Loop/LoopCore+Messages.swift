@@ -422,6 +422,9 @@ extension LoopCore {
     private mutating func follow(_ state: DirectoryState, now: Moment) {
         let formerZero = services.cluster.plainDatabaseZero
         guard services.cluster.follow(state) else { return }
+        if services.settings.fault != .channelsWithoutHub {
+            services.channelOwners.follow(level: state.level, now: now.boot)
+        }
         moveClients(from: formerZero, to: services.cluster.plainDatabaseZero)
         adoptUsers(now: now)
         adoptParameters(now: now)

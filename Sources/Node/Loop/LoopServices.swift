@@ -18,6 +18,8 @@ struct LoopServices: ~Copyable {
     var generator: SeededGenerator
     var statistics = LoopStatistics()
     var stalls = StallDetector()
+    var channelOwners = ChannelOwners()
+    var countMirror = CountMirror()
     /// What a client or another node has sent, while a long request in it is being executed: whoever keeps the request can
     /// share this. See ``array(of:)``.
     var longInput: [UInt8] = []

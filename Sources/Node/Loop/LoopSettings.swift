@@ -180,6 +180,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case noRaftDatagrams
     /// Subscribers stay connected when the home of their channel is lost.
     case silentGap
+    /// Each channel is ordered by its hash slot.
+    case channelsWithoutHub
     /// A new leader sends its first messages twice to the loops that come from the last one.
     case messagesReplayedTwice
     /// Tracked clients are told nothing when a shard has another leader.

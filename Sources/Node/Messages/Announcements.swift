@@ -67,10 +67,12 @@ struct Announcements {
         now: Moment, using services: inout LoopServices
     ) -> [(session: SessionIndex, words: [[UInt8]], isNew: Bool)] {
         var requests: [(slot: SlotID, request: Request, words: [[UInt8]])] = []
+        let owners = services.channelOwners
         func add(_ kind: TopicKind, _ channel: [UInt8], _ numbers: [UInt64], _ words: [[UInt8]]) {
             requests.append(
                 (
-                    SlotID(key: channel.span), Request(topic: (kind, channel), numbers: numbers),
+                    owners.slot(of: channel.span, kind),
+                    Request(topic: (kind, channel), numbers: numbers),
                     words
                 ))
         }

@@ -24,6 +24,7 @@ struct Audience {
         /// How many of its clients listen to each.
         var topics = Topics<Int>()
         var trackedKeys = NameTable<Void>()
+        var mirror = MirrorProgress()
 
         var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty }
         var mayWantEvents: Bool { topics.eventChannelCount > 0 || !topics[.pattern].isEmpty }
@@ -36,12 +37,7 @@ struct Audience {
             work: inout Int
         ) -> Int {
             let topic = kind == .event ? .channel : TopicKind(rawValue: detail) ?? .channel
-            var count = topics[topic].index(of: channel).map { topics[topic, valueAt: $0] } ?? 0
-            if topic == .channel, !topics[.pattern].isEmpty {
-                for index in topics.indices(of: .pattern, matching: channel, work: &work) {
-                    count += topics[.pattern, valueAt: index]
-                }
-            }
+            let count = topics.receivers(of: channel, topic, work: &work)
             guard count > 0 else { return 0 }
             let byteCount = FeedRecord.headerByteCount + channel.count + text.count
             guard count <= copiedByteLimit / byteCount else {
@@ -51,6 +47,34 @@ struct Audience {
             feed.add(kind, detail: detail, name: channel, text: text)
             work += byteCount + byteCount * count / copiesInWork
             return count
+        }
+
+        mutating func flushMirror(version: UInt64, acknowledged: UInt64) {
+            mirror.flush(version: version, acknowledged: acknowledged, &feed)
+        }
+
+        /// Answers a ``FeedRecord/Kind/sync``, whose confirmations wait for the mirrors to reach `version`, if there is one.
+        mutating func sync(_ number: UInt64, isLeader: Bool, heldUntil version: UInt64?) {
+            if let version { mirror.hold(number, after: syncedNumber, until: version, &feed) }
+            syncedNumber = number
+            feed.add(.synced, detail: isLeader ? 0 : 1, number: number)
+        }
+
+        mutating func tellCount(_ difference: Int, _ kind: TopicKind, _ name: Span<UInt8>) {
+            guard mirror.isMirroring, kind != .prefix, name.count <= SubscriberCounts.nameByteLimit
+            else { return }
+            feed.add(
+                .count, detail: kind.rawValue, number: UInt64(truncatingIfNeeded: difference),
+                name: name, text: Span())
+        }
+
+        mutating func tellCounts(_ topics: Topics<Int>, sign: Int) {
+            for kind in TopicKind.allCases where mirror.isMirroring {
+                for item in topics[kind].items {
+                    let name = item.name
+                    tellCount(sign * item.value, kind, name.span)
+                }
+            }
         }
     }
 
@@ -70,6 +94,8 @@ struct Audience {
     /// Keys that the present write has changed.
     private var changedKeys: [(database: DatabaseID, key: [UInt8])] = []
     private var fault: NodeFault?
+    /// Grows with each change of the subscriber counts; 0 until a loop mirrors them.
+    private var countVersion: UInt64 = 0
 
     /// Whether ``takeNews()`` may have something.
     var isThere: Bool { !listeners.isEmpty || !lastWords.isEmpty }
@@ -93,12 +119,14 @@ struct Audience {
     /// Ends all feeds. `next` is the term of the next entry; `nil` if entries are left out.
     mutating func close(before next: Term?) {
         tellChangedKeys(by: nil)
+        countVersion = 0
         while !listeners.isEmpty { end(listeners.count - 1, before: next) }
         (term, backlog) = (nil, nil)
     }
 
     /// Ends all feeds, since they have missed something.
     mutating func dropListeners() {
+        countVersion = 0
         while !listeners.isEmpty { end(listeners.count - 1, before: nil) }
         backlog = nil
     }
@@ -108,21 +136,42 @@ struct Audience {
         guard now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
         lastBeatAt = now
         if now.milliseconds(since: openedAt) >= FeedTimes.backlog { backlog = nil }
-        listeners.removeAll { now.milliseconds(since: $0.heardAt) >= FeedTimes.forgetting }
+        removeListeners { now.milliseconds(since: $0.heardAt) >= FeedTimes.forgetting }
         for index in listeners.indices where isLeader && listeners[index].isStarted {
+            listeners[index].mirror.beat()
             listeners[index].feed.add(.synced, number: listeners[index].syncedNumber)
         }
     }
 
     /// Forgets the loops of a node. They learn it when they give their next sign of life.
     mutating func forget(_ node: NodeID) {
-        listeners.removeAll { $0.address.origin.node == node }
+        removeListeners { $0.address.origin.node == node }
     }
 
     private mutating func end(_ index: Int, before next: Term?) {
-        var listener = listeners.remove(at: index)
+        var listener = removeListener(at: index)
         listener.feed.add(.ended, number: next?.rawValue ?? 0)
         if let chunk = listener.feed.takeChunk() { lastWords.append((listener.address, chunk)) }
+    }
+
+    private mutating func removeListeners(where condition: (Listener) -> Bool) {
+        while let index = listeners.firstIndex(where: condition) { removeListener(at: index) }
+    }
+
+    @discardableResult
+    private mutating func removeListener(at index: Int) -> Listener {
+        let listener = listeners.remove(at: index)
+        if countVersion > 0 {
+            countVersion += 1
+            for other in listeners.indices {
+                listeners[other].tellCounts(listener.topics, sign: -1)
+            }
+        }
+        return listener
+    }
+
+    private var acknowledgedVersion: UInt64 {
+        listeners.indices.reduce(.max) { min($0, listeners[$1].mirror.acknowledgedVersion) }
     }
 
     // MARK: What loops want
@@ -140,7 +189,7 @@ struct Audience {
         canTrack: (Span<UInt8>) -> Bool
     ) {
         if chunk.offset == 0 {
-            listeners.removeAll { $0.address.origin == address.origin }
+            removeListeners { $0.address.origin == address.origin }
             if term != nil, isLeader {
                 let feed = FeedEnd(group: chunk.group, attempt: chunk.attempt)
                 listeners.append(Listener(address: address, feed: feed, heardAt: now))
@@ -160,7 +209,7 @@ struct Audience {
         while let record = FeedRecord(bytes, at: offset) {
             offset = record.end
             guard record.kind != .leave else {
-                listeners.remove(at: index)
+                removeListener(at: index)
                 return
             }
             let name = bytes.extracting(record.name)
@@ -178,9 +227,14 @@ struct Audience {
         switch record.kind {
         case .want:
             guard let kind = TopicKind(rawValue: record.detail) else { return }
-            guard record.number > 0 else { return listeners[index].topics.remove(kind, name) }
-            let place = listeners[index].topics.insert(kind, name, 0).index
-            listeners[index].topics[kind, valueAt: place] = Int(UInt32(clamping: record.number))
+            setCount(Int(UInt32(clamping: record.number)), kind, name, of: index)
+        case .mirror:
+            listeners[index].mirror.isMirroring = record.detail == 1
+            guard record.detail == 1 else { return }
+            countVersion += 1
+            listeners[index].feed.add(.countsBegin)
+            for topics in listeners.map(\.topics) { listeners[index].tellCounts(topics, sign: 1) }
+        case .countsSeen: listeners[index].mirror.acknowledge(record.number)
         case .start:
             if record.detail == 1 {
                 startLate(index)
@@ -192,12 +246,23 @@ struct Audience {
                 listeners[index].feed.add(.split, number: term.rawValue, name: slot.bytes)
             }
         case .sync where record.number > listeners[index].syncedNumber:
-            listeners[index].syncedNumber = record.number
-            listeners[index].feed.add(.synced, detail: isLeader ? 0 : 1, number: record.number)
+            let version = acknowledgedVersion < countVersion ? countVersion : nil
+            listeners[index].sync(record.number, isLeader: isLeader, heldUntil: version)
         case .track: listeners[index].trackedKeys.insert(name, ())
         case .untrack: listeners[index].trackedKeys.remove(name)
         default: break
         }
+    }
+
+    private mutating func setCount(
+        _ count: Int, _ kind: TopicKind, _ name: Span<UInt8>, of index: Int
+    ) {
+        let place = listeners[index].topics.insert(kind, name, 0).index
+        let former = exchange(&listeners[index].topics[kind, valueAt: place], with: count)
+        if count == 0 { listeners[index].topics.remove(kind, name) }
+        guard countVersion > 0 else { return }
+        countVersion += 1
+        for other in listeners.indices { listeners[other].tellCount(count - former, kind, name) }
     }
 
     private mutating func start(_ index: Int, from first: Term) {
@@ -346,6 +411,12 @@ struct Audience {
     mutating func takeNews() -> [(address: Address, chunk: FeedChunk)] {
         var news: [(address: Address, chunk: FeedChunk)] = []
         swap(&news, &lastWords)
+        if countVersion > 0 {
+            let (version, acknowledged) = (countVersion, acknowledgedVersion)
+            for index in listeners.indices {
+                listeners[index].flushMirror(version: version, acknowledged: acknowledged)
+            }
+        }
         for index in listeners.indices {
             guard let chunk = listeners[index].feed.takeChunk() else { continue }
             news.append((listeners[index].address, chunk))

@@ -50,6 +50,10 @@ struct FeedRecord {
         case track = 4
         case untrack = 5
         case leave = 6
+        /// The loop's ``CountMirror`` is on if `detail` is 1, else off.
+        case mirror = 7
+        /// Answers the ``countsEnd`` with `number`.
+        case countsSeen = 8
 
         // From it.
 
@@ -72,6 +76,14 @@ struct FeedRecord {
         /// The slots from that in `name`, two bytes, are another shard's. `number` is the term in which that shard has split off;
         /// 0 if that isn't known. From ``ApplyLevel/splits`` on.
         case split = 24
+        /// All subscriber counts follow, and then their changes. From ``ApplyLevel/channelHub`` on.
+        case countsBegin = 25
+        /// The topic `name`, whose ``TopicKind`` is `detail`, has gained `number` subscribers, a signed number.
+        case count = 26
+        /// The counts so far are those of the version `number`.
+        case countsEnd = 27
+        /// Changes after the ``sync`` with `number` must not be confirmed yet (``MirrorProgress``).
+        case confirmable = 28
     }
 
     static let headerByteCount = 18

@@ -19,6 +19,8 @@ struct Feeds {
         fileprivate var askedNumber: UInt64 = 0
         /// The last change that precedes the next message. Unlike ``syncedNumber``, it outlasts a gap, and a child inherits it.
         var position: UInt64 = 0
+        /// See ``FeedRecord/Kind/confirmable``.
+        var confirmableNumber = UInt64.max
         fileprivate var needsSync = false
         var heardAt: Instant
         fileprivate var beatAt = Instant.zero
@@ -114,6 +116,7 @@ struct Feeds {
         self[group].target = nil
         self[group].isStarted = false
         self[group].lastChance = nil
+        self[group].confirmableNumber = .max
         self[group].retryAt = now.advanced(milliseconds: FeedTimes.retry)
     }
 

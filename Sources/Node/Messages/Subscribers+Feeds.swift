@@ -34,8 +34,19 @@ extension Subscribers {
         let isLate = feeds[group].nextTerm == nil && changes.markLate(awaiting: group, now: now)
         feeds.open(
             group, at: target, topics: wanted.map { ($0.kind, $0.name, $0.topic.wantedCount) },
-            isLate: isLate,
-            now: now)
+            isLate: isLate, now: now)
+        if group == services.cluster.channelHub, services.countMirror.isOn {
+            feeds.tell(group, .mirror, detail: 1)
+        }
+    }
+
+    /// Tells the hub that the ``CountMirror`` was turned on or off.
+    mutating func switchMirror(now: Instant, using services: inout LoopServices) {
+        guard services.countMirror.takeSwitch(), let hub = services.cluster.channelHub else {
+            return
+        }
+        feeds.need(hub, now: now)
+        feeds.tell(hub, .mirror, detail: services.countMirror.isOn ? 1 : 0)
     }
 
     /// Lets time pass, after ``aim(_:at:now:using:)`` for each feed.
@@ -43,9 +54,11 @@ extension Subscribers {
         failOverdueChanges(now: now, using: &services)
         dropSlowReaders(now: now, using: &services)
         matchSplitMarks(now: now, using: &services)
+        services.countMirror.tick(now: now)
         for group in feeds.groups {
             if wideTopicCount > 0 || feeds[group].topicCount > 0 || trackedKeys.has(group)
                 || changes.awaits(group)
+                || services.countMirror.isOn && group == services.cluster.channelHub
             {
                 feeds[group].neededAt = now
             }
@@ -92,6 +105,7 @@ extension Subscribers {
         let concerned = topics(of: group, services.cluster).filter {
             $0.kind != .prefix && $0.name != Tracker.channel
                 && !services.settings.lossyChannels.contains($0.name.span)
+                && !Self.isOnlyCounted($0.kind, $0.name, by: group, services.cluster)
         }
         let members = concerned.flatMap { startedMembers($0.kind, $0.name, in: group) }
         let count = disconnect(missing: members, using: &services)
@@ -176,14 +190,28 @@ extension Subscribers {
             }
             if record.detail == 1 {
                 let lossy = services.settings.lossyChannels
-                disconnect(
-                    missing: changes.lateSubscribers(of: group) { !lossy.contains($1.span) },
-                    using: &services)
+                let late = changes.lateSubscribers(of: group) {
+                    !lossy.contains($1.span)
+                        && !Self.isOnlyCounted($0, $1, by: group, services.cluster)
+                }
+                disconnect(missing: late, using: &services)
             }
             feeds[group].isStarted = true
             feeds[group].nextTerm = nil
             // Keys may have changed since the last feed.
             invalidateBroadcasts(using: &services)
+            // The former leader may have held confirmations.
+            finishChanges(using: &services)
+        case .confirmable:
+            feeds[group].confirmableNumber = record.number
+            finishChanges(using: &services)
+        case .countsBegin: services.countMirror.beginList(now: now)
+        case .count:
+            guard let kind = TopicKind(rawValue: record.detail) else { return }
+            services.countMirror.add(Int(Int32(truncatingIfNeeded: record.number)), kind, name)
+        case .countsEnd:
+            services.countMirror.endList()
+            feeds.tell(group, .countsSeen, number: record.number)
         case .synced where record.number > feeds[group].syncedNumber:
             feeds[group].syncedNumber = record.number
             feeds[group].position = record.number

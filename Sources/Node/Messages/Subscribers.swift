@@ -9,12 +9,14 @@ import Topology
 /// and a tracked client is told to drop what it may have cached (docs/decisions/0048).
 struct Subscribers: ~Copyable {
     struct Topic {
+        /// Whether its messages may come from its hash slot (``ChannelOwners``).
+        let listensToHashSlot: Bool
         /// How many clients the leaders count: those that wait for their confirmation, and not those that are leaving.
         var wantedCount = 0
         /// Its subscribers, sorted, including those with ``SubscriptionChanges`` of it.
         var members: [SessionIndex] = []
-        /// The number of the last change that added a subscriber.
-        var addedNumber: UInt64 = 0
+        /// The number of the last change that added or removed a subscriber.
+        var changedNumber: UInt64 = 0
     }
 
     struct Client {
@@ -174,8 +176,14 @@ struct Subscribers: ~Copyable {
                 : clients[index].names[table].remove(name.span) != nil
             confirm(name, of: change, into: &writer)
             guard isChanged else { continue }
-            for group in Self.groups(of: kind, name, services.cluster) {
+            for group in groups(of: kind, name, services) {
                 feeds.need(group, now: now)
+                // Sharded channels work without the hub.
+                if Self.isOnlyCounted(kind, name, by: group, services.cluster),
+                    services.cluster.leaders[group]?.leader == nil
+                {
+                    continue
+                }
                 if !change.groups.contains(group) { change.groups.append(group) }
             }
             count(isAdding ? 1 : -1, kind, name, services)
@@ -186,6 +194,10 @@ struct Subscribers: ~Copyable {
             return finish(change, using: &services)
         }
         change.number = feeds.sync(change.groups)
+        for name in change.names.items.map(\.name) {
+            guard let place = topics[kind].index(of: name.span) else { continue }
+            topics[kind, valueAt: place].changedNumber = change.number
+        }
         changes.append(change)
         recount(index, using: &services)
         if isAdding, kind != .prefix { join(change) }
@@ -195,7 +207,6 @@ struct Subscribers: ~Copyable {
         let (index, kind) = (change.ticket.session.index, change.kind)
         for name in change.names.items.map(\.name) {
             guard let place = topics[kind].index(of: name.span) else { continue }
-            topics[kind, valueAt: place].addedNumber = change.number
             let position = topics[kind, valueAt: place].members.partitionPoint(by: { $0 < index })
             if topics[kind, valueAt: place].members.dropFirst(position).first != index {
                 topics[kind, valueAt: place].members.insert(index, at: position)
@@ -203,14 +214,16 @@ struct Subscribers: ~Copyable {
         }
     }
 
-    /// The channel's owner, while it has yet to acknowledge a subscription that preceded the client's message.
+    /// The channel's owner, while it has yet to acknowledge a subscription change that preceded the client's message.
     mutating func ownerToAwait(
-        of channel: Span<UInt8>, for index: SessionIndex, using services: inout LoopServices
+        of channel: Span<UInt8>, _ kind: TopicKind, for index: SessionIndex,
+        using services: inout LoopServices
     ) -> GroupID? {
         // Subscriptions that arrive meanwhile must not starve the publisher.
         let known = changes.takeAwaited(by: index)
         guard !changes.isEmpty,
-            let group = services.cluster.directory.shard(of: SlotID(key: channel)), feeds.has(group)
+            let group = services.cluster.directory.shard(
+                of: services.channelOwners.slot(of: channel, kind)), feeds.has(group)
         else { return nil }
         var number: UInt64 = 0
         if let known {
@@ -218,12 +231,12 @@ struct Subscribers: ~Copyable {
         } else {
             for kind in [TopicKind.channel, .shardChannel] {
                 guard let place = topics[kind].index(of: channel) else { continue }
-                number = max(number, topics[kind, valueAt: place].addedNumber)
+                number = max(number, topics[kind, valueAt: place].changedNumber)
             }
             for place in topics.indices(
                 of: .pattern, matching: channel, work: &services.executor.workInTurn)
             {
-                number = max(number, topics[.pattern, valueAt: place].addedNumber)
+                number = max(number, topics[.pattern, valueAt: place].changedNumber)
             }
         }
         guard feeds[group].syncedNumber < number, changes.awaits(group, upTo: number) else {
@@ -293,11 +306,12 @@ struct Subscribers: ~Copyable {
     private mutating func count(
         _ difference: Int, _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices
     ) {
-        let (place, isNew) = topics.insert(kind, name.span, Topic())
+        let topic = Topic(listensToHashSlot: listensToHashSlot(kind, name, services))
+        let (place, isNew) = topics.insert(kind, name.span, topic)
         if isNew { countTopic(1, kind, name, services) }
         topics[kind, valueAt: place].wantedCount += difference
         let count = UInt64(topics[kind, valueAt: place].wantedCount)
-        for group in Self.groups(of: kind, name, services.cluster) {
+        for group in groups(of: kind, name, services) {
             feeds.tell(group, .want, detail: kind.rawValue, number: count, name: name)
         }
     }
@@ -315,15 +329,15 @@ struct Subscribers: ~Copyable {
         guard topics[kind, valueAt: place].wantedCount == 0,
             topics[kind, valueAt: place].members.isEmpty
         else { return }
-        topics.remove(kind, name.span)
         countTopic(-1, kind, name, services)
+        topics.remove(kind, name.span)
     }
 
     private mutating func countTopic(
         _ difference: Int, _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices
     ) {
         guard !Self.isWide(kind, name) else { return wideTopicCount += difference }
-        for group in Self.groups(of: kind, name, services.cluster) where feeds.has(group) {
+        for group in groups(of: kind, name, services) where feeds.has(group) {
             feeds[group].topicCount += difference
         }
     }
@@ -333,22 +347,48 @@ struct Subscribers: ~Copyable {
         kind == .pattern || kind == .prefix || kind == .channel && EventChannel.isOne(name.span)
     }
 
-    private static func groups(
-        of kind: TopicKind, _ name: [UInt8], _ cluster: borrowing ClusterView
-    ) -> [GroupID] {
-        if isWide(kind, name) { return cluster.directory.shards.keys }
-        return cluster.directory.shard(of: SlotID(key: name.span)).map { [$0] } ?? []
+    /// Whether the group is the hub, and gets no messages for the topic.
+    static func isOnlyCounted(
+        _ kind: TopicKind, _ name: [UInt8], by group: GroupID, _ cluster: borrowing ClusterView
+    ) -> Bool {
+        guard kind == .shardChannel else { return false }
+        return cluster.directory.shard(of: SlotID(key: name.span)) != group
     }
 
-    /// The topics that a shard may have something for.
+    private func listensToHashSlot(
+        _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices
+    ) -> Bool {
+        if let place = topics[kind].index(of: name.span) {
+            return topics[kind, valueAt: place].listensToHashSlot
+        }
+        return services.channelOwners.listensToHashSlot(kind, now: services.executor.present.boot)
+    }
+
+    /// The shards with which a topic is registered. The hub counts all topics.
+    private func groups(of kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices)
+        -> [GroupID]
+    {
+        if Self.isWide(kind, name) { return services.cluster.directory.shards.keys }
+        guard let hub = services.cluster.channelHub else { return [] }
+        guard listensToHashSlot(kind, name, services),
+            let owner = services.cluster.directory.shard(of: SlotID(key: name.span)), owner != hub
+        else { return [hub] }
+        return [hub, owner]
+    }
+
+    /// The topics that are registered with a shard.
     func topics(
         of group: GroupID, _ cluster: borrowing ClusterView
     ) -> [(kind: TopicKind, name: [UInt8], topic: Topic)] {
         var found: [(kind: TopicKind, name: [UInt8], topic: Topic)] = []
+        let isHub = group == cluster.channelHub
         for kind in TopicKind.allCases {
             for item in topics[kind].items {
                 let home = cluster.directory.shard(of: SlotID(key: item.name.span))
-                guard home == group || Self.isWide(kind, item.name) else { continue }
+                guard
+                    isHub || item.value.listensToHashSlot && home == group
+                        || Self.isWide(kind, item.name)
+                else { continue }
                 found.append((kind, item.name, item.value))
             }
         }

@@ -66,7 +66,9 @@ struct SubscriptionChanges {
         for index in exchange(&clients, with: []) {
             let start = answered.count
             answered += queues[index.rawValue].prefix { change in
-                change.groups.allSatisfy { feeds[$0].syncedNumber >= change.number }
+                change.groups.allSatisfy {
+                    min(feeds[$0].syncedNumber, feeds[$0].confirmableNumber) >= change.number
+                }
             }
             queues[index.rawValue].removeFirst(answered.count - start)
             if count(of: index) > 0 { clients.append(index) }

@@ -78,6 +78,19 @@ struct Topics<Value> {
     }
 }
 
+extension Topics<Int> {
+    /// The subscribers of a channel, and of the patterns that match it.
+    func receivers(of channel: Span<UInt8>, _ kind: TopicKind, work: inout Int) -> Int {
+        var count = self[kind].index(of: channel).map { self[kind, valueAt: $0] } ?? 0
+        if kind == .channel, !self[.pattern].isEmpty {
+            for index in indices(of: .pattern, matching: channel, work: &work) {
+                count += self[.pattern, valueAt: index]
+            }
+        }
+        return count
+    }
+}
+
 /// Patterns or prefixes by the bytes that every match begins with, so that a name is compared with few of them.
 private struct Beginnings {
     private var names = NameTable<NameTable<GlobPattern?>>()

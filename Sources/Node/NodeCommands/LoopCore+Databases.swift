@@ -341,6 +341,7 @@ extension LoopCore {
         for requester: Requester, now: Moment
     ) -> Disposition {
         let index = requester.session
+        if services.connections[index].isPublishing { return .wait(.replies) }
         if let use = scriptUse(of: request, row, from: index, now: now), !use.hasText,
             let group = services.cluster.directory.shard(of: location.slot),
             scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group),
@@ -427,7 +428,8 @@ extension LoopCore {
         guard command.fullName.hasPrefix("pubsub") else {
             return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
         }
-        return (try? Census(request))?.step(slots: slots)
+        guard let census = try? Census(request) else { return nil }
+        return step(of: census)
     }
 
     // MARK: Backups

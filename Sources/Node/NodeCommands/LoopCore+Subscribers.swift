@@ -30,9 +30,10 @@ extension LoopCore {
         {
             return .wait(.pause(pause))
         }
-        if services.executor.table.heard[found].message != nil,
+        if let message = services.executor.table.heard[found].message,
             services.connections[index].hasSocket,
-            let owner = subscribers.ownerToAwait(of: request[1], for: index, using: &services)
+            let owner = subscribers.ownerToAwait(
+                of: request[1], message.kind, for: index, using: &services)
         {
             return .wait(.leader(owner))
         }
@@ -100,8 +101,13 @@ extension LoopCore {
         for requester: Requester, now: Moment
     ) -> Disposition {
         let index = requester.session
-        let location = KeyLocation(sharded: SlotID(key: request[1]))
+        let location = KeyLocation(sharded: ownerSlot(of: request[1], command.kind, from: index))
         let isOwn = requester.sequence == nil
+        if isOwn, location.slot == ChannelOwners.hubSlot,
+            services.channelOwners.isHubPaused(now: now.boot)
+        {
+            return .wait(.leader(.directory))
+        }
         if isOwn, services.connections[index].hasNoPendingReplies,
             request.bytes.count <= services.settings.limits.writeByteCount,
             let home = home(of: location.slot, now: now)
@@ -130,6 +136,17 @@ extension LoopCore {
             services.connections[index].publishedEnd = services.connections[index].replies.next
         }
         return disposition
+    }
+
+    /// A message that is under way keeps its owner, even if an upgrade has changed that since.
+    private func ownerSlot(of channel: Span<UInt8>, _ kind: TopicKind, from index: SessionIndex)
+        -> SlotID
+    {
+        if let chosen = services.connections[index].shardSlot {
+            if services.connections[index].isRemote { return chosen }
+            if chosen != ChannelOwners.hubSlot { return SlotID(key: channel) }
+        }
+        return services.channelOwners.slot(of: channel, kind)
     }
 
     /// The replica whose audience a message can be sent to at once: it leads on this loop, and has its lease.
@@ -213,10 +230,17 @@ extension LoopCore {
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
             noteCoverage(of: request, from: index)
             return take(
-                census.step(slots: shardLocations.map(\.slot)), row: row, for: index, now: now)
+                step(of: census), row: row, for: index, now: now)
         } catch {
             return services.refuse(requester, error)
         }
+    }
+
+    /// Asks the owners of the channels that `PUBSUB` concerns.
+    func step(of census: Census) -> PartitionStep {
+        census.step(
+            slots: shardLocations.map(\.slot),
+            hub: services.channelOwners.usesHub ? ChannelOwners.hubSlot : nil)
     }
 
     // MARK: Tracking
@@ -369,7 +393,10 @@ extension LoopCore {
     /// - Returns: Whether there was something: clients may go on then.
     @inline(__always)
     mutating func exchangeMessages(now: Moment) -> Bool {
-        guard subscribers.isActive || replicas.hasAudience || announcements.hasUnsent else {
+        guard
+            subscribers.isActive || replicas.hasAudience || announcements.hasUnsent
+                || services.countMirror.hasSwitched
+        else {
             return false
         }
         return exchange(now: now)
@@ -382,6 +409,10 @@ extension LoopCore {
         for (session, words, isNew) in requests {
             if isNew { forwarding.open(session) }
             use(words, of: session, now: now)
+        }
+        if services.countMirror.hasSwitched {
+            subscribers.switchMirror(now: now.boot, using: &services)
+            aimFeeds(onlyClosed: true, now: now)
         }
         if subscribers.feeds.hasUnsent { sendWishes(now: now) }
         let news = replicas.hasAudience ? replicas.takeNews() : []

@@ -105,7 +105,8 @@ extension LoopCore {
                 as: command.isOnce
                     ? .once(services.connections[index].version)
                     : command.isCondition ? .condition : .command,
-                isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location, isKeyless: isKeyless)
+                isWrite: kind.isWrite, mayGrow: command.mayGrow || isMessage, at: location,
+                isKeyless: isKeyless)
             return answerQueued(requester)
         case .crossSlot: return services.refuse(requester, services.crossSlot(for: index))
         case .none: return services.refuse(requester, services.wrongArgumentCount(of: row))
@@ -263,6 +264,7 @@ extension LoopCore {
             services.endReply(reply)
             return .executed
         }
+        if services.connections[index].isPublishing { return .wait(.replies) }
         if services.connections[index].transaction.hasSlices {
             do { try joinSlices(of: index, now: now) } catch {
                 return services.refuse(requester, error)

@@ -37,6 +37,8 @@ enum EntryCommandKind: UInt8, Sendable {
     case literal = 138
     /// End the waits of the attempts that take the place of the request, a `UInt64` each: see ``Settler``.
     case settle = 140
+    /// Change the ``SubscriberCounts``; an update takes the place of the request.
+    case subscriberCounts = 142
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

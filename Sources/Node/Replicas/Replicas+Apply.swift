@@ -167,6 +167,7 @@ extension Replicas {
             dropWaiters(of: index, now: now, using: &services)
             beginTerm(of: entry, on: index, now: now, using: &services)
             shards[index].ownedMachine.requestInParts = RequestInParts()
+            shards[index].ownedMachine.subscriberCounts = SubscriberCounts()
             shards[index].local.memory.beginTerm(
                 stamp: entry.stamp,
                 isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)

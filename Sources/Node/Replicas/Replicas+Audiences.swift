@@ -93,6 +93,23 @@ extension Replicas {
 
     // MARK: Writes
 
+    /// Brings the shard's ``SubscriberCounts`` up to date for the next write.
+    ///
+    /// - Returns: `false` while the write must wait.
+    @inline(never)
+    mutating func logSubscriberCounts(
+        to shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) -> Bool {
+        guard shards[shard].view.level >= ApplyLevel.channelHub else { return true }
+        let (bytes, isComplete) = services.countMirror.takeUpdate(
+            for: shards[shard].group, term: shards[shard].view.term, now: now.boot)
+        if !bytes.isEmpty {
+            appendCommand(
+                bytes.span, at: .none, kind: .subscriberCounts, to: shard, using: &services)
+        }
+        return isComplete
+    }
+
     /// Ends the reply to a write of an entry while the shard is heard, and tells of what it has done.
     @inline(never)
     mutating func endHeardWrite(

@@ -215,6 +215,11 @@ extension Replicas {
             endWaits(
                 ofAttempts: bytes, on: applying.shard, context: &applying.context, now: now,
                 using: &services)
+        case .subscriberCounts:
+            var reader = ByteReader([UInt8](copying: bytes))
+            do { try machine.subscriberCounts.update(reading: &reader) } catch {
+                return applying.stopBeforeUnreadable()
+            }
         case .scriptTerms:
             guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.scriptTerms = terms

@@ -182,6 +182,7 @@ extension Replicas {
             // Without its end, a cancelled wait would take an element once there is disk space again.
             let endsOfWaits = shards[index].openCommands(of: .endWait)
             let batch = shards[index].takeOpen()
+            services.countMirror.forget(shards[index].group)
             for bytes in endsOfWaits {
                 appendCommand(bytes.span, at: .none, kind: .endWait, to: index, using: &services)
             }

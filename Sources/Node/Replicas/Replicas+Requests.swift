@@ -200,6 +200,9 @@ extension Replicas {
             }
         }
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }
+        if estimate.countsSubscribers, !logSubscriberCounts(to: shard, now: now, using: &services) {
+            return .wait(.backlog(group))
+        }
         if !services.executor.table.isTransaction(row) {
             prefetchKey(of: request, at: location, services)
         }

@@ -17,7 +17,8 @@ import Topology
 /// A checksum is the CRC-32C of everything up to the end of its header or block, without the checksums; so
 /// the last one covers the whole file. A shard's first block holds its slots (``ServedSlots``), the
 /// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 2 on what has come of a long
-/// request (``RequestInParts``), and from level 4 on its scripts (``ScriptStore``). Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
+/// request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
+/// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
 /// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
 enum SnapshotFile {
@@ -36,6 +37,7 @@ package struct ShardHead: ~Copyable {
     fileprivate var lastToken: UInt64 = 0
     fileprivate var requestInParts = RequestInParts()
     fileprivate var scripts = ScriptStore()
+    fileprivate var subscriberCounts = SubscriberCounts()
 
     fileprivate init() {}
 
@@ -52,7 +54,7 @@ package struct ShardHead: ~Copyable {
         if !reader.isAtEnd { lastToken = try reader.read(UInt64.self, "last token") }
         if !reader.isAtEnd { requestInParts = try RequestInParts(reading: &reader) }
         if !reader.isAtEnd { scripts = try ScriptStore(reading: &reader) }
-        try reader.expectEnd("slots, waiters, token, a request in parts and scripts")
+        if !reader.isAtEnd { try subscriberCounts.update(reading: &reader) }
     }
 }
 
@@ -214,6 +216,7 @@ final class SnapshotFileReader {
             machine.level = blocks.level
             machine.requestInParts = state.head.requestInParts
             machine.scripts = state.head.scripts
+            machine.subscriberCounts = state.head.subscriberCounts
             state.keyspace.finish(into: &machine.keyspace)
             for (number, database) in machine.numberedDatabases.enumerated() {
                 if let reader = state.numbered[number] {

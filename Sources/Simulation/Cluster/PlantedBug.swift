@@ -54,6 +54,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case scriptOrderByAddress = "script-order-by-address"
     case scriptLimitByClock = "script-limit-by-clock"
     case silentGap = "silent-gap"
+    case channelsWithoutHub = "channels-without-hub"
     case messagesReplayedTwice = "messages-replayed-twice"
     case trackedKeysSurviveLeader = "tracked-keys-survive-leader"
     case eventLeftOut = "event-left-out"
@@ -89,7 +90,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
         let ofMessages: [Self] = [
-            .silentGap, .messagesReplayedTwice, .trackedKeysSurviveLeader, .eventLeftOut,
+            .silentGap, .channelsWithoutHub, .messagesReplayedTwice, .trackedKeysSurviveLeader,
+            .eventLeftOut,
         ]
         let ofEviction: [Self] = [
             .protectedKeyEvicted, .rewrittenKeyEvicted, .followerMemoryIgnored,
@@ -180,6 +182,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .lowerScoreIgnored: "a member keeps its score when it is given a lower one"
         case .scriptOrderByAddress: "the order of a script's table goes by addresses that differ"
         case .scriptLimitByClock: "how much a script may do depends on the replica's clock"
+        case .channelsWithoutHub: "messages of different channels overtake each other"
         case .silentGap: "subscribers stay connected when their channel's home is lost"
         case .messagesReplayedTwice: "after a hand-over the new home repeats its first messages"
         case .trackedKeysSurviveLeader: "tracked keys are not invalidated when their leader changes"
@@ -280,6 +283,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .scriptOrderByAddress: .node(.scriptOrderByAddress)
         case .scriptLimitByClock: .node(.scriptLimitByClock)
         case .silentGap: .node(.silentGap)
+        case .channelsWithoutHub: .node(.channelsWithoutHub)
         case .messagesReplayedTwice: .node(.messagesReplayedTwice)
         case .trackedKeysSurviveLeader: .node(.trackedKeysSurviveLeader)
         case .eventLeftOut: .node(.eventLeftOut)

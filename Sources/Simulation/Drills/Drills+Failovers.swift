@@ -41,6 +41,15 @@ extension Drills {
         let directions = [[], links(from: first, to: node), links(from: node, to: first)]
         let delayed = world.random.choice(of: directions)
         for link in delayed { world.streams.delay(link.stream, until: world.now + Self.delay) }
+        if fault == .brokenLink, delayed.isEmpty, world.random.chance(percent: 70) {
+            // The requests arrive between the verdict and its delivery.
+            for link in directions[1] {
+                world.streams.delay(link.stream, until: world.now + Self.delay)
+            }
+            for link in directions[2] {
+                world.streams.delay(link.stream, until: world.now + Self.delay / 2)
+            }
+        }
         send("RPUSH Qpolled 1", by: producer)
         send("RPUSH Qjobs 1", by: producer)
         for command in ["LLEN Qpolled", "LPOP Qpolled", "INCR Qpolls"] { send(command, by: poller) }

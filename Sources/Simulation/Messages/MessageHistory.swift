@@ -1,4 +1,4 @@
-/// Judges what subscribers got: each channel has one order, and each subscription gets a run of it without a gap.
+/// Judges what subscribers got: messages keep their order across channels, and each subscription gets a run of it without a gap.
 struct MessageHistory {
     /// A message that a client sent. Its text is its index among all of them.
     struct Publication: Sendable {
@@ -34,6 +34,7 @@ struct MessageHistory {
             channels.append(publication.channel)
         }
         if let fault = subscribers.lazy.compactMap(unpublishedFault).first { return fault }
+        if let fault = subscribers.lazy.compactMap(orderFault).first { return fault }
         return channels.lazy.compactMap(fault(on:)).first
     }
 
@@ -84,9 +85,8 @@ struct MessageHistory {
         }
     }
 
-    private func fault(in run: [Int], of subscriber: SubscriberRecord, among messages: [Int])
-        -> String?
-    {
+    private func orderFault(of subscriber: SubscriberRecord) -> String? {
+        let run = subscriber.deliveries.compactMap { Int($0.text) }
         for (place, message) in run.enumerated() {
             for earlier in run[..<place] {
                 if earlier == message { return "\(subscriber) got \(text(message)) twice" }
@@ -95,6 +95,12 @@ struct MessageHistory {
                 }
             }
         }
+        return nil
+    }
+
+    private func fault(in run: [Int], of subscriber: SubscriberRecord, among messages: [Int])
+        -> String?
+    {
         for message in messages
         where publications[message].isDone == true && !run.contains(message) {
             let publication = publications[message]
@@ -120,7 +126,7 @@ struct MessageHistory {
         return publication.key != nil && isLate ? HistoryEntry.openEnd : publication.answered
     }
 
-    /// Whether the clients know that `first` is before `second` in the channel's order.
+    /// Whether the clients know that `first` is before `second`.
     private func precedes(_ first: Int, _ second: Int) -> Bool {
         let (one, other) = (publications[first], publications[second])
         guard takenBy(one) != HistoryEntry.openEnd else { return false }
