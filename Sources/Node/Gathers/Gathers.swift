@@ -34,6 +34,8 @@ struct Gathers: Sendable {
     private var lastNumber: UInt64 = 0
     /// What this loop has to do for queries and walks, and could not do at once.
     private var unfinished: [UnfinishedPart] = []
+    private static let idleSessionLimit = 64
+    private var idleSessions: [SessionReference] = []
     /// Commands that are done as subrequests, by numbers.
     private var splits = SortedMap<UInt64, Split>()
     /// The numbers of those whose subrequests a session carries, by the session's index.
@@ -197,6 +199,20 @@ struct Gathers: Sendable {
         else { return nil }
         remove(number, split)
         return split
+    }
+
+    /// Keeps a split's session for the next one, which then needn't open channels to the shards' leaders.
+    ///
+    /// - Returns: `false` if enough are kept.
+    mutating func keepIdle(_ session: SessionReference) -> Bool {
+        guard idleSessions.count < Self.idleSessionLimit else { return false }
+        idleSessions.append(session)
+        return true
+    }
+
+    mutating func takeIdleSession(_ connections: borrowing Connections) -> SessionIndex? {
+        guard let session = idleSessions.popLast() else { return nil }
+        return connections.session(session)
     }
 
     private mutating func remove(_ number: UInt64, _ split: Split) {

@@ -16,6 +16,8 @@ struct Split: Sendable {
     let rule: Rule
     /// The command's row in the ``DispatchTable``.
     let row: Int
+    /// Whether its session may serve another command afterwards.
+    var reusesSession = false
 
     /// How the command's reply is made from those of the subrequests.
     enum Rule: Sendable {
@@ -27,9 +29,8 @@ struct Split: Sendable {
         case sum
         /// Arrays, one behind the other.
         case concatenation
-        /// One array of the values of all keys. For each subrequest: the positions that its values have in
-        /// that array.
-        case values([[Int]])
+        /// One array of the values of all keys. For each value of the replies: its position in that array.
+        case values([Int])
         /// One key of all shards, as for `RANDOMKEY`: each shard says how many keys it has and names one, and
         /// each key has the same chance.
         case oneOf(SeededGenerator)
@@ -148,6 +149,11 @@ struct SubrequestReplies {
 
     var count: Int { replies.count }
 
+    /// Whether their session has met no failure, and holds no large buffers.
+    var areSmallSuccesses: Bool {
+        replies.count <= 256 && output.count <= 64 << 10 && error(isWrite: false) == nil
+    }
+
     /// Draws one of several replies. They come in pairs of a number and a reply: the number is the chance of
     /// the reply. `nil` when all replies are null.
     func draw(from generator: inout SeededGenerator) -> [UInt8]? {
@@ -175,11 +181,12 @@ struct SubrequestReplies {
     }
 
     /// The elements of all arrays, at the positions that `order` gives them.
-    func elements(inOrder order: [[Int]]) -> [UInt8] {
-        var ranges = [Range<Int>](repeating: 0..<0, count: order.reduce(0) { $0 + $1.count })
-        for (reply, targets) in zip(replies, order) {
+    func elements(inOrder order: [Int]) -> [UInt8] {
+        var ranges = [Range<Int>](repeating: 0..<0, count: order.count)
+        var targets = order.makeIterator()
+        for reply in replies {
             var start = Self.body(of: output, at: reply.lowerBound)
-            for target in targets {
+            while start < reply.upperBound, let target = targets.next() {
                 let end = Self.end(of: output, at: start)
                 ranges[target] = start..<end
                 start = end
@@ -187,7 +194,7 @@ struct SubrequestReplies {
         }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(output.count)
-        for range in ranges { bytes.append(contentsOf: output[range]) }
+        for range in ranges { bytes.append(copying: output.span.extracting(range)) }
         return bytes
     }
 
@@ -215,7 +222,7 @@ struct SubrequestReplies {
             writer.array(elements.count)
             writer.raw(elements.bytes)
         case .values(let order):
-            writer.array(order.reduce(0) { $0 + $1.count })
+            writer.array(order.count)
             writer.raw(elements(inOrder: order))
         case .oneOf(var generator):
             guard let drawn = draw(from: &generator) else { return writer.null() }
@@ -236,8 +243,9 @@ struct SubrequestReplies {
     // MARK: Replies, as this node writes them
 
     static func number(of output: [UInt8], at start: Int) -> Int {
-        Int(String(decoding: output[start + 1..<body(of: output, at: start) - 2], as: UTF8.self))
-            ?? 0
+        Int(
+            output.span.extracting(start + 1..<body(of: output, at: start) - 2).decimalInteger()
+                ?? 0)
     }
 
     private static func isNull(_ output: [UInt8], at start: Int) -> Bool {
@@ -247,10 +255,9 @@ struct SubrequestReplies {
 
     /// Where the bytes behind the first line of the reply at `start` begin.
     static func body(of output: [UInt8], at start: Int) -> Int {
-        guard let line = output[start...].firstIndex(of: UInt8(ascii: "\n")) else {
-            preconditionFailure("a reply at \(start) has no end")
-        }
-        return line + 1
+        var end = start
+        while output[end] != UInt8(ascii: "\n") { end += 1 }
+        return end + 1
     }
 
     /// Where the reply at `start` ends.

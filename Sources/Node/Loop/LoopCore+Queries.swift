@@ -185,33 +185,25 @@ extension LoopCore {
         guard services.connections[index].hasNoPendingReplies else {
             return .wait(.replies)
         }
-        var order: [(slot: SlotID, key: Int)] = []
-        for (number, position) in keys.enumerated() {
-            order.append((SlotID(key: request[position]), number))
-        }
-        order.sort { ($0.slot, $0.key) < ($1.slot, $1.key) }
-        var subrequests: [Subrequest] = []
-        var positions: [[Int]] = []
-        for (slot, key) in order {
-            if subrequests.last?.location.slot != slot {
-                subrequests.append(
-                    Subrequest(
-                        location: KeyLocation(slot: slot, database: .sharded),
-                        words: [request.copy(0)]))
-                positions.append([])
-            }
-            for offset in 0..<command.keys.step {
-                subrequests[subrequests.count - 1].words.append(request.copy(keys[key] + offset))
-            }
-            positions[positions.count - 1].append(key)
-        }
+        let scatter = SlotScatter(request, keys: keys, wordCount: command.keys.step)
         let rule: Split.Rule =
             switch splitting {
-            case .values: .values(positions)
+            case .values: .values(scatter.order)
             case .sum: command.kind.isWrite ? .changes : .sum
             case .allOK: .allOK
             }
-        return split(subrequests, rule, row: row, for: index, now: now)
+        let ticket = services.connections.reserveReply(for: Requester(index))
+        let session = gathers.takeIdleSession(services.connections) ?? open(.split, now: now)
+        adoptTouching(of: ticket.session, in: session)
+        gathers.add(
+            Split(
+                sessions: [services.connections.reference(to: session)], ticket: ticket, rule: rule,
+                row: row, reusesSession: true))
+        services.connections[session].version = ticket.version
+        services.connections[session].input = scatter.requests
+        services.connections[session].begin(subrequestsAt: scatter.locations)
+        useInput(of: session, now: now)
+        return .acceptedThenWait
     }
 
     /// Runs `subrequests` as one command of a client without pending replies.
@@ -315,7 +307,8 @@ extension LoopCore {
             services.executor.calls.begin()
             let replies = SubrequestReplies(services.connections[session].output.take())
             let nanoseconds = services.connections[session].subrequests?.nanoseconds ?? 0
-            close([services.connections.reference(to: session)])
+            let isReusable = split.reusesSession && replies.areSmallSuccesses
+            if !isReusable || !gathers.keepIdle(split.sessions[0]) { close(split.sessions) }
             if askShardsAgain(for: split, now: now) { continue }
             finishWatch(split, replies)
             endSplit(split, nanoseconds) { replies.write(by: split.rule, into: &$0) }
