@@ -45,7 +45,7 @@ package enum ApplyLevel {
     package static let peerQueries: UInt16 = 13
     /// One shard owns all ordinary channels, and the log has the subscriber counts that scripts and transactions read.
     package static let channelHub: UInt16 = 14
-    /// Scripts may call `INFO`.
+    /// Scripts may call `INFO`, and `OBJECT` unless they write.
     package static let scriptInfo: UInt16 = 14
     /// The highest that this build knows.
     package static let newest: UInt16 = 14

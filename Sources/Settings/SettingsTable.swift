@@ -405,7 +405,7 @@ extension Setting {
             "limits.max-write-size", .byteCount(\.limits.writeByteCount, 1024...(64 << 20)),
             """
             Maximum size of a write command and, on the standalone port, of any command with keys. \
-            At the default, a transaction may be up to four times as large if memory allows.
+            At the default, a write or transaction may be up to eight times as large if memory allows.
             """),
         Setting(
             "limits.client-output-pause",

@@ -158,9 +158,14 @@ import Topology
         #expect(rig.run([["MULTI"], script, ["EXEC"]], on: client).hasSuffix("*1\r\n:1\r\n"))
     }
 
-    @Test("what only one replica knows is refused") func ownReplies() throws {
-        let reply = ask(try rig(), "EVAL", "return redis.call('OBJECT', 'IDLETIME', 'a')", "0")
-        #expect(reply.contains("each server has a reply of its own"))
+    @Test("what only one replica knows can't reach a write") func ownReplies() throws {
+        let rig = try rig()
+        let (write, object) = ("redis.call('INCR', 'a')", "redis.call('OBJECT', 'ENCODING', 'a')")
+        for script in [write + object, object + write] {
+            #expect(ask(rig, "EVAL", script, "0").contains("has a reply of its own"))
+        }
+        #expect(
+            ask(rig, "EVAL", "return \(object) .. redis.call('GET', 'a')", "0") == "$4\r\nint1\r\n")
     }
 
     @Test("MEMORY USAGE is refused below level 11") func memoryUsage() throws {

@@ -41,11 +41,11 @@ class Library:
 class Load:
     """The client and the worker of one library, with a database and a folder of their own."""
 
-    def __init__(self, library, path, port, database, with_kills):
+    def __init__(self, library, path, port, database, with_kills, tag=""):
         self.library, self.path, self.with_kills = library, path, with_kills
         self.environment = dict(
             os.environ, LIBRARY_FOLDER=str(path), LIBRARY_PORT=str(port), LIBRARY_DATABASE=str(database),
-            LIBRARY_KILLS="yes" if with_kills else "no", PYTHONUNBUFFERED="1",
+            LIBRARY_KILLS="yes" if with_kills else "no", PYTHONUNBUFFERED="1", LIBRARY_TAG=tag,
             PYTHONPATH=str(ROOT / ".build-venv/older") if library.is_older else "")
         self.processes, self.restarts, self.failure = {}, 0, None
         self.events = collections.defaultdict(set)

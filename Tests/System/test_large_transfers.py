@@ -44,6 +44,14 @@ def test_transaction_above_max_write_size_and_its_data_in_one_reply(replicas):
                  b"+OK\r\n$-1\r\n+OK\r\n" + array(*jobs) + b"+PONG\r\n" + array(*jobs[:20_000]) + b":100000\r\n")
 
 
+def test_commands_above_max_write_size_as_django_and_celery_send_them(replicas):
+    _, follower, _ = replicas.nodes()
+    value = b"0123456789" * (7 << 20)
+    exchange(follower, array(b"SET", b"large", value) + b"GETDEL large\r\n", b"+OK\r\n" + bulk(value))
+    result = array(b"SETEX", b"large", b"900", value) + array(b"PUBLISH", b"large", value)
+    exchange(follower, b"MULTI\r\n" + result + b"EXEC\r\nGETDEL large\r\n", b"+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:0\r\n" + bulk(value))
+
+
 def test_large_transaction_keeps_watch_local_commands_and_permissions(replicas):
     _, follower, _ = replicas.nodes()
     exchange(follower, b"ACL SETUSER app on >secret +@all ~app:*\r\n", b"+OK\r\n")

@@ -56,14 +56,14 @@ def large_requests(nodes):
     long = "k" * (130 << 20)
     for number in (1, 2, 3):
         with RawClient("127.0.0.1", nodes.nodes[number - 1]["plain_port"], timeout=60) as client:
-            for words in (("GET", long), ("SET", "large", long)):
+            for words in (("GET", long), ("BLPOP", long, 1)):
                 reply = client.run(*words)
                 assert reply.startswith(b"-ERR the request is larger than max-write-size"), reply
             assert client.run("SET", "small", "v") == b"+OK\r\n"
     assert [node["pid"] for node in nodes.nodes] == pids
     for number in (1, 2, 3):
         with client_of(nodes, number) as client:
-            assert client.get("small") == "v" and client.exists("large") == 0
+            assert client.get("small") == "v"
 
 
 def until_known(step):

@@ -269,7 +269,7 @@ extension CommandExecutor {
             else {
                 throw CommandError("ERR Unknown Redis command called from script")
             }
-            try check(request, row, from: script, context, work: &workOfRights)
+            try check(request, row, from: &script, context, work: &workOfRights)
             try call(request, row, from: &script, on: machine, &context, into: &reply)
             if script.counts, !context.report.isSuspended {
                 calls.count(row, failed: reply.isError)
@@ -293,7 +293,7 @@ extension CommandExecutor {
 
     /// - Throws: Why the script may not do that.
     private mutating func check(
-        _ request: borrowing Request, _ index: Int, from script: borrowing ScriptRun,
+        _ request: borrowing Request, _ index: Int, from script: inout ScriptRun,
         _ context: borrowing ExecutionContext, work: inout Int
     ) throws(CommandError) {
         let row = table.rows[index]
@@ -317,10 +317,18 @@ extension CommandExecutor {
             table.bodies[index].scriptWalk == nil
                 || !ScriptWalks.allows(table.commands[index], at: context.level)
         {
-            throw CommandError(
-                "\(CommandError.notInScripts.text): each server has a reply of its own.")
+            guard context.level >= ApplyLevel.scriptInfo, !script.hasWritten, !context.isReplyKept
+            else {
+                throw CommandError(
+                    "\(CommandError.notInScripts.text): each server has a reply of its own.")
+            }
+            (script.mayWrite, script.hasDiverged) = (false, true)
         }
         if row.kind(onOneShard: true).isWrite {
+            if script.hasDiverged {
+                throw CommandError(
+                    "ERR a script can't write after OBJECT: each replica has a reply of its own")
+            }
             guard script.mayWrite else {
                 throw CommandError("ERR Write commands are not allowed from read-only scripts.")
             }

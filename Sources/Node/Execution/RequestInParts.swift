@@ -47,6 +47,12 @@ struct RequestInParts: Sendable {
         return whole
     }
 
+    /// Whether it is very large, and has at least ten words.
+    var isBulkInsert: Bool {
+        wholeByteCount > NodeLimits().writeByteCount && bytes.count > 2
+            && bytes[2] != UInt8(ascii: "\r")
+    }
+
     var stateHash: UInt64 {
         isEmpty
             ? 0
@@ -70,8 +76,8 @@ extension StateMachine {
     /// Takes the next part of a request, and gets memory for what it will store.
     func takePart(_ part: Span<UInt8>) {
         requestInParts.take(part)
-        // A request above the limit for commands is a transaction, in which no value needs so large a block.
-        if requestInParts.isEmpty || requestInParts.wholeByteCount > NodeLimits().writeByteCount {
+        // In a bulk insert, no value needs so large a block.
+        if requestInParts.isEmpty || requestInParts.isBulkInsert {
             spare = SpareBlock()
         } else {
             spare.prepare(

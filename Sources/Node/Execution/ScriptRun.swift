@@ -5,7 +5,9 @@ import Primitives
 /// What the commands of one script have in common.
 struct ScriptRun {
     let seed: UInt64
-    let mayWrite: Bool
+    var mayWrite: Bool
+    /// Whether it has seen a reply that only this replica has, which has made it read-only.
+    var hasDiverged = false
     /// Until it has written: then it may go on, so that it doesn't stay half done.
     var lacksMemory: Bool
     /// Whether this node has the client.

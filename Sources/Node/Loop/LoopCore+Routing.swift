@@ -330,7 +330,7 @@ extension LoopCore {
         for requester: Requester, now: Moment
     ) -> Disposition {
         // For reads too: a request must fit into a frame, wherever its leader is or will be.
-        if let error = services.sizeError(request.bytes.count, row: row) {
+        if let error = services.sizeError(request, row: row) {
             return services.refuse(requester, error)
         }
         guard let group = services.cluster.directory.shard(of: location.slot) else {

@@ -46,7 +46,7 @@ struct LoopServices: ~Copyable {
         longInput.span.isIdentical(to: request.bytes) ? longInput : []
     }
 
-    /// The largest transaction. Libraries send bulk inserts as one, so it may be larger than a command where memory allows that,
+    /// The largest transaction or write. Libraries expect Redis's 512 MiB, which applies where memory allows it,
     /// unless an operator has lowered `limits.max-write-size`.
     var transactionByteLimit: Int {
         let limit = settings.limits.writeByteCount
@@ -62,12 +62,26 @@ struct LoopServices: ~Copyable {
             ? settings.standaloneParkMilliseconds : settings.parkMilliseconds
     }
 
-    /// Why a request of so many bytes is refused, if it is; `row` is its command's.
+    /// Why a request is too large, if it is; `row` is its command's. `isQueued`: it will travel inside a transaction.
     @inline(__always)
-    func sizeError(_ byteCount: Int, row: Int) -> CommandError? {
-        guard byteCount > settings.limits.writeByteCount else { return nil }
+    func sizeError(_ request: borrowing Request, row: Int, isQueued: Bool = false) -> CommandError?
+    {
+        guard request.bytes.count > settings.limits.writeByteCount else { return nil }
+        return sizeError(
+            ofLarge: request.bytes.count, wordCount: request.count, row: row, isQueued: isQueued)
+    }
+
+    @inline(never)
+    private func sizeError(ofLarge byteCount: Int, wordCount: Int, row: Int, isQueued: Bool)
+        -> CommandError?
+    {
+        // Only these are sent and logged in parts. All words are still parsed in one turn.
+        let isInParts =
+            isQueued
+            || executor.table.rows[row].kind.isWrite && !executor.table.rows[row].isBlocking
+                && executor.table.heard[row].message == nil
         let limit =
-            executor.table.isTransaction(row)
+            executor.table.isTransaction(row) || isInParts && wordCount <= 2_000_000
             ? transactionByteLimit : settings.limits.writeByteCount
         return byteCount > limit ? .writeTooLarge(limit) : nil
     }

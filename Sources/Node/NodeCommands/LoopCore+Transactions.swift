@@ -37,7 +37,7 @@ extension LoopCore {
             services.connections[index].transaction.byteCount + request.bytes.count
             + wordByteCount
         if byteCount > services.settings.limits.writeByteCount,
-            let error = services.sizeError(request.bytes.count, row: row)
+            let error = services.sizeError(request, row: row, isQueued: true)
                 ?? services.refusal(ofLargeTransaction: byteCount, index)
         {
             return services.refuse(requester, error)

@@ -116,7 +116,7 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
-        if let error = services.sizeError(request.bytes.count, row: row) {
+        if let error = services.sizeError(request, row: row) {
             return services.refuse(requester, error)
         }
         let group = shards[shard].group

@@ -5,6 +5,8 @@ import bullmq
 import driver
 import redis.asyncio
 
+QUEUE = driver.TAG or "jobs"
+
 
 def options():
     return {"connection": redis.asyncio.Redis.from_url(
@@ -16,7 +18,7 @@ async def process(job, _):
 
 
 async def serve():
-    running = bullmq.Worker("jobs", process, {**options(), "lockDuration": 4000, "stalledInterval": 2000, "maxStalledCount": 100})
+    running = bullmq.Worker(QUEUE, process, {**options(), "lockDuration": 4000, "stalledInterval": 2000, "maxStalledCount": 100})
     await asyncio.Event().wait()
     await running.close()
 
@@ -26,6 +28,6 @@ def worker():
 
 
 def client():
-    queue = bullmq.Queue("jobs", options())
+    queue = bullmq.Queue(QUEUE, options())
     driver.drive(lambda number: driver.call(queue.add("job", {"number": number})).id,
                  lambda job: driver.call(bullmq.Job.fromId(queue, job)).returnvalue)

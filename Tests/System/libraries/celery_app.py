@@ -9,7 +9,9 @@ app = celery.Celery("jobs", broker=driver.URL, backend=driver.URL)
 app.conf.update(
     task_acks_late=True,
     broker_transport_options={
-        "visibility_timeout": 5, "unacked_restore_interval": 1, "unacked_restore_throttle": 1, "unacked_mutex_expire": 5},
+        "visibility_timeout": 5, "unacked_restore_interval": 1, "unacked_restore_throttle": 1, "unacked_mutex_expire": 5,
+        "global_keyprefix": driver.TAG},
+    result_backend_transport_options={"global_keyprefix": driver.TAG},
     task_publish_retry_policy={"max_retries": driver.RETRIES},
     result_backend_always_retry=True,
     # Also repeats once after a broken connection. Nothing else repeats the script that counts the parts of a chord.

@@ -7,7 +7,7 @@ from dramatiq.results import ResultMissing, Results
 from dramatiq.results.backends import RedisBackend
 
 connection = redis.Redis.from_url(driver.URL, retry=driver.RETRY, socket_timeout=driver.SOCKET_TIMEOUT)
-broker = RedisBroker(client=connection)
+broker = RedisBroker(client=connection, namespace=driver.TAG or "dramatiq")
 broker.add_middleware(Results(backend=RedisBackend(client=connection), result_ttl=3_600_000))
 dramatiq.set_broker(broker)
 
@@ -19,7 +19,7 @@ def job(number):
 
 def result(message):
     # Looked at first: a job leaves the queue after its result is stored.
-    is_queued = connection.hexists("dramatiq:default.msgs", message.options["redis_message_id"])
+    is_queued = connection.hexists(f"{broker.namespace}:default.msgs", message.options["redis_message_id"])
     try:
         return message.get_result()
     except ResultMissing:

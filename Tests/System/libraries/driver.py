@@ -24,6 +24,8 @@ HOST, PORT, DATABASE = "127.0.0.1", int(os.environ["LIBRARY_PORT"]), int(os.envi
 URL = f"redis://{HOST}:{PORT}/{DATABASE}"
 FOLDER = pathlib.Path(os.environ["LIBRARY_FOLDER"])
 WITH_KILLS = os.environ["LIBRARY_KILLS"] == "yes"
+# Puts all keys of a queue into one slot of the sharded database.
+TAG = os.environ["LIBRARY_TAG"]
 CONNECTION_ERRORS = (redis.ConnectionError, redis.TimeoutError)
 
 # In calm nothing is repeated, so that every error shows.
