@@ -53,6 +53,10 @@ package enum ApplyLevel {
     package static let selectRange: UInt16 = 14
     /// `SAVE`, `BGSAVE` and `LASTSAVE`, which scripts must not know earlier.
     package static let saves: UInt16 = 14
+    /// One shard owns all ordinary channels, and the log has the subscriber counts that scripts and transactions read.
+    package static let channelHub: UInt16 = 14
+    /// Scripts may call `INFO`, and `OBJECT` unless they write.
+    package static let scriptInfo: UInt16 = 14
     /// The highest that this build knows.
     package static let newest: UInt16 = 14
 }

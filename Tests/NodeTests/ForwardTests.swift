@@ -116,7 +116,7 @@ import Testing
     @Test("values come back in the order of their keys") func order() {
         let output = "*2\r\n$1\r\na\r\n$-1\r\n*1\r\n$2\r\n\r\n\r\n*2\r\n:1\r\n_\r\n"
         let replies = SubrequestReplies([UInt8](output.utf8))
-        let ordered = replies.elements(inOrder: [[1, 4], [0], [2, 3]])
+        let ordered = replies.elements(inOrder: [1, 4, 0, 2, 3])
         #expect(ordered == [UInt8]("$2\r\n\r\n\r\n$1\r\na\r\n:1\r\n_\r\n$-1\r\n".utf8))
     }
 }

@@ -37,7 +37,7 @@ extension LoopCore {
             services.connections[index].transaction.byteCount + request.bytes.count
             + wordByteCount
         if byteCount > services.settings.limits.writeByteCount,
-            let error = services.sizeError(request.bytes.count, row: row)
+            let error = services.sizeError(request, row: row, isQueued: true)
                 ?? services.refusal(ofLargeTransaction: byteCount, index)
         {
             return services.refuse(requester, error)
@@ -109,7 +109,8 @@ extension LoopCore {
                 as: command.isOnce
                     ? .once(services.connections[index].version)
                     : command.isCondition ? .condition : .command,
-                isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location, isKeyless: isKeyless)
+                isWrite: kind.isWrite, mayGrow: command.mayGrow || isMessage, at: location,
+                isKeyless: isKeyless)
             return answerQueued(requester)
         case .crossSlot: return services.refuse(requester, services.crossSlot(for: index))
         case .none: return services.refuse(requester, services.wrongArgumentCount(of: row))
@@ -269,6 +270,7 @@ extension LoopCore {
             services.endReply(reply)
             return .executed
         }
+        if services.connections[index].isPublishing { return .wait(.replies) }
         if services.connections[index].transaction.hasSlices {
             do { try joinSlices(of: index, now: now) } catch {
                 return services.refuse(requester, error)
