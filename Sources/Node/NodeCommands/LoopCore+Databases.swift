@@ -495,8 +495,7 @@ extension LoopCore {
         guard command.fullName.hasPrefix("pubsub") else {
             return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
         }
-        guard let census = try? Census(request) else { return nil }
-        return step(of: census)
+        return (try? Census(request)).map { step(of: $0) }
     }
 
     // MARK: Backups
