@@ -176,7 +176,7 @@ import Topology
     @Test(
         "a command on all shards reaches a child of which the client's node didn't know",
         arguments: [
-            (["PUBSUB", "CHANNELS"], "*1\r\n$3\r\n{b}\r\n"), (["DBSIZE"], ":2\r\n"),
+            (["PUBSUB", "SHARDCHANNELS"], "*1\r\n$3\r\n{b}\r\n"), (["DBSIZE"], ":2\r\n"),
             (["KEYS", "{c}*"], "*1\r\n$3\r\n{c}\r\n"),
             (["FLUSHALL"], "+OK\r\n"),
             (["SCRIPT", "LOAD", "return 7"], "$40\r\n"),
@@ -192,7 +192,7 @@ import Topology
         let rig = try Self.rig(isSharded: true)
         let (client, plain) = (rig.connect(0), rig.connect(2, .plain))
         _ = rig.run([["SET", "{b}", "1"], ["SET", "{c}", "2"]], on: client)
-        _ = rig.run([["SUBSCRIBE", "{b}"]], on: rig.connect(1))
+        _ = rig.run([["SSUBSCRIBE", "{b}"]], on: rig.connect(1, .plain))
         Self.splitUnheard(rig)
         #expect(rig.run([words], on: plain) == "")
         rig.delivers = { _, _, _ in true }

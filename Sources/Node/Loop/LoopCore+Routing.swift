@@ -134,7 +134,6 @@ extension LoopCore {
         _ request: borrowing Request, for requester: Requester, row: inout Int, now: Moment
     ) -> Disposition {
         let isOfNode = !services.connections[requester.session].hasSocket
-        let shardSlot = services.connections[requester.session].shardSlot
         if isOfNode, let found = services.executor.table.transactionRow(request[0]) {
             return routeTransaction(request, found, for: requester, now: now)
         }
@@ -144,9 +143,8 @@ extension LoopCore {
             return dispatch(request, kind, for: requester, slot: nil, row: &row, now: now)
         }
         if isOfNode, let found = services.executor.table.partitionRow(request[0]),
-            case .one(let slot) = services.executor.table.rows[found].slot(
-                of: request, in: .sharded, else: shardSlot,
-                hint: nil)
+            case .one(let slot) = routingSlot(
+                ofNodeRequest: request, found, from: requester.session)
         {
             row = found
             return send(

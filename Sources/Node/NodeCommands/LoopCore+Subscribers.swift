@@ -138,6 +138,19 @@ extension LoopCore {
         return disposition
     }
 
+    /// The slot of a request that only nodes make. A doubt goes to its channel's owner, like a message.
+    func routingSlot(ofNodeRequest request: borrowing Request, _ row: Int, from index: SessionIndex)
+        -> SlotVerdict
+    {
+        if let message = services.executor.table.heard[row].message,
+            message == .doubt || message == .doubtSharded, request.count > 1
+        {
+            return .one(ownerSlot(of: request[1], message.kind, from: index))
+        }
+        return services.executor.table.rows[row].slot(
+            of: request, in: .sharded, else: services.connections[index].shardSlot, hint: nil)
+    }
+
     /// A message that is under way keeps its owner, even if an upgrade has changed that since.
     private func ownerSlot(of channel: Span<UInt8>, _ kind: TopicKind, from index: SessionIndex)
         -> SlotID
