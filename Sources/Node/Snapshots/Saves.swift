@@ -21,7 +21,7 @@ struct Saves: Sendable {
 
     private struct Save {
         var second: Int64
-        /// The gathers of clients that wait in `SAVE`.
+        /// The query numbers of clients that wait in `SAVE`.
         var gathers: [UInt64] = []
     }
 
