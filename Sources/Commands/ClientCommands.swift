@@ -122,7 +122,7 @@ enum ClientCommands {
                 since: "6.0.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
                 differs: """
-                    The `REDIRECT` target must be a client of the same node. For a script, the \
+                    On the cluster port, the `REDIRECT` target must be a client of the same node. For a script, the \
                     keys in `KEYS` are tracked. At most 1000 prefixes are allowed.
                     """,
                 body: .session(.client)),

@@ -57,6 +57,8 @@ package enum ApplyLevel {
     package static let channelHub: UInt16 = 14
     /// Scripts may call `INFO`, and `OBJECT` unless they write.
     package static let scriptInfo: UInt16 = 14
+    /// `CLIENT TRACKING` may redirect to a client of another node.
+    package static let remoteRedirects: UInt16 = 14
     /// The highest that this build knows.
     package static let newest: UInt16 = 14
 }

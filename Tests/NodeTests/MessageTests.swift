@@ -335,6 +335,27 @@ import Topology
         #expect(rig.take(reader) == invalidation(of: "k"))
     }
 
+    @Test("a REDIRECT target on another node drops its cache after a gap, and after silence")
+    func remoteRedirect() {
+        let target = client(["HELLO", "3"], node: 1)
+        let id = rig.run([["CLIENT", "ID"]], on: target).filter(\.isNumber)
+        let reader = client(["CLIENT", "TRACKING", "ON", "REDIRECT", id], ["MGET", "k", "lost"])
+        let flush = ">2\r\n$10\r\ninvalidate\r\n_\r\n"
+        rig.advance(milliseconds: 4000)
+        _ = ask("SET", "k", "v")
+        #expect(rig.take(target) == invalidation(of: "k"))
+        rig.deliversBulk = { from, to in (from, to) != (2, 1) }
+        _ = ask("SET", "lost", "v")
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 300)
+        #expect(rig.take(target) == flush && !rig.isClosed(reader))
+        rig.deliversBulk = { from, to in (from, to) != (2, 1) }
+        rig.advance(milliseconds: 2300)
+        #expect(rig.take(target).isEmpty && rig.isClosed(reader))
+        rig.advance(milliseconds: 1000)
+        #expect(rig.take(target) == flush)
+    }
+
     @Test("what was read of a leader that is silent is invalidated")
     func silentLeader() {
         let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "k"])

@@ -39,7 +39,10 @@ import Testing
         denials.add(
             .init(reason: .key, context: .lua, object: [1], user: .standard), client: "id=1",
             now: Self.now)
+        var notice = RedirectNotice(target: 1)
+        notice.keys = [[2], [3, 4]]
         let pairs: [(PeerQuery, QueryResult)] = [
+            (.invalidate(notice), .count(1)),
             (.keyspace, .keyspace(keyspace)), (.logSyncs, .logSyncs([sync])),
             (.clientList(filter), .clients([ClientLine(id: 1, text: "id=1")])),
             (.killClients(filter), .count(1)), (.unblock(id: 1, isError: true), .count(1)),

@@ -144,12 +144,12 @@ def all_databases(nodes):
 
 @suite.test
 def redirects(nodes):
-    """REDIRECT reaches each client of the node, whichever loop has it; not one of another node, and tells when it is gone"""
+    """REDIRECT reaches a client of any node and loop, and tells when it is gone"""
     with contextlib.ExitStack() as stack:
         writer = stack.enter_context(connect(nodes, 2))
-        targets, readers = ([stack.enter_context(connect(nodes, 1, protocol=protocol)) for _ in range(4)] for protocol in (2, 3))
+        targets, readers = ([stack.enter_context(connect(nodes, number, protocol=protocol)) for number in (2, 1, 1, 1)]
+                            for protocol in (2, 3))
         ids = [target.ask("CLIENT", "ID") for target in targets]
-        assert readers[0].ask("CLIENT", "TRACKING", "ON", "REDIRECT", writer.ask("CLIENT", "ID")).startswith("-ERR")
         for target, target_id in zip(targets, ids, strict=True):
             target.subscribe("__redis__:invalidate")
             for index, reader in enumerate(readers):

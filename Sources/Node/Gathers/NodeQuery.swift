@@ -50,6 +50,8 @@ package enum NodeQuery: Sendable {
     case census(Census)
     /// Find the client that `CLIENT TRACKING` redirects to.
     case redirect(TrackingOptions)
+    /// For a peer: find that client, and send it invalidations.
+    case invalidate(RedirectNotice)
     /// Show all requests to a loop, which has a monitor.
     case monitor(loop: Int)
 
@@ -97,6 +99,8 @@ package enum QueryResult: Sendable {
         switch (self, other) {
         case (.done, _): self = other
         case (_, .done): break
+        case (.client, .count): break
+        case (.count, .client): self = other
         case (.count(let left), .count(let right)): self = .count(left + right)
         case (.least(let left), .least(let right)): self = .least(min(left, right))
         case (.report(var sum), .report(let part)):

@@ -101,6 +101,19 @@ struct PeerQueries: Sendable {
         return count
     }
 
+    /// Sends invalidations, whose answers belong to no client's query.
+    mutating func send(
+        _ notice: RedirectNotice, by route: NodeID?, now: Instant,
+        using services: inout LoopServices
+    ) {
+        guard let route else {
+            _ = scatter(.invalidate(notice), for: 0, now: now, using: &services)
+            return
+        }
+        let role: Role = services.settings.proxyListener == nil ? .direct : .relaying
+        _ = ask(.invalidate(notice), of: route, as: role, for: 0, now: now, using: &services)
+    }
+
     /// Passes a proxy's query on to the other proxies if it says so, and returns their number.
     mutating func relay(
         _ query: PeerQuery, of asker: Asker, for gather: UInt64, now: Instant,

@@ -4,6 +4,7 @@ import Primitives
 enum PeerQuery: Sendable {
     case keyspace
     case logSyncs
+    case invalidate(RedirectNotice)
     case clientList(ClientFilter)
     case killClients(ClientFilter)
     case unblock(id: UInt64, isError: Bool)
@@ -27,6 +28,8 @@ enum PeerQuery: Sendable {
         case .clientList(let filter): return [.clientList(filter)]
         case .killClients(let filter, _) where filter.ids != nil: return [.killClients(filter)]
         case .unblock(let id, let isError): return [.unblock(id: id, isError: isError)]
+        case .redirect(let options):
+            return [.invalidate(RedirectNotice(target: options.redirect ?? 0))]
         case .histograms: return [.executionCounts(withCalls: true)]
         case .resetStatistics: return [.resetStatistics]
         case .slowLog(let count, _): return [.slowLog(count: count)]
@@ -41,7 +44,7 @@ enum PeerQuery: Sendable {
     /// Whether it concerns what leaders record. Proxies are then not asked.
     var isAboutStatistics: Bool {
         switch self {
-        case .keyspace, .logSyncs, .clientList, .killClients, .unblock: false
+        case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate: false
         case .executionCounts, .resetStatistics, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
             true
@@ -53,6 +56,7 @@ enum PeerQuery: Sendable {
         switch self {
         case .keyspace: .keyspace
         case .logSyncs: .logSyncs
+        case .invalidate(let notice): .invalidate(notice)
         case .clientList(let filter): .clientList(filter)
         case .killClients(let filter): .killClients(filter, isOldForm: false)
         case .unblock(let id, let isError): .unblock(id: id, isError: isError)
@@ -71,6 +75,7 @@ enum PeerQuery: Sendable {
         switch self {
         case .killClients(let filter): filter.ids?.first
         case .unblock(let id, _): id
+        case .invalidate(let notice): notice.target
         default: nil
         }
     }
@@ -90,6 +95,9 @@ enum PeerQuery: Sendable {
         switch self {
         case .keyspace: bytes.append(1)
         case .logSyncs: bytes.append(2)
+        case .invalidate(let notice):
+            bytes.append(32)
+            notice.encode(into: &bytes)
         case .clientList(let filter):
             bytes.append(3)
             filter.encode(into: &bytes)
@@ -116,6 +124,7 @@ enum PeerQuery: Sendable {
         switch try reader.read(UInt8.self, "query") {
         case 1: self = .keyspace
         case 2: self = .logSyncs
+        case 32: self = .invalidate(try RedirectNotice(reading: &reader))
         case 3: self = .clientList(try ClientFilter(reading: &reader, now: now))
         case 4: self = .killClients(try ClientFilter(reading: &reader, now: now))
         case 5:
@@ -162,7 +171,8 @@ enum PeerQuery: Sendable {
         case .slowLogCount: return .count(try reader.readQuantity("entry count"))
         case .scriptDenials: return .denials(try AccessLog(readingScriptDenials: &reader, now: now))
         case .keyspace: return .keyspace(try KeyspaceCounts(reading: &reader))
-        case .killClients, .unblock: return .count(try reader.readQuantity("client count"))
+        case .killClients, .unblock, .invalidate:
+            return .count(try reader.readQuantity("client count"))
         case .logSyncs:
             var syncs: [LogSync] = []
             while !reader.isAtEnd { syncs.append(try LogSync(reading: &reader)) }

@@ -92,6 +92,7 @@ extension LoopCore {
         case .histograms: result = .report(countersReport(withCalls: true))
         case .census(let census): result = .subscriptions(subscribers.counts(for: census))
         case .redirect(let options): result = findRedirect(of: options)
+        case .invalidate(let notice): result = .count(deliver(notice, now: now) ? 1 : 0)
         case .monitor(let loop):
             subscribers.note(monitors: true, of: loop, using: &services)
             result = .done

@@ -53,6 +53,7 @@ extension Subscribers {
     mutating func tick(now: Instant, using services: inout LoopServices) {
         failOverdueChanges(now: now, using: &services)
         dropSlowReaders(now: now, using: &services)
+        tickRedirects(now: now, using: &services)
         matchSplitMarks(now: now, using: &services)
         services.countMirror.tick(now: now)
         for group in feeds.groups {

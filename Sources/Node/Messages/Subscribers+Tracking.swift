@@ -28,12 +28,21 @@ extension Subscribers {
         tracker.options = options
         tracker.options.prefixes = known + added.filter { !known.contains($0) }
         (tracker.redirect, tracker.isRedirectBroken) = (redirect, false)
+        if let target = tracker.remoteTarget {
+            redirectSenders.addClient(for: target, random: services.generator.next(), now: now)
+        }
+        if let former = clients[index].tracker?.remoteTarget {
+            redirectSenders.removeClient(for: former)
+        }
         clients[index].tracker = tracker
         change(.prefix, added, isAdding: true, for: ticket, now: now, using: &services)
     }
 
     mutating func stopTracking(_ index: SessionIndex, using services: inout LoopServices) {
         guard isTracked(index) else { return }
+        if let target = clients[index].tracker?.remoteTarget {
+            redirectSenders.removeClient(for: target)
+        }
         clients[index].tracker = nil
         removeTopics(.prefix, of: index, services)
         trackedKeys.clients.remove(at: trackedKeys.clients.partitionPoint(by: { $0 < index }))
@@ -189,6 +198,9 @@ extension Subscribers {
     private mutating func send(
         _ keys: Tracker.Invalidation, for index: SessionIndex, using services: inout LoopServices
     ) {
+        if let target = clients[index].tracker?.remoteTarget {
+            return redirectSenders.add(keys, for: target)
+        }
         guard let redirect = clients[index].tracker?.redirect else {
             return write(keys, to: index, isRedirected: false, using: &services)
         }
@@ -225,6 +237,32 @@ extension Subscribers {
         writer.integer(Int64(clamping: id))
         let bytes = writer.bytes
         push(bytes.span, to: index, using: &services)
+    }
+
+    /// Takes a peer's answer to a ``RedirectNotice``.
+    mutating func noteAnswer(
+        to notice: RedirectNotice, from peer: NodeID, isFound: Bool,
+        using services: inout LoopServices
+    ) {
+        let isGone = redirectSenders.noteAnswer(
+            about: notice.target, from: peer, isFound: isFound, now: services.executor.present.boot)
+        guard isGone, notice.keys?.isEmpty != true else { return }
+        for index in trackers(redirectingTo: notice.target) {
+            breakRedirect(of: services.connections.id(of: index), using: &services)
+        }
+    }
+
+    mutating func tickRedirects(now: Instant, using services: inout LoopServices) {
+        for target in redirectReceivers.takeAbandoned(now: now) {
+            _ = receive(nil, for: target, using: &services)
+        }
+        for target in redirectSenders.unreachableTargets(now: now) {
+            for index in trackers(redirectingTo: target) { disconnect(index, using: &services) }
+        }
+    }
+
+    private func trackers(redirectingTo target: UInt64) -> [SessionIndex] {
+        trackedKeys.clients.filter { clients[$0].tracker?.remoteTarget == target }
     }
 
     private mutating func write(

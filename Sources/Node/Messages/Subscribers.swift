@@ -56,6 +56,8 @@ struct Subscribers: ~Copyable {
     private(set) var wideTopicCount = 0
     var changes = SubscriptionChanges()
     var trackedKeys = TrackedKeys()
+    var redirectSenders = RedirectSenders()
+    var redirectReceivers = RedirectReceivers()
     var monitors = Monitors()
     var limits = PushLimits()
 
@@ -66,7 +68,9 @@ struct Subscribers: ~Copyable {
     var lastLimitCheckAt = Instant.zero
 
     /// Whether the end of a turn has something to do.
-    var isActive: Bool { clientCount > 0 || !feeds.isEmpty || feeds.hasUnsent }
+    var isActive: Bool {
+        clientCount > 0 || !feeds.isEmpty || feeds.hasUnsent || !redirectReceivers.isEmpty
+    }
 
     // MARK: Clients
 

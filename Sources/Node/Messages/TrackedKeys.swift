@@ -12,6 +12,8 @@ struct Tracker {
     var options: TrackingOptions
     /// Who gets the invalidations instead.
     var redirect: NodeConnection?
+    /// The ID of that client, if it is on another node or proxy.
+    var remoteTarget: UInt64? { redirect == nil ? options.redirect : nil }
     var isRedirectBroken = false
     /// Whether `CLIENT CACHING` holds for the next command.
     var isCachingTurned = false

@@ -260,6 +260,11 @@ extension LoopCore {
         guard replicas.journal.isOpen else { return }
         for part in PeerQuery.parts(of: query) {
             if let id = part.targetClientID, client(withID: id) != nil { continue }
+            if case .invalidate = part,
+                services.cluster.directory.level < ApplyLevel.remoteRedirects
+            {
+                continue
+            }
             let count = peerQueries.scatter(part, for: number, now: now.boot, using: &services)
             for _ in 0..<count { gathers.addPart(to: number) }
         }
@@ -292,6 +297,14 @@ extension LoopCore {
     private mutating func conclude(_ outcome: PeerQueries.Outcome) {
         if case .logSyncs = outcome.query {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
+        } else if case .invalidate(let notice) = outcome.query {
+            guard outcome.gather == 0 else {
+                return finish(
+                    gathers.finishPart(outcome.gather, outcome.result ?? .done, using: &services))
+            }
+            guard case .count(let count)? = outcome.result else { return }
+            subscribers.noteAnswer(
+                to: notice, from: outcome.peer, isFound: count > 0, using: &services)
         } else if outcome.result == nil, let id = outcome.query.targetClientID {
             fail(
                 outcome.gather,

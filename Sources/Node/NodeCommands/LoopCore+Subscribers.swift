@@ -297,6 +297,18 @@ extension LoopCore {
         client(withID: options.redirect ?? 0).map { .client(key(of: $0)) } ?? .done
     }
 
+    /// Returns whether the notice's target is a client of this loop.
+    mutating func deliver(_ notice: RedirectNotice, now: Moment) -> Bool {
+        var target = subscribers.redirectReceivers.target(of: notice)
+        if target == nil, let index = client(withID: notice.target) {
+            target = services.connections.id(of: index)
+        }
+        guard let target, services.connections.session(target) != nil else { return false }
+        let keys = subscribers.redirectReceivers.receive(notice, for: target, now: now.boot)
+        if keys?.isEmpty != true { _ = subscribers.receive(keys, for: target, using: &services) }
+        return true
+    }
+
     /// Has a client begin to listen, if its query was for that.
     ///
     /// - Returns: Whether the query's reply is taken care of.
@@ -307,7 +319,13 @@ extension LoopCore {
         }
         guard case .redirect(let options) = query.query else { return false }
         var redirect: NodeConnection?
-        if case .client(let found) = query.result { redirect = found }
+        switch query.result {
+        case .client(let found): redirect = found
+        case .count(1...): break
+        default:
+            services.fail(query.ticket, TrackingOptions.noSuchClient.text)
+            return true
+        }
         startTracking(
             options, redirect: redirect, for: query.ticket, now: services.executor.present)
         return true
@@ -318,9 +336,6 @@ extension LoopCore {
         _ options: TrackingOptions, redirect: NodeConnection?, for ticket: ReplyTicket, now: Moment
     ) {
         guard services.connections.session(ticket.session) != nil else { return }
-        guard options.redirect == nil || redirect != nil else {
-            return services.fail(ticket, TrackingOptions.noSuchClient.text)
-        }
         subscribers.startTracking(
             options, redirect: redirect, for: ticket, now: now.boot, using: &services)
         aimFeeds(onlyClosed: true, now: now)
@@ -431,6 +446,11 @@ extension LoopCore {
         let news = replicas.hasAudience ? replicas.takeNews() : []
         for (address, chunk) in news { send(chunk, to: address, now: now) }
         subscribers.sendInvalidations(using: &services)
+        if !subscribers.redirectSenders.isEmpty {
+            for (notice, route) in subscribers.redirectSenders.takeNotices(now: now.boot) {
+                peerQueries.send(notice, by: route, now: now.boot, using: &services)
+            }
+        }
 
         return !requests.isEmpty || !news.isEmpty
     }
