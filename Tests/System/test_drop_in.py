@@ -5,6 +5,7 @@ test_server_commands.py does the same for server commands in MULTI.
 import itertools
 import re
 import shlex
+import subprocess
 
 import pytest
 
@@ -193,3 +194,32 @@ def test_wait_outlasts_a_dead_replica(nodes):
         follower.send("WAIT", 2, 0)
         nodes.restart(3)
         assert follower.next() == 2
+
+
+def test_auth_in_transaction(compare):
+    replies = compare(lambda client: ask_all(
+        client, "ACL SETUSER other on >word +@all ~*; MULTI; INCR k; AUTH other typo; AUTH other word; EXEC; ACL WHOAMI"), retries=False)
+    assert replies[-1] == "other"
+
+
+def test_monitor_shows_each_call_of_a_long_script_once(port):
+    with Client(port) as monitor, Client(port) as client:
+        monitor.ok("MONITOR")
+        client.ask("EVAL", "for i = 1, 3 do redis.call('SET', 'traced', i) for j = 1, 2000000 do end end", 0)
+        lines = (line.split(b" ", 1)[1] for line in iter(monitor.reply, None) if b'"traced"' in line)
+        assert list(itertools.islice(lines, 3)) == [b'[0 lua] "SET" "traced" "%d"\r\n' % number for number in (1, 2, 3)]
+
+
+@pytest.mark.parametrize("limit", ["normal 1 0 0", "normal 0 1 0"])
+def test_reply_limit(nodes, tmp_path, limit):
+    port = follower_port(nodes)
+    with Client(port) as client, Client(port) as reader:
+        client.ask("SETRANGE", "large", 30 << 20, "x")
+        client.ok("CONFIG", "SET", "client-output-buffer-limit", limit)
+        try:
+            reader.ok("CLIENT", "SETNAME", "reader")
+            reader.send("GET", "large")
+            wait_until(lambda: "name=reader" not in client.ask("CLIENT", "LIST"), 30, "the reader is disconnected")
+            subprocess.run(["redis-cli", "-p", str(port), "--rdb", tmp_path / "dump.rdb"], check=True, capture_output=True, timeout=120)
+        finally:
+            ask_all(client, "CONFIG SET client-output-buffer-limit 'normal 0 0 0'; DEL large")

@@ -287,10 +287,12 @@ def refusals(nodes):
         theirs = redis.Redis(port=port, password="se@cret")
         theirs.execute_command(*"ACL SETUSER mover on >word ~* +@read +@connection +select +psync +replconf +info +time +cluster +function".split())
         raw_url = url(port).removeprefix("redis://")
-        with redis_server("--replicaof", "127.0.0.1", "1") as (replica, _):
+        with redis_server("--replicaof", "127.0.0.1", "1") as (replica, _), \
+                redis_server("--rename-command", "PSYNC", "HIDDEN") as (managed, _):
             for address, status, text in ((url(port), USAGE, "authentication to the source"), (url(replica), USAGE, "is a replica"),
                                           (f"redis://:wrong@{raw_url}", USAGE, "WRONGPASS"),
-                                          (url(nodes.nodes[0]["plain_port"]), USAGE, "does not support replication"),
+                                          (url(managed), USAGE, "does not support replication"),
+                                          (url(nodes.nodes[0]["plain_port"]), USAGE, "Martlet has no Redis replicas"),
                                           (url(nodes.nodes[0]["plain_port"] + 9), UNAVAILABLE, "can't be reached")):
                 with Import(nodes, address) as running:
                     running.end(status, text)

@@ -43,4 +43,5 @@ def test_acls_and_monitor_see_only_the_clients_command(nodes: harness.LocalClust
         admin.run("MONITOR")
         assert client.run("EVALSHA", SHA, 1, "acl") == b":1\r\n"
         client.run("SELECT", 0)
-        assert [admin.reply().split(b'"')[1] for _ in range(2)] == [b"EVALSHA", b"SELECT"]
+        sent = (line for line in iter(admin.reply, None) if b" lua] " not in line)
+        assert [next(sent).split(b'"')[1] for _ in range(2)] == [b"EVALSHA", b"SELECT"]

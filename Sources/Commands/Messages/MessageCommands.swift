@@ -52,7 +52,8 @@ package enum MessageCommands {
             level: ApplyLevel.messages,
             differs: """
                 Shows commands from this node's clients, wherever they execute. Commands in a \
-                transaction appear when queued. Commands called by scripts are not shown.
+                transaction appear when queued. Commands that scripts call appear on every node that runs the script: \
+                the leader for a read-only script, else all replicas. Calls beyond 4 MiB at a time are only counted.
                 """,
             body: .session(.monitor)),
     ]

@@ -56,7 +56,8 @@ package enum ParameterTable {
             "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", .works,
             note:
                 "Class `pubsub` limits unread messages, invalidations and `MONITOR` output. "
-                + "`limits.client-output-close` limits replies."),
+                + "Class `normal` limits replies above 16 KiB, except those to administrative commands such as backups."
+        ),
         Parameter(
             "tracking-table-max-keys", .integer(size), "1000000", .works,
             note:

@@ -2,6 +2,8 @@ import Primitives
 
 /// What `CLIENT PAUSE` holds back.
 package enum PauseKind: UInt8, Comparable, Sendable {
+    /// Not a mode of the command: a script that is held unless it turns out to declare `no-writes`.
+    case unknownScript = 0
     case writes = 1
     case all = 2
 

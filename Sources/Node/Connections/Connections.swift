@@ -36,6 +36,7 @@ struct Connections: ~Copyable {
     /// Parameters that `CONFIG SET` changes.
     var requestLimits: RequestLimits
     var queryBufferByteCount: Int
+    var replyLimits = OutputLimits()
     /// `failover-errors close`.
     var closesOnFailover = false
     private var cancelledWaits: [CancelledWait] = []
@@ -334,7 +335,9 @@ struct Connections: ~Copyable {
     /// every other reason.
     func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool {
         // A pause that began when the one before was over may be narrower.
-        if case .pause(let least) = reason { return !pause.holdsBack(least, now: now.boot) }
+        if case .pause(let least) = reason {
+            return least == .unknownScript || !pause.holdsBack(least, now: now.boot)
+        }
         return areRepliesDone(reason, for: index)
     }
 
@@ -476,12 +479,24 @@ struct Connections: ~Copyable {
 
     /// The clients that have taken none of their output for too long, though there is much of it, and for how
     /// many milliseconds. Looks for them about once a second, and finds none in between.
-    mutating func stalledSessions(now: Moment) -> [(SessionIndex, milliseconds: Int)] {
+    mutating func stalledSessions(now: Moment, overSoftLimit: inout [SessionIndex]) -> [(
+        SessionIndex, milliseconds: Int
+    )] {
         guard now.boot.milliseconds(since: lastOutputCheckAt) >= 1000 else { return [] }
         lastOutputCheckAt = now.boot
         var stalled: [(SessionIndex, milliseconds: Int)] = []
         for index in sessions.indices where sessions[index].isOpen {
             guard let client = sessions[index].client else { continue }
+            let isOver = sessions[index].unsentByteCount > replyLimits.softByteCount
+            if isOver != (client.overLimitSince != nil) {
+                sessions[index].changeClient { $0.overLimitSince = isOver ? now.boot : nil }
+            }
+            if isOver,
+                now.boot.milliseconds(since: client.overLimitSince ?? now.boot) / 1000
+                    > replyLimits.softSeconds
+            {
+                overSoftLimit.append(index)
+            }
             if client.hasTakenOutput
                 || sessions[index].unsentByteCount < settings.limits.outputCloseByteCount
             {

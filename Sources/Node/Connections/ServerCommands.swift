@@ -44,7 +44,7 @@ struct ServerCommands: Sendable {
     static func include(_ command: SessionCommand, name: String) -> Bool {
         switch command {
         case .info, .config, .acl, .scripts, .slowlog, .latency, .memory, .pubsub: true
-        case .bgsave, .lastsave: true
+        case .bgsave, .lastsave, .auth: true
         case .client: !["client|reply", "client|tracking", "client|caching"].contains(name)
         default: false
         }

@@ -301,6 +301,8 @@ struct ClientState: Sendable {
     var lastActiveAt: Instant
     /// The row of its last command in the ``DispatchTable``; -1: none yet.
     var lastCommand = -1
+    /// Since when its unread replies exceed the soft ``OutputLimits``.
+    var overLimitSince: Instant?
     /// Whether the socket has taken bytes since the last look at it.
     var hasTakenOutput = false
     /// When it was last seen to take its output, or to have little.

@@ -11,6 +11,8 @@ struct Transaction: Sendable {
     private(set) var hasFailed = false
     /// Whether a queued command may change something.
     private(set) var isWrite = false
+    /// The same, except for `no-writes` scripts that were queued during a pause.
+    private(set) var isHeldByWritePause = false
     /// Whether a queued command may make more than its request brings, or publishes: admission must inspect it.
     private var mayGrow = false
     /// Whether it begins with `ONCE`.
@@ -132,14 +134,18 @@ struct Transaction: Sendable {
     /// Queues a command for the shard. A script without keys (`isKeyless`) runs where the others do.
     mutating func queue(
         _ request: Span<UInt8>, as kind: TransactionRequest.Queued = .command, isWrite: Bool,
-        mayGrow: Bool, at location: KeyLocation, isKeyless: Bool = false
+        mayGrow: Bool, at location: KeyLocation, isKeyless: Bool = false,
+        passesWritePause: Bool = false
     ) {
         if commands.count > TransactionSlices.sliceByteCount { endSlice() }
         commands.append(kind, request)
         if case .once = kind { isOnce = true }
         commandCount += 1
         if isKeyless { scriptLocation = location } else { self.location = location }
-        if isWrite { self.isWrite = true }
+        if isWrite {
+            self.isWrite = true
+            if !passesWritePause { isHeldByWritePause = true }
+        }
         if mayGrow { self.mayGrow = true }
     }
 

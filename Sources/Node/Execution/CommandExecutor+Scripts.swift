@@ -279,6 +279,9 @@ extension CommandExecutor {
             if script.counts, !context.report.isSuspended {
                 calls.count(row, failed: reply.isError)
             }
+            if scriptTrace.isOn, !context.report.isSuspended {
+                scriptTrace.add(bytes, in: context.database)
+            }
         } catch {
             reply.error(error.text)
             if script.counts, !context.report.isSuspended, let row { calls.rejected(row) }

@@ -50,6 +50,7 @@ struct CommandExecutor: ~Copyable {
     var abortWarning: String?
     /// For the log, if the running script has flushed its database.
     var scriptFlush: FlushNotice?
+    var scriptTrace = ScriptTrace()
 
     init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
@@ -407,6 +408,7 @@ struct CommandExecutor: ~Copyable {
     struct Records {
         let abortWarning: String?
         fileprivate let scriptFlush: FlushNotice?
+        fileprivate let scriptTrace: ScriptTrace
         fileprivate let calls: CommandCalls
         fileprivate let accessLog: AccessLog
         fileprivate let denialCounts: [Int]
@@ -418,7 +420,8 @@ struct CommandExecutor: ~Copyable {
         defer { calls.reset() }
         let zeros = denialCounts.map { _ in 0 }
         return Records(
-            abortWarning: abortWarning.take(), scriptFlush: scriptFlush.take(), calls: calls,
+            abortWarning: abortWarning.take(), scriptFlush: scriptFlush.take(),
+            scriptTrace: exchange(&scriptTrace, with: ScriptTrace()), calls: calls,
             accessLog: exchange(&accessLog, with: AccessLog()),
             denialCounts: exchange(&denialCounts, with: zeros),
             messages: exchange(&lua.messages, with: []))
@@ -427,6 +430,7 @@ struct CommandExecutor: ~Copyable {
     mutating func add(_ records: Records) {
         calls.add(records.calls)
         scriptFlush = records.scriptFlush
+        scriptTrace.add(records.scriptTrace)
         accessLog.adopt(records.accessLog)
         denialCounts = zip(denialCounts, records.denialCounts).map(+)
         lua.messages += records.messages

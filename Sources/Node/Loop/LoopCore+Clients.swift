@@ -280,12 +280,42 @@ extension LoopCore {
     ///   - send: Gets the bytes; says how many of them the socket took.
     package mutating func sendOutput(of id: ConnectionID, _ send: (Span<UInt8>) -> Int) {
         guard let index = services.connections.session(id) else { return }
+        let limit = services.connections.replyLimits.hardByteCount
+        if limit < .max, services.connections[index].unsentByteCount > limit,
+            closeSlowReader(index, over: limit)
+        {
+            return
+        }
         services.statistics.outputByteCount += services.connections.sendOutput(of: index, send)
+    }
+
+    /// Enforces the class `normal` of `client-output-buffer-limit`. Returns `false` for subscribers and administrative commands, which are exempt.
+    @inline(never) @discardableResult
+    private mutating func closeSlowReader(_ index: SessionIndex, over limit: Int) -> Bool {
+        guard let client = services.connections[index].client, !client.isExporting,
+            !subscribers.expectsNews(index),
+            client.lastCommand < 0
+                || !services.executor.table.commands[client.lastCommand].flags.contains(.admin)
+        else { return false }
+        if services.connections[index].takesRequests {
+            services.statistics.stalledClients += 1
+            services.outbox.log(
+                .warning,
+                "the client at \(services.connections.address(of: index)) is closed: more than \(limit) bytes of "
+                    + "replies are pending (client-output-buffer-limit, class normal)")
+        }
+        services.connections.doom(index)
+        return true
     }
 
     /// Closes clients that have taken none of their output for a long time, though there is much of it.
     mutating func dropStalledClients(now: Moment) {
-        for (index, milliseconds) in services.connections.stalledSessions(now: now) {
+        var overSoftLimit: [SessionIndex] = []
+        let stalled = services.connections.stalledSessions(now: now, overSoftLimit: &overSoftLimit)
+        for index in overSoftLimit {
+            closeSlowReader(index, over: services.connections.replyLimits.softByteCount)
+        }
+        for (index, milliseconds) in stalled {
             let clientID = services.connections[index].clientID
             let byteCount = services.connections[index].unsentByteCount
             services.statistics.stalledClients += 1

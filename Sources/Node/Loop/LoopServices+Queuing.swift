@@ -55,7 +55,7 @@ extension LoopServices {
     mutating func refusal(ofLargeTransaction byteCount: Int, _ index: SessionIndex)
         -> CommandError?
     {
-        let limit = transactionByteLimit
+        let limit = largeWriteByteLimit
         guard
             byteCount > limit
                 || connections[index].transaction.commandCount >= largeCommandLimit
@@ -72,5 +72,5 @@ extension LoopServices {
     }
 }
 
-/// The leader inspects all commands of a transaction in one turn.
-private let largeCommandLimit = 2_000_000
+/// The leader inspects all commands of a transaction, or all arguments of a write, in one turn.
+let largeCommandLimit = 2_000_000

@@ -48,7 +48,7 @@ struct LoopServices: ~Copyable {
 
     /// The largest transaction or write. Libraries expect Redis's 512 MiB, which applies where memory allows it,
     /// unless an operator has lowered `limits.max-write-size`.
-    var transactionByteLimit: Int {
+    var largeWriteByteLimit: Int {
         let limit = settings.limits.writeByteCount
         guard limit >= NodeLimits().writeByteCount,
             cluster.directory.level >= ApplyLevel.longCommands
@@ -81,8 +81,8 @@ struct LoopServices: ~Copyable {
             || executor.table.rows[row].kind.isWrite && !executor.table.rows[row].isBlocking
                 && executor.table.heard[row].message == nil
         let limit =
-            executor.table.isTransaction(row) || isInParts && wordCount <= 2_000_000
-            ? transactionByteLimit : settings.limits.writeByteCount
+            executor.table.isTransaction(row) || isInParts && wordCount <= largeCommandLimit
+            ? largeWriteByteLimit : settings.limits.writeByteCount
         return byteCount > limit ? .writeTooLarge(limit) : nil
     }
 

@@ -1,3 +1,5 @@
+import Commands
+import Keyspace
 import Primitives
 import RESP
 
@@ -85,7 +87,30 @@ extension Subscribers {
         guard loop != services.settings.loopIndex else { return monitors.comingCount += 1 }
         monitors.loops.removeAll { $0 == loop }
         if areThere { monitors.loops.append(loop) }
-        services.connections.hasListeners = clientCount > 0 || monitors.areThere
+        noteListeners(using: &services)
+    }
+
+    /// Shows the commands that scripts have called on this loop's replicas.
+    mutating func showScriptCalls(now: Moment, using services: inout LoopServices) {
+        var (calls, omittedCount) = services.executor.scriptTrace.take()
+        if omittedCount > 0 {
+            var notice: [UInt8] = []
+            notice.append(request: [Array("(\(omittedCount) calls omitted)".utf8)])
+            calls.append(
+                ScriptTrace.Call(request: notice, database: calls.last?.database ?? .sharded))
+        }
+        for call in calls {
+            let bytes = call.request
+            var frame = RequestFrame()
+            guard
+                case .complete? = try? RequestParser(limits: .unlimited).parse(
+                    bytes.span, into: &frame)
+            else { continue }
+            let line = Monitors.line(
+                of: Request(bytes: bytes.span, frame: frame), database: call.database.number ?? 0,
+                address: "lua", now: now)
+            show(line, isRelayed: false, using: &services)
+        }
     }
 
     /// Shows a line to this loop's monitors, and unless it comes from another loop, to those of the others.

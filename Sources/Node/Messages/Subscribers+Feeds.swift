@@ -411,27 +411,6 @@ extension Subscribers {
     }
 }
 
-/// How much a client may leave unread of what it is sent unasked (`client-output-buffer-limit pubsub`).
-struct PushLimits {
-    var hardByteCount = 32 << 20
-    /// It may have more than this for ``softSeconds``.
-    var softByteCount = 8 << 20
-    var softSeconds = 60
-}
-
-extension PushLimits {
-    /// - Parameter text: The parameter, as `CONFIG GET` shows it.
-    init(_ text: String) {
-        let numbers = text.split(separator: " ").drop { $0 != "pubsub" }.dropFirst().prefix(3)
-            .compactMap { UInt64($0) }.map { Int(clamping: $0) }
-        self.init()
-        guard numbers.count == 3 else { return }
-        hardByteCount = numbers[0] == 0 ? .max : numbers[0]
-        softByteCount = numbers[1] == 0 ? .max : numbers[1]
-        softSeconds = numbers[2]
-    }
-}
-
 /// How much of a channel's messages is sent as one.
 private let runByteCount = 16 << 10
 /// How long a feed stays that nobody needs: many clients subscribe for one message each.

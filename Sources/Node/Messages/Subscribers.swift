@@ -59,7 +59,7 @@ struct Subscribers: ~Copyable {
     var redirectSenders = RedirectSenders()
     var redirectReceivers = RedirectReceivers()
     var monitors = Monitors()
-    var limits = PushLimits()
+    var limits = OutputLimits(hardByteCount: 32 << 20, softByteCount: 8 << 20, softSeconds: 60)
 
     /// Memory for the messages that are being delivered, for what each of them begins with, and for where.
     var encoded = ByteBuffer()
@@ -70,6 +70,7 @@ struct Subscribers: ~Copyable {
     /// Whether the end of a turn has something to do.
     var isActive: Bool {
         clientCount > 0 || !feeds.isEmpty || feeds.hasUnsent || !redirectReceivers.isEmpty
+            || !monitors.loops.isEmpty
     }
 
     // MARK: Clients
@@ -109,7 +110,16 @@ struct Subscribers: ~Copyable {
             || changes.count(of: index) > 0
         clientCount += (listens ? 1 : 0) - (clients[index].isCounted ? 1 : 0)
         clients[index].isCounted = listens
+        noteListeners(using: &services)
+    }
+
+    func noteListeners(using services: inout LoopServices) {
         services.connections.hasListeners = clientCount > 0 || monitors.areThere
+        if monitors.areThere {
+            services.executor.scriptTrace.isOn = true
+        } else {
+            services.executor.scriptTrace = ScriptTrace()
+        }
     }
 
     /// Ends all that a client listens to, without a word to it.

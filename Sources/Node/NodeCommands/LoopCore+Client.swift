@@ -419,17 +419,38 @@ extension LoopCore {
     }
 
     /// The narrowest pause that would hold a request back; `nil` when the present one doesn't.
-    func pause(holding kind: DispatchTable.Kind, from index: SessionIndex, now: Moment)
+    func pause(
+        holding request: borrowing Request, row: Int, _ kind: DispatchTable.Kind,
+        from index: SessionIndex, now: Moment
+    )
         -> PauseKind?
     {
         guard services.connections[index].hasSocket else { return nil }
         let least: PauseKind =
             switch kind {
-            case .write, .session(.flushall), .session(.flushdb), .session(.backupWrite): .writes
-            case .session(.exec) where services.connections[index].transaction.isWrite: .writes
+            case .write: pause(holdingWrite: request, row: row, now: now)
+            case .session(.flushall), .session(.flushdb), .session(.backupWrite): .writes
+            case .session(.exec) where services.connections[index].transaction.isHeldByWritePause:
+                .writes
             case .read, .session: .all
             }
         return services.connections.pause.holdsBack(least, now: now.boot) ? least : nil
+    }
+
+    /// Scripts that declare `no-writes` pass a write pause. Every shard has the loaded scripts and functions, but a follower may lag.
+    @inline(never)
+    func pause(holdingWrite request: borrowing Request, row: Int, now: Moment) -> PauseKind {
+        guard services.connections.pause.holdsBack(.writes, now: now.boot),
+            case .run(let form)? = services.executor.table.rows[row].script,
+            ScriptCall.mayOnlyRead(form, request)
+        else { return .writes }
+        for shard in replicas.shardIndexes.values {
+            guard let machine = replicas.shards[shard].machine,
+                let call = try? ScriptCall(form, request, in: &machine.scripts)
+            else { continue }
+            return call.flags.contains(.noWrites) ? .all : .writes
+        }
+        return form == .text ? .writes : .unknownScript
     }
 
     // MARK: Description

@@ -353,7 +353,11 @@ extension LoopCore {
             byteCount: number("cluster-split-size"), requestRate: number("cluster-split-requests"))
         replicas.adopt(
             EventClasses(services.cluster.directory.parameters["notify-keyspace-events"] ?? ""))
-        subscribers.limits = PushLimits(value(ofParameter: "client-output-buffer-limit"))
+        let outputLimits = value(ofParameter: "client-output-buffer-limit")
+        subscribers.limits = OutputLimits(outputLimits, class: "pubsub")
+        // Small replies always pass, so that a mistaken limit can be undone.
+        services.connections.replyLimits = OutputLimits(
+            outputLimits, class: "normal", floor: 16 << 10)
         let keyLimit = number("tracking-table-max-keys")
         subscribers.trackedKeys.keyLimit =
             keyLimit == 0 ? .max : max(1, keyLimit / services.settings.loopCount)

@@ -26,7 +26,7 @@ extension LoopCore {
         }
         if services.connections.pause.kind != nil,
             !services.connections[index].transaction.isExecuting,
-            let pause = pause(holding: kind, from: index, now: now)
+            let pause = pause(holding: request, row: found, kind, from: index, now: now)
         {
             return .wait(.pause(pause))
         }
@@ -446,6 +446,7 @@ extension LoopCore {
         let news = replicas.hasAudience ? replicas.takeNews() : []
         for (address, chunk) in news { send(chunk, to: address, now: now) }
         subscribers.sendInvalidations(using: &services)
+        if subscribers.monitors.areThere { subscribers.showScriptCalls(now: now, using: &services) }
         if !subscribers.redirectSenders.isEmpty {
             for (notice, route) in subscribers.redirectSenders.takeNotices(now: now.boot) {
                 peerQueries.send(notice, by: route, now: now.boot, using: &services)

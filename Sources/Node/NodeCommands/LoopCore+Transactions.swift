@@ -95,7 +95,9 @@ extension LoopCore {
                 services.statistics.memoryRefusals += 1
                 return services.refuse(requester, .outOfMemory)
             }
+            var passesWritePause = false
             if command.isScriptOrFlush {
+                passesWritePause = pause(holdingWrite: request, row: row, now: now) == .all
                 if !command.mayRunScript, services.connections[index].transaction.flush == nil {
                     services.connections[index].transaction.flush = .flushdb
                 } else if let use = scriptUse(of: request, row, from: index, now: now),
@@ -110,7 +112,7 @@ extension LoopCore {
                     ? .once(services.connections[index].version)
                     : command.isCondition ? .condition : .command,
                 isWrite: kind.isWrite, mayGrow: command.mayGrow || isMessage, at: location,
-                isKeyless: isKeyless)
+                isKeyless: isKeyless, passesWritePause: passesWritePause)
             return answerQueued(requester)
         case .crossSlot: return services.refuse(requester, services.crossSlot(for: index))
         case .none: return services.refuse(requester, services.wrongArgumentCount(of: row))
@@ -436,7 +438,7 @@ extension LoopCore {
                     Request(bytes: part.span, frame: frame), by: rights, index, now: now)
                 words.removeFirst(head.count)
             }
-            let limit = services.transactionByteLimit
+            let limit = services.largeWriteByteLimit
             guard services.connections[index].transaction.join(words) <= limit else {
                 throw .writeTooLarge(limit)
             }

@@ -121,7 +121,7 @@ extension LoopCore {
         _ transaction: borrowing Request, by rights: Rights, _ index: SessionIndex, now: Moment
     ) throws(CommandError) -> [UInt8] {
         let queued = TransactionRequest.queued(in: transaction) ?? 0..<0
-        let limit = services.transactionByteLimit
+        let limit = services.largeWriteByteLimit
         var made: [UInt8] = []
         var frame = RequestFrame()
         made.append(header: "*", Int64(transaction.count))

@@ -69,6 +69,7 @@ package final class JobRunner {
         services.executor.present = request.present
         services.executor.dataByteCount = request.dataByteCount
         services.executor.continuation = request.continuation
+        services.executor.scriptTrace.isOn = request.isTraced
         services.executor.calls.begin()
     }
 }

@@ -9,9 +9,10 @@ extension Replicas {
     /// Hands the request that was just suspended to a worker thread, with its shard's state.
     @inline(never)
     mutating func lend(_ index: ShardIndex, now: Moment, using services: inout LoopServices) {
-        guard let request = services.suspended.take() else {
+        guard var request = services.suspended.take() else {
             preconditionFailure("no request is suspended")
         }
+        request.isTraced = services.executor.scriptTrace.isOn
         loanCount += 1
         lastLentAt = now.boot
         shards[index].local.pacing.noteLent(now: now.boot)

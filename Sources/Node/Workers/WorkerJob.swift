@@ -51,6 +51,8 @@ struct SuspendedRequest {
     let dataByteCount: Int
     var context: ExecutionContext
     var continuation: Continuation
+    /// Whether the node has a `MONITOR` client.
+    var isTraced = false
 
     var kind: Loan.Kind {
         guard let script = continuation.script else { return .command }
