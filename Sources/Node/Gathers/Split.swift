@@ -123,6 +123,7 @@ struct SubrequestReplies {
         self.output = output
         var start = 0
         var replies: [Range<Int>] = []
+        replies.reserveCapacity(16)
         while start < output.count {
             let end = Self.end(of: output, at: start)
             replies.append(start..<end)
