@@ -2,28 +2,34 @@
 import PackageDescription
 
 /// What every Swift target of ours is built with.
-let common: [SwiftSetting] = [
+let base: [SwiftSetting] = [
     .strictMemorySafety(),
     .enableExperimentalFeature("Lifetimes"),
     .treatAllWarnings(as: .error),
     // Debug builds check that nothing is changed while it is being read; in release that takes a sixth of the time
     // of a `SET`.
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
-    // The hot path goes through small functions of six modules, which are inlined only so
-    // (docs/decisions/0016).
-    .unsafeFlags(
-        [
-            "-enable-testing", "-cross-module-optimization",
-            "-Xllvm", "-cmo-function-size-limit=200",
-        ], .when(configuration: .release)),
-    // LLVM gets a target as a whole, not file by file, and so inlines what Swift's own optimizer has left.
-    .unsafeFlags(
-        ["-Xfrontend", "-enable-single-module-llvm-emission"], .when(configuration: .release)),
+    .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
     // Backtraces and profiles need the lines only. Given to the driver, SwiftPM's own `-g` would overrule it.
     .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release)),
 ]
 
-let strict = common + [.enableUpcomingFeature("InternalImportsByDefault")]
+/// For targets on the request path (docs/internals/optimizations.md).
+let common =
+    base + [
+        // Inlines small functions across modules.
+        .unsafeFlags(
+            ["-cross-module-optimization", "-Xllvm", "-cmo-function-size-limit=200"],
+            .when(configuration: .release)),
+        // LLVM gets a target as a whole, not file by file, and so inlines what Swift's own optimizer has left.
+        .unsafeFlags(
+            ["-Xfrontend", "-enable-single-module-llvm-emission"], .when(configuration: .release)),
+    ]
+
+let internalImports = SwiftSetting.enableUpcomingFeature("InternalImportsByDefault")
+let strict = common + [internalImports]
+/// For targets that no request passes through: less inlining builds faster.
+let cold = base + [internalImports, .unsafeFlags(["-Osize"], .when(configuration: .release))]
 
 /// A target of the pure core (docs/internals/architecture.md): no I/O, clock, thread or global randomness.
 func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -103,17 +109,30 @@ let package = Package(
         core("Gossip", ["Primitives"]),
         core("Topology", ["Primitives"]),
         core("Journal", ["Primitives", deque]),
+        inlinedCore("Telemetry", ["Primitives", "RESP", "Keyspace", "Commands", "Consensus"]),
+        inlinedCore(
+            "NodeProtocol",
+            [
+                "Primitives", "Keyspace", "Commands", "Consensus", "Gossip", "Topology", "Journal",
+                "Telemetry",
+            ]),
+        .target(
+            name: "ControlPlane",
+            dependencies: [
+                "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
+                "Telemetry", "NodeProtocol", "Journal",
+            ], swiftSettings: cold),
         core(
             "Node",
             [
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
-                "Journal", "Lua", deque, heap, containers,
+                "Journal", "Lua", "Telemetry", "NodeProtocol", deque, heap, containers,
             ]),
         core(
             "Simulation",
             [
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
-                "Journal", "Node",
+                "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry",
             ]),
         .target(
             name: "EventLoop",
@@ -123,7 +142,7 @@ let package = Package(
             name: "Runtime",
             dependencies: [
                 "Primitives", "RESP", "Consensus", "Gossip", "Topology", "Journal", "Node",
-                "EventLoop", "CCrypto", deque,
+                "EventLoop", "CCrypto", "ControlPlane", "NodeProtocol", "Telemetry", deque,
             ],
             swiftSettings: strict),
         .target(
@@ -146,22 +165,31 @@ let package = Package(
         .target(
             name: "Settings",
             dependencies: ["Primitives", .product(name: "TOMLKit", package: "TOMLKit")],
-            swiftSettings: strict),
+            swiftSettings: cold),
+        .target(
+            name: "Admin",
+            dependencies: [
+                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Node", "ControlPlane",
+                "Telemetry",
+            ],
+            // tools/console puts it into ConsolePage.swift: the program is one file.
+            exclude: ["Console/console.html"], swiftSettings: cold),
         .executableTarget(
             name: "martlet",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Node", "Consensus",
                 "Topology", "Simulation", "Client", "Bench", "Backup", "Commands", "CVersion",
+                "Admin", "ControlPlane", "NodeProtocol", "Telemetry",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
-            // tools/console puts it into ConsolePage.swift: the program is one file.
-            exclude: ["Console/console.html"], swiftSettings: strict),
+            swiftSettings: cold),
         .target(
             name: "FuzzTargets",
             dependencies: [
                 "Primitives", "RESP", "HTTP", "Keyspace", "Commands", "Consensus", "Gossip",
                 "Topology", "Journal", "Node", "Runtime", "Client", "Lua", "EventLoop", "CCrypto",
+                "ControlPlane", "NodeProtocol",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
         tests("FuzzTests", ["FuzzTargets", "Primitives"], exclude: ["Corpus"]),
@@ -182,21 +210,27 @@ let package = Package(
             "NodeTests",
             [
                 "Node", "Commands", "Keyspace", "RESP", "Consensus", "Gossip", "Journal",
-                "Topology", "Primitives",
+                "Topology", "Primitives", "ControlPlane", "NodeProtocol", "Telemetry",
             ]),
         tests("EventLoopTests", ["EventLoop", "Primitives"]),
-        tests("RuntimeTests", ["Runtime", "Node", "Journal", "EventLoop", "Primitives"]),
+        tests(
+            "RuntimeTests",
+            [
+                "Runtime", "Node", "Journal", "EventLoop", "Primitives", "ControlPlane",
+                "NodeProtocol", "Topology",
+            ]),
         tests("ClientTests", ["Client", "EventLoop", "RESP", "Primitives"]),
         tests("BenchTests", ["Bench", "Client", "EventLoop", "RESP", "Primitives"]),
-        tests("BackupTests", ["Backup", "Journal", "Keyspace", "Node", "Primitives", "RESP"]),
+        tests("BackupTests", ["Backup", "Journal", "Keyspace", "Primitives", "RESP"]),
         tests("SettingsTests", ["Settings", "Primitives"]),
         tests(
             "MartletTests",
             [
                 "martlet", "HTTP", "Settings", "Runtime", "EventLoop", "Simulation", "Primitives",
+                "Admin", "ControlPlane", "Node", "Telemetry",
                 .product(name: "Logging", package: "swift-log"),
             ]),
-        tests("SimulationTests", ["Simulation", "Node", "Primitives"], exclude: ["Corpus"]),
+        tests("SimulationTests", ["Simulation", "Primitives"], exclude: ["Corpus"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -1,4 +1,5 @@
 package import Consensus
+package import NodeProtocol
 package import Primitives
 
 /// Reads the messages of Raft in a frame. One that this release doesn't know costs nothing but itself, if it comes with its

@@ -1,5 +1,5 @@
+import ControlPlane
 import EventLoop
-import Node
 import Primitives
 
 /// Renews the ``CopyMarker`` every minute, except during ``CopyProbation``, which it reports instead. Confined to loop 0.

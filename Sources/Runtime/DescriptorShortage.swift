@@ -1,7 +1,7 @@
 package import EventLoop
-package import Node
-package import Primitives
 import Glibc
+package import NodeProtocol
+package import Primitives
 import Synchronization
 
 /// Handles the case that the process, or the whole machine, has no file descriptor left: that is logged once, and

@@ -1,6 +1,6 @@
 package import EventLoop
-package import Node
 import Primitives
+package import Telemetry
 
 /// Measures the data folder for the metrics, on a thread of its own: a disk that hangs stops nobody else.
 ///

@@ -1,4 +1,4 @@
-package import Node
+package import NodeProtocol
 import Primitives
 
 /// Frames on a peer link, once its handshake is over.

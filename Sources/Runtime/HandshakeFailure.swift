@@ -1,4 +1,4 @@
-package import Node
+package import ControlPlane
 package import Primitives
 
 /// Why a link between two nodes is refused.

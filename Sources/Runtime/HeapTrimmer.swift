@@ -1,7 +1,8 @@
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 import Synchronization
+import Telemetry
 
 /// Gives free memory back to the system (`MEMORY PURGE`), on a thread of its own.
 ///

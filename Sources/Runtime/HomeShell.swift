@@ -1,8 +1,10 @@
+import ControlPlane
 import EventLoop
 import Gossip
 import Journal
-import Node
+import NodeProtocol
 import Primitives
+import Telemetry
 import Topology
 
 /// The home core's shell, on loop 0. Confined to it.

@@ -1,6 +1,7 @@
 import Consensus
+import ControlPlane
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 
 /// A connection that another node's loop has made to send us frames.

@@ -1,4 +1,4 @@
-import Node
+import ControlPlane
 package import Primitives
 
 /// What is agreed on once a handshake is over.

@@ -1,7 +1,9 @@
 import EventLoop
 import Node
+import NodeProtocol
 import Primitives
 import Synchronization
+import Telemetry
 
 /// What all loops of a node share, fixed before the first of them starts.
 struct LoopContext: Sendable {

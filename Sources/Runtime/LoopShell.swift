@@ -1,7 +1,9 @@
 import EventLoop
 import Journal
 import Node
+import NodeProtocol
 import Primitives
+import Telemetry
 import Topology
 
 /// One loop of a node: carries bytes and requests between a loop core and the world.
@@ -248,6 +250,9 @@ final class LoopShell {
             case .jobFinished(let job):
                 tasks.removeAll { $0.job === job }
                 core.jobFinished(job, now: now)
+            case .relayed(let work, let sender):
+                needsEndOfTurn = true
+                core.received(relayed: work, from: sender, now: now)
             case .wake: break
             }
         }
@@ -354,6 +359,10 @@ final class LoopShell {
         case .disk(let request): perform(request, now: now)
         case .snapshot(let request): snapshots?.submit(request)
         case .post(let message, let target): post(message, to: target, now: now)
+        case .relay(let work, let target):
+            if mailboxes.indices.contains(target) {
+                mailboxes[target].post(.relayed(work, from: index))
+            }
         case .changeTLS(let ticket, let values):
             context.configuration.changeTLS(values) { [mailbox = mailboxes[index]] in
                 mailbox.post(.tlsChanged(ticket: ticket, values[0].name, failure: $0))

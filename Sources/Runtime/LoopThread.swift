@@ -1,7 +1,9 @@
+import ControlPlane
 import EventLoop
 import Glibc
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 

@@ -1,5 +1,7 @@
 package import Consensus
+package import ControlPlane
 package import Node
+package import NodeProtocol
 package import Primitives
 package import Topology
 

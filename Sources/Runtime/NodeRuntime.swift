@@ -1,6 +1,9 @@
+package import ControlPlane
 import EventLoop
-package import Node
+import Node
+package import NodeProtocol
 package import Primitives
+package import Telemetry
 
 /// A running node: its loops' threads, from start to end.
 package final class NodeRuntime: Sendable {

@@ -1,5 +1,6 @@
+import ControlPlane
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 import Topology
 

@@ -1,6 +1,6 @@
 import EventLoop
 import Glibc
-package import Node
+package import Telemetry
 
 func machineMemoryByteCount() -> Int {
     sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))

@@ -1,8 +1,9 @@
+import ControlPlane
 import EventLoop
 import Glibc
 import Journal
-package import Node
 package import Primitives
+package import Telemetry
 
 /// What is known of a node that is still reading its data directory.
 package struct RecoveryStatus: Sendable {

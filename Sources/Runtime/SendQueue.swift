@@ -1,6 +1,6 @@
 import DequeModule
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 
 /// Frames on their way to a socket.

@@ -1,5 +1,5 @@
+import ControlPlane
 import EventLoop
-import Node
 import Primitives
 
 /// The connections of the Sentinel port. Confined to loop 0.

@@ -1,11 +1,15 @@
+import ControlPlane
 import EventLoop
 import Node
+import NodeProtocol
 import Primitives
+import Telemetry
 import Topology
 
 /// What the threads of a node tell a loop's shell.
 enum ShellMail: Sendable {
     case core(CoreMessage, from: CoreID, to: CoreID)
+    case relayed(RelayedWork, from: Int)
     /// A socket that loop 0 has accepted for this loop.
     case client(descriptor: Int32, ListenerKind, ConnectionPlaces.Place)
     case peer(descriptor: Int32, ConnectionPlaces.Place)

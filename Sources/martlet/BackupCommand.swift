@@ -1,3 +1,4 @@
+import Admin
 import ArgumentParser
 import Backup
 import Client
@@ -299,10 +300,6 @@ func tableText(_ rows: [BackupSummary.Row]) -> String {
 
 /// For large temporary files: /tmp is often in memory.
 var spoolDirectory: String { ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp" }
-
-func sizeText(_ byteCount: Int) -> String {
-    "\((Double(byteCount) / 1e5).rounded() / 10) MB"
-}
 
 func backingUp<Result>(
     _ body: () throws(BackupFailure) -> Result

@@ -1,3 +1,4 @@
+import Admin
 import FoundationEssentials
 import Glibc
 
@@ -27,11 +28,4 @@ enum Console {
     static func printJSON(_ value: some Encodable) throws {
         print(try jsonText(value))
     }
-}
-
-/// `value` as JSON with sorted keys.
-func jsonText(_ value: some Encodable) throws -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: try encoder.encode(value), as: UTF8.self)
 }

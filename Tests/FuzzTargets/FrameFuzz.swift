@@ -1,5 +1,7 @@
 import Consensus
+import ControlPlane
 import Node
+import NodeProtocol
 import Primitives
 import Runtime
 

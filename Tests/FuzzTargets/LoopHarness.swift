@@ -1,6 +1,7 @@
 import Consensus
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -120,6 +121,7 @@ final class LoopHarness {
         case .closeClient, .dropClient: hasClosedClient = true
         case .disk(let request): waiting.append(request)
         case .snapshot(let request): waitingSnapshots.append(request)
+        case .relay(let work, _): core.received(relayed: work, from: 0, now: now)
         case .post(let message, .loop): core.received(message, from: .loop(0), now: now)
         case .work(let job):
             var pollCount = 0

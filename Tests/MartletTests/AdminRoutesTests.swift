@@ -3,6 +3,7 @@ import HTTP
 import Primitives
 import Testing
 
+@testable import Admin
 @testable import martlet
 
 @Suite("The admin listener") struct AdminRoutesTests {

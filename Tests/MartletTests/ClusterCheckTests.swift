@@ -1,6 +1,8 @@
 import Node
 import Testing
 
+@testable import Admin
+@testable import Telemetry
 @testable import martlet
 
 @Suite("The check of a whole cluster") struct ClusterCheckTests {

@@ -3,6 +3,7 @@ import Glibc
 import Settings
 import Testing
 
+@testable import Admin
 @testable import martlet
 
 @Suite("Local cluster")

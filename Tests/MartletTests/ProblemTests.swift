@@ -2,6 +2,8 @@ import Foundation
 import Node
 import Testing
 
+@testable import Admin
+@testable import ControlPlane
 @testable import martlet
 
 @Suite("What is wrong") struct ProblemTests {

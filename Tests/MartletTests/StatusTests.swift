@@ -4,6 +4,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import Admin
+@testable import ControlPlane
 @testable import martlet
 
 /// A formed cluster of two nodes with two shards, the second of which has no leader.

@@ -1,7 +1,9 @@
 import Primitives
 import Testing
 
+@testable import ControlPlane
 @testable import Node
+@testable import Telemetry
 
 @Suite("What nodes do for clients") struct ActivityTests {
     private func activity(

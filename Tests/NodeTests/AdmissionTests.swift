@@ -3,6 +3,8 @@ import Primitives
 import Testing
 import Topology
 
+@testable import ControlPlane
+
 @Suite("A node lets in") struct AdmissionTests {
     /// Three nodes, each of which was let in by the others.
     private static func formed(seed: UInt64 = 1) throws -> HomeWorld {

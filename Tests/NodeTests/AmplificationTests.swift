@@ -3,6 +3,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 /// A few bytes of request must not be able to stop a node, or all replicas of a shard, by what they ask for.
 @Suite("Small requests for much") struct AmplificationTests {
     private func founded(adjust: (inout LoopSettings) -> Void) throws -> LoopRig {

@@ -3,6 +3,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import Telemetry
 
 @Suite("Streams and locks that have most to do") struct BusyKeyTests {
     /// What the loops have told last.

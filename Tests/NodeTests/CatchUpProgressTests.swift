@@ -1,7 +1,9 @@
 import Primitives
 import Testing
 
+@testable import ControlPlane
 @testable import Node
+@testable import Telemetry
 
 private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds: 1000 * seconds) }
 

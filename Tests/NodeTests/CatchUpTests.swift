@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
 
 /// Node 0 leads, and node 2 falls behind the entry cache.
 @Suite("Catching up from the WAL") struct CatchUpTests {

@@ -1,8 +1,11 @@
 import Consensus
 import Journal
-@testable import Node
 import Primitives
 import Topology
+
+@testable import Node
+@testable import NodeProtocol
+@testable import Telemetry
 
 /// Several nodes, on a network without delay that loses what a test wants it to.
 final class ClusterRig {
@@ -497,6 +500,8 @@ final class ClusterRig {
         case .post(.groupStatus, .loop) where !deliversStatusBetweenLoops: break
         case .post(let message, .loop(let target)):
             core(node, loop: target).core.received(message, from: .loop(loop), now: now)
+        case .relay(let work, let target):
+            core(node, loop: target).core.received(relayed: work, from: loop, now: now)
         case .post(.groupStatus(let reports), .home):
             for report in reports { machines[node].statuses[report.group] = report }
         case .frame(let target, let frame, _):

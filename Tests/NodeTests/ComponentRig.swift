@@ -3,6 +3,7 @@ import Primitives
 import RESP
 
 @testable import Node
+@testable import NodeProtocol
 
 /// What the components of a loop are tested with: no cluster, no disk.
 enum ComponentRig {

@@ -3,6 +3,8 @@ import Primitives
 import Testing
 import Topology
 
+@testable import NodeProtocol
+
 @Suite("CONFIG") struct ConfigTests {
     private func founded(_ adjust: (inout LoopSettings) -> Void = { _ in }) throws -> LoopRig {
         let rig = try LoopRig(adjust: adjust)

@@ -3,6 +3,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("What a connection may ask and when") struct ConnectionTests {
     private func founded(_ adjust: (inout LoopSettings) -> Void = { _ in }) throws -> LoopRig {
         let rig = try LoopRig(adjust: adjust)

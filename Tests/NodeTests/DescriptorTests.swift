@@ -3,6 +3,8 @@ import Primitives
 import Testing
 import Topology
 
+@testable import NodeProtocol
+
 @Suite("File descriptors") struct DescriptorTests {
     private static let refusal = "-ERR max number of clients reached\r\n"
 

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
 
 /// Both halves of forwarding: a standalone client's requests, and the channels over which they arrive.
 @Suite("Forwarding, alone") struct ForwardingTests {

@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("Full disks") struct FullDiskTests {
     private static let value = String(repeating: "v", count: 2000)
 

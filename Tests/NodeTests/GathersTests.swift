@@ -40,7 +40,7 @@ import Testing
         let number = gathers.begin(.keyCount, number: 77, of: 1)
         #expect(gathers.finishPart(number, .count(4), using: &services) == nil)
         guard
-            case .post(.relayed(.answer(77, .count(4), nil, false)), .loop(1))? =
+            case .relay(.answer(77, .count(4), nil, false), 1)? =
                 services.takeEffects().first
         else { return #expect(Bool(false), "not answered") }
     }

@@ -3,6 +3,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("A replica that died twice at one entry") struct HaltTests {
     /// A cluster with some keys in shard 1, and the entry that the crash marks will name: the last one.
     private static func rig(

@@ -5,6 +5,10 @@ import Primitives
 import Testing
 import Topology
 
+@testable import ControlPlane
+@testable import NodeProtocol
+@testable import Telemetry
+
 @Suite("The home core") struct HomeCoreTests {
     @Test("founds, registers every node and creates the shards", arguments: 0..<12)
     func formation(seed: UInt64) throws {

@@ -3,6 +3,9 @@ import Primitives
 import Testing
 import Topology
 
+@testable import ControlPlane
+@testable import NodeProtocol
+
 @Suite("Homes of a cluster that grows and shrinks") struct HomeGrowthTests {
     /// Three founders and further nodes, all at the newest level.
     private static func grown(

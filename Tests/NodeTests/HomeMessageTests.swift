@@ -3,6 +3,10 @@ import Primitives
 import Testing
 import Topology
 
+@testable import ControlPlane
+@testable import NodeProtocol
+@testable import Telemetry
+
 @Suite("Messages between homes") struct HomeMessageTests {
     private static let follower = FollowerStatus(
         member: Member(replica: ReplicaID(2), node: NodeID(20)), matchIndex: LogIndex(6),

@@ -4,6 +4,10 @@ import Node
 import Primitives
 import Topology
 
+@testable import ControlPlane
+@testable import NodeProtocol
+@testable import Telemetry
+
 /// Seals by a checksum over secret, context and contents: enough to tell who knows the secret.
 struct ChecksumSealer: PacketSealing {
     var secret: UInt8
@@ -365,7 +369,7 @@ final class HomeWorld {
         case .dropReplica(_, let replica): machines[index].dropped.append(replica)
         case .directory, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
             .continueInBackground,
-            .relayed, .loopPorts, .changeDirectory, .usersAreCurrent, .formerPeers,
+            .loopPorts, .changeDirectory, .usersAreCurrent, .formerPeers,
             .formerDirectory,
             .contradiction, .condition,
             .activity,

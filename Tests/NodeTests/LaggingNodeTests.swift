@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import Telemetry
+
 @Suite("A node that has stored its logs but not applied them") struct LaggingNodeTests {
     private func restartedWorld(seed: UInt64) throws -> HomeWorld {
         let world = HomeWorld(seedCount: 3, seed: seed)

@@ -4,6 +4,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import NodeProtocol
 
 @Suite("Releases that differ") struct LevelTests {
     // MARK: The cluster's level

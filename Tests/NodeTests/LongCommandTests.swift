@@ -4,6 +4,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import NodeProtocol
 
 /// Node 0 leads at first. The nodes hand over at different points of a request.
 @Suite("Long commands on worker threads") struct LongCommandTests {

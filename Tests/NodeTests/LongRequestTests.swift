@@ -3,6 +3,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import NodeProtocol
 
 @Suite("Long requests") struct LongRequestTests {
     private static let value = String(repeating: "0123456789", count: 200)

@@ -4,6 +4,8 @@ import Primitives
 import Topology
 
 @testable import Node
+@testable import NodeProtocol
+@testable import Telemetry
 
 /// A folder in memory.
 final class MemoryFolder: JournalDisk {
@@ -334,7 +336,7 @@ final class LoopRig {
         let usage = ProcessUsage(
             residentByteCount: 4096, userMicroseconds: 1_000_000, systemMicroseconds: 500_000)
         let measures = NodeMeasures(
-            name: name, isReady: true, peers: [(.alive, 2), (.dead, 1)],
+            name: name, isReady: true, peers: [("alive", 2), ("dead", 1)],
             process: ProcessMeasures(
                 usage: usage, virtualByteCount: 8192, descriptorCount: 20, descriptorLimit: 1024,
                 startMilliseconds: 1_700_000_000_500),
@@ -419,6 +421,8 @@ final class LoopRig {
         case .snapshot(let request): waitingSnapshots[loop].append(request)
         case .post(let message, .loop(let target)):
             cores[target].core.received(message, from: .loop(loop), now: now)
+        case .relay(let work, let target):
+            cores[target].core.received(relayed: work, from: loop, now: now)
         case .post(let message, .home): homePosts.append(message)
         case .log(_, let text): log.append(text)
         case .releaseFreeMemory: purgeCount += 1

@@ -3,6 +3,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import Telemetry
 
 @Suite("MEMORY STATS, DOCTOR and PURGE") struct MemoryReportTests {
     private static let host = HostFacts(

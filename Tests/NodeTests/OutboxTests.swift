@@ -3,6 +3,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
 
 @Suite("What leaves a loop, alone") struct OutboxTests {
     private let other = NodeID(9)

@@ -4,6 +4,8 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
+@testable import Telemetry
 
 @Suite("Query frames") struct QueryFrameTests {
     private static let now = ComponentRig.now
@@ -26,7 +28,7 @@ import Testing
         var report = LoopReport()
         report.errors["ERR"] = 2
         report.calls = CommandCalls(["get", "set"], stopwatch: { 0 })
-        report.calls?.adopt(LoopParameters())
+        report.calls?.configure(tracksLatency: true, slowMicroseconds: -1, eventMilliseconds: 0)
         report.calls?.executed(1, failed: true, inSubrequests: 5000)
         var slowLog = SlowLog()
         slowLog.add(

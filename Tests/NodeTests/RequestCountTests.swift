@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 /// What a client asked for once counts once, on however many shards, loops and nodes it is done.
 @Suite("Counts of requests") struct RequestCountTests {
     private let watch = FakeStopwatch()

@@ -3,6 +3,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import NodeProtocol
 
 /// Node 0 leads at first.
 @Suite("Scripts and functions") struct ScriptTests {

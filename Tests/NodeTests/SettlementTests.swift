@@ -4,6 +4,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
 
 /// Node 0 leads and is lost. The clients are on node 1.
 @Suite("Exactly-once forwarding") struct SettlementTests {

@@ -3,6 +3,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("Snapshots on a node's own disk") struct SnapshotTests {
     /// A node with some keys in group 1 and a snapshot of it half written.
     private static func halfWay(fault: NodeFault? = nil) throws -> LoopRig {

@@ -3,6 +3,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("Snapshots between nodes") struct SnapshotTransferTests {
     /// A cluster whose node 2 lacks entries that the others no longer hold.
     private func lagging(

@@ -4,6 +4,8 @@ import Primitives
 import Testing
 import Topology
 
+@testable import NodeProtocol
+
 /// Shard 1 has the slots up to 8191, and splits at 4096. `{b}` stays, and `{c}` and the databases 4 to 7 go. There are no home
 /// cores, so the directory never confirms the child.
 @Suite("Splits of shards") struct SplitTests {

@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("Transactions") struct TransactionTests {
     private func founded(
         loops: Int = 1, _ adjust: (inout LoopSettings) -> Void = { _ in }

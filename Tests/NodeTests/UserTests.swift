@@ -3,6 +3,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
 @testable import Topology
 
 /// Node 0 leads.

@@ -2,6 +2,7 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
 @testable import Runtime
 
 @Suite struct FrameCodingTests {

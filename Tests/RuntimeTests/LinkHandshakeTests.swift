@@ -3,6 +3,8 @@ import Primitives
 import Testing
 import Topology
 
+@testable import ControlPlane
+@testable import NodeProtocol
 @testable import Runtime
 
 @Suite struct LinkHandshakeTests {

@@ -1,6 +1,7 @@
-import Keyspace
 import BasicContainers
 import Commands
+import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 
@@ -292,7 +293,7 @@ struct ClientState: Sendable {
     var libraryVersion: [UInt8] = []
     var isReadOnly = false
     var isEvictionExempt = false
-    var login = Login()
+    var login = Login.initial
     var speaksTLS = false
     var syncOptions = SyncOptions()
     /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.

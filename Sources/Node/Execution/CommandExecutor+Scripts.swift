@@ -3,6 +3,7 @@ import Keyspace
 import Lua
 import Primitives
 import RESP
+import Telemetry
 
 /// Scripts, and the commands that they call. All replicas run a script that may write, and its reads too: nothing here may go by
 /// what only one of them knows.

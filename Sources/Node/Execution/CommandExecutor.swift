@@ -1,8 +1,10 @@
 import Commands
 import Keyspace
 import Lua
+import NodeProtocol
 import Primitives
 import RESP
+import Telemetry
 
 /// Runs commands: the only place that calls a command's body, and counts what it has cost.
 ///
@@ -81,7 +83,7 @@ struct CommandExecutor: ~Copyable {
             case .abortedScriptKeepsWrites: .abortedScriptKeepsWrites
             default: nil
             }
-        calls.adopt(LoopParameters())
+        adopt(LoopParameters())
     }
 
     // MARK: Hot path
@@ -476,7 +478,9 @@ struct CommandExecutor: ~Copyable {
 
     /// Takes over parameters that `CONFIG SET` changes.
     mutating func adopt(_ parameters: LoopParameters) {
-        calls.adopt(parameters)
+        calls.configure(
+            tracksLatency: parameters.tracksLatency, slowMicroseconds: parameters.slowMicroseconds,
+            eventMilliseconds: parameters.latencyMilliseconds)
         scriptTerms.workLimit = parameters.scriptWorkLimit
         streamNodeSize = parameters.streamNodeSize
         slowLogCount = parameters.slowLogCount

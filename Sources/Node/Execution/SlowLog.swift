@@ -1,6 +1,7 @@
 import Commands
 import Primitives
 import RESP
+import Telemetry
 
 /// A command whose execution took long (Redis: `SLOWLOG`).
 package struct SlowEntry: Sendable {
@@ -109,5 +110,19 @@ struct SlowLog: Sendable {
             return []
         default: return []
         }
+    }
+}
+
+extension SlowCommand {
+    init(_ entry: SlowEntry) {
+        let words = entry.arguments.prefix(1).map { String(decoding: $0, as: UTF8.self) }
+        self.init(
+            seconds: entry.seconds, microseconds: entry.microseconds,
+            name: words.joined().uppercased(),
+            key: entry.key ?? [],
+            client: entry.name.isEmpty
+                ? entry.address
+                : "\(String(decoding: entry.name.prefix(Self.keyByteLimit), as: UTF8.self)) "
+                    + "(\(entry.address))")
     }
 }

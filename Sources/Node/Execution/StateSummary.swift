@@ -1,6 +1,7 @@
 import Commands
 import Keyspace
 import Primitives
+import Telemetry
 
 /// What routing and reports need of a ``StateMachine``, also while a worker thread has it.
 struct StateSummary {

@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 import Topology

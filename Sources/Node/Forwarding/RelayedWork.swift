@@ -1,3 +1,4 @@
+package import NodeProtocol
 package import Primitives
 
 /// What one loop hands to another of the same node.

@@ -1,5 +1,6 @@
 package import Commands
 package import Primitives
+package import Telemetry
 
 /// What a client asks of all loops of the node. Each loop answers for itself and for the shards that it leads.
 package enum NodeQuery: Sendable {

@@ -1,3 +1,4 @@
+import NodeProtocol
 import Primitives
 import Topology
 

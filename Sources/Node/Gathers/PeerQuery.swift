@@ -1,4 +1,5 @@
 import Primitives
+import Telemetry
 
 /// The part of a ``NodeQuery`` that other nodes and proxies answer, and its wire format.
 enum PeerQuery: Sendable {

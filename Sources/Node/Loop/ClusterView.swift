@@ -1,4 +1,5 @@
 import Gossip
+import NodeProtocol
 import Primitives
 import Topology
 

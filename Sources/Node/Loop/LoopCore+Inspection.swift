@@ -3,6 +3,7 @@ package import Consensus
 import Keyspace
 package import Primitives
 import RESP
+package import Telemetry
 
 /// A look at a hosted group, for the simulator's checkers and for reports.
 package struct GroupInspection: Equatable, Sendable {

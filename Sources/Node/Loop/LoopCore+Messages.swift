@@ -1,5 +1,6 @@
-package import Primitives
 import Consensus
+package import NodeProtocol
+package import Primitives
 import RESP
 import Topology
 
@@ -419,7 +420,6 @@ extension LoopCore {
                 services.cluster.learnLeader(
                     report.leader?.node, of: report.group, term: report.term)
             }
-        case .relayed(let work): receive(work, from: sender, now: now)
         case .continueApplying: break
         case .continueInBackground: replicas.continueInBackground(using: &services)
         }
@@ -461,8 +461,13 @@ extension LoopCore {
         }
     }
 
-    private mutating func receive(_ work: RelayedWork, from sender: CoreID, now: Moment) {
-        guard case .loop(let loop) = sender else { return }
+    /// Takes work from another event loop of this node.
+    package mutating func received(relayed work: RelayedWork, from loop: Int, now: Moment) {
+        if !replicas.isJournalEnded { receive(work, from: loop, now: now) }
+        if replicas.hasEvents { takeReplicaEvents(now: now) }
+    }
+
+    private mutating func receive(_ work: RelayedWork, from loop: Int, now: Moment) {
         switch work {
         case .frame(let node, let frame): receive(frame, from: node, isRelayed: true, now: now)
         case .reply(let connection, let sequence, let bytes):

@@ -1,7 +1,8 @@
-package import Journal
-package import Primitives
 import Consensus
+package import Journal
 import Lua
+package import NodeProtocol
+package import Primitives
 
 /// What a loop does: it talks to clients, hosts the replicas pinned to it, and keeps their journal.
 ///

@@ -1,8 +1,10 @@
-import Keyspace
 import Commands
+import Keyspace
 import Lua
+import NodeProtocol
 import Primitives
 import RESP
+import Telemetry
 
 /// What every component of a loop uses. It is lent for the length of a call; none of its parts knows another, nor
 /// the components above it (docs/internals/architecture.md).

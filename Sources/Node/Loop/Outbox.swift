@@ -1,4 +1,5 @@
 import Consensus
+import NodeProtocol
 import Primitives
 import RESP
 
@@ -44,7 +45,7 @@ struct Outbox: Sendable {
     }
 
     mutating func post(_ work: RelayedWork, to loop: Int) {
-        effects.append(.post(.relayed(work), to: .loop(loop)))
+        effects.append(.relay(work, to: loop))
     }
 
     mutating func postToOtherLoops(_ work: RelayedWork) {

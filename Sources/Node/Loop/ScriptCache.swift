@@ -1,5 +1,6 @@
 package import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 

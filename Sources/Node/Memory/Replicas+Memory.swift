@@ -1,6 +1,8 @@
 import Consensus
 import Keyspace
+import NodeProtocol
 import Primitives
+import Telemetry
 
 /// Whether there is memory for a write.
 enum Room {

@@ -1,9 +1,7 @@
 import Consensus
 import Keyspace
+import NodeProtocol
 import Primitives
-
-/// How often a ``MemoryNotice`` is sent again while it holds.
-let noticeMilliseconds = 50
 
 /// The ``MemoryNotice``s between the replicas of a shard.
 extension Replicas {

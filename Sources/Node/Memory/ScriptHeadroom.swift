@@ -1,3 +1,4 @@
+import NodeProtocol
 import Primitives
 
 /// How much memory each node can give a script. A leader logs the least of its shard's replicas as the script's limit.

@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
 
 /// The loops that listen to a shard, as its leader knows them: to the channels whose home it is, and to its keys.

@@ -1,6 +1,7 @@
 import Commands
 import Primitives
 import RESP
+import Telemetry
 import Topology
 
 /// The clients of a loop that are sent something unasked: subscribers, tracked clients and monitors.
@@ -407,5 +408,19 @@ struct Subscribers: ~Copyable {
             }
         }
         return found
+    }
+}
+
+extension ListenerCounts {
+    init(_ all: borrowing Subscribers) {
+        self.init()
+        for index in all.clients.indices where all.isSubscribed(index) { subscribers += 1 }
+        channels = all.topics[.channel].count
+        patterns = all.topics[.pattern].count
+        shardChannels = all.topics[.shardChannel].count
+        trackedClients = all.trackedKeys.clients.count
+        trackedKeys = all.trackedKeys.keyCount
+        trackedReads = all.trackedKeys.readerCount
+        prefixes = all.topics[.prefix].count
     }
 }

@@ -1,6 +1,8 @@
 import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
+import Telemetry
 import Topology
 
 /// What a loop keeps for the commands that operate a node.

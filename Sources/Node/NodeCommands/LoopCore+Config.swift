@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+package import NodeProtocol
 package import Primitives
 import RESP
 import Topology

@@ -1,6 +1,7 @@
 import Commands
 import Consensus
 import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 

@@ -1,7 +1,9 @@
 import Commands
 import Consensus
+import NodeProtocol
 import Primitives
 import RESP
+package import Telemetry
 
 /// `SLOWLOG`, `LATENCY`, `MEMORY` and `LOLWUT`: what was measured on this node, or on all nodes.
 extension LoopCore {
@@ -348,32 +350,6 @@ package enum LatencyQuestion: Sendable {
     case doctor(seconds: Int64)
 }
 
-/// How far a follower of a shard that this node leads is behind.
-package struct ReplicationLag: Sendable {
-    var shard: GroupID
-    var node: NodeID
-    var entryCount: UInt64
-}
-
-/// Requests and bytes that wait in a loop.
-package struct QueueLengths: Sendable {
-    /// Proposed to shards, or about to be, and not applied.
-    var proposalByteCount = 0
-    /// Replies that clients have not taken.
-    var outputByteCount = 0
-    /// Clients whose next request waits.
-    var waitingClientCount = 0
-    /// Requests to the disk that are not complete.
-    var diskRequestCount = 0
-
-    mutating func add(_ other: Self) {
-        proposalByteCount += other.proposalByteCount
-        outputByteCount += other.outputByteCount
-        waitingClientCount += other.waitingClientCount
-        diskRequestCount += other.diskRequestCount
-    }
-}
-
 extension LoopCore {
     /// Takes note of what the process uses; about once a second.
     package mutating func processMeasured(_ usage: ProcessUsage) {
@@ -453,40 +429,5 @@ extension LoopCore {
         report.largestOutputByteCount = max(report.largestOutputByteCount, unsent)
         report.queues.outputByteCount +=
             unsent + services.connections[index].replies.readyByteCount
-    }
-}
-
-/// What `INFO` says of the process and its machine, fixed while it runs.
-package struct HostFacts: Sendable {
-    package var processID: Int
-    /// Name, release and machine, as `uname` gives them.
-    package var system: String
-    package var executable: String
-    package var memoryByteCount: Int
-    /// The process's resident size before it had read any data.
-    package var startupByteCount: Int
-
-    package init(
-        processID: Int, system: String, executable: String, memoryByteCount: Int,
-        startupByteCount: Int
-    ) {
-        self.startupByteCount = startupByteCount
-        self.processID = processID
-        self.system = system
-        self.executable = executable
-        self.memoryByteCount = memoryByteCount
-    }
-}
-
-/// What the whole process uses of its machine.
-package struct ProcessUsage: Equatable, Sendable {
-    package var residentByteCount: Int
-    package var userMicroseconds: Int
-    package var systemMicroseconds: Int
-
-    package init(residentByteCount: Int, userMicroseconds: Int, systemMicroseconds: Int) {
-        self.residentByteCount = residentByteCount
-        self.userMicroseconds = userMicroseconds
-        self.systemMicroseconds = systemMicroseconds
     }
 }

@@ -1,6 +1,8 @@
 import Commands
+import NodeProtocol
 import Primitives
 import RESP
+import Telemetry
 import Topology
 
 /// Who a connection is, what it may do, and `ACL`. Rights are checked once, on the client's node (docs/decisions/0055).
@@ -10,7 +12,7 @@ extension LoopCore {
     /// Makes a connection `default`, which is let in if that needs no password.
     mutating func logOut(_ index: SessionIndex) {
         let login = administration.users.login(as: .standard, password: nil)
-        services.connections[index].changeClient { $0.login = login ?? Login() }
+        services.connections[index].changeClient { $0.login = login ?? .initial }
         services.connections[index].isAuthenticated = login != nil
     }
 

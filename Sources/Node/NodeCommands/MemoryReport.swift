@@ -1,5 +1,6 @@
 import Primitives
 import RESP
+import Telemetry
 
 /// What a node's memory is used for (`MEMORY STATS`), and what is wrong with it (`MEMORY DOCTOR`).
 struct MemoryReport {

@@ -1,5 +1,6 @@
 import Keyspace
 import Primitives
+import Telemetry
 
 /// Finds the ``BusyKeys`` of the shards that this loop leads: once a second it begins to go through the keys that are
 /// listed (``Keyspace/forEachListed(from:budget:now:_:)``), some in each tick.

@@ -3,6 +3,7 @@ import Consensus
 import Gossip
 import Journal
 import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 import Topology

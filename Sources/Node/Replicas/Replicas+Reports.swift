@@ -1,6 +1,8 @@
 import Commands
 import Consensus
+import NodeProtocol
 import Primitives
+import Telemetry
 
 /// What the replicas report: to the home core, and for `INFO` and the metrics.
 extension Replicas {

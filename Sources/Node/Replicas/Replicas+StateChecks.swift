@@ -1,5 +1,6 @@
 import Consensus
 import Keyspace
+import NodeProtocol
 import Primitives
 
 /// Comparing the states of a group's replicas (docs/decisions/0011): now and then an entry asks for it. Each

@@ -2,7 +2,9 @@ import Commands
 import Consensus
 import DequeModule
 import Journal
+import NodeProtocol
 import Primitives
+import Telemetry
 import Topology
 
 /// The replicas that a loop hosts: their Raft groups, their states, and the journal that keeps them on disk.

@@ -1,6 +1,7 @@
 import Journal
 import Keyspace
 import Lua
+import NodeProtocol
 package import Primitives
 package import Topology
 

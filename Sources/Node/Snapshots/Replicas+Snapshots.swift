@@ -1,5 +1,6 @@
 import Consensus
 import Journal
+import NodeProtocol
 import Primitives
 
 /// When replicas take snapshots, and what the ``SnapshotManager`` needs of the WAL and the disk.

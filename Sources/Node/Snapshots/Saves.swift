@@ -1,38 +1,24 @@
 import Primitives
+import Telemetry
 
 /// An event loop's `SAVE` and `BGSAVE`: one in progress, and one that stands for all later requests.
 ///
-/// All event loops get the same time for a save, so their lowest ``Status/lastSecond`` changes when the last of them is done.
+/// All event loops get the same time for a save, so their lowest ``SaveStatus/lastSecond`` changes when the last of them is done.
 struct Saves: Sendable {
-    /// What `LASTSAVE` and `INFO` report.
-    struct Status: Equatable, Sendable {
-        var lastSecond: Int64
-        var count = 0
-        var isRunning = false
-        var hasFailed = false
-
-        mutating func add(_ other: Status) {
-            lastSecond = min(lastSecond, other.lastSecond)
-            count = min(count, other.count)
-            isRunning = isRunning || other.isRunning
-            hasFailed = hasFailed || other.hasFailed
-        }
-    }
-
     private struct Save {
         var second: Int64
         /// The query numbers of clients that wait in `SAVE`.
         var gathers: [UInt64] = []
     }
 
-    private(set) var status: Status
+    private(set) var status: SaveStatus
     private var current: Save?
     private var next: Save?
     /// The entry that each replica's snapshot has yet to include.
     private var goals = SortedMap<ShardIndex, LogIndex>()
     private var failure: String?
 
-    init(now: Moment) { status = Status(lastSecond: now.wallMilliseconds / 1000) }
+    init(now: Moment) { status = SaveStatus(lastSecond: now.wallMilliseconds / 1000) }
 
     mutating func request(second: Int64, gather: UInt64?) {
         next = Save(second: max(second, next?.second ?? 0), gathers: next?.gathers ?? [])

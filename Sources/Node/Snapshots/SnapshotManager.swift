@@ -1,5 +1,6 @@
 import DequeModule
 import Journal
+import NodeProtocol
 import Primitives
 
 /// The snapshots of one event loop. Each part keeps its own state, knows neither Raft nor the WAL, and appends what the host must do

@@ -1,4 +1,5 @@
 import Journal
+import NodeProtocol
 import Primitives
 
 /// Writes the state of one replica at a time to a snapshot file, a slice per turn.

@@ -1,6 +1,7 @@
-import Keyspace
 import Commands
+import Keyspace
 import Lua
+package import NodeProtocol
 import Primitives
 import RESP
 

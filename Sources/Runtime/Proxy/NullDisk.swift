@@ -1,5 +1,6 @@
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 
 /// The disk of a proxy's event loop. Without replicas its WAL has only opening and closing records, which are discarded.

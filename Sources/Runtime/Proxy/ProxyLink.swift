@@ -1,5 +1,5 @@
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 
 /// A node's end of a proxy's authenticated connection, which carries frames in both directions. Confined to its loop.

@@ -1,4 +1,4 @@
-import Node
+import ControlPlane
 
 /// Why a node refuses a proxy's link. The numbers continue those of ``HandshakeFailure``: append only.
 package enum ProxyRefusal: UInt8, Sendable {

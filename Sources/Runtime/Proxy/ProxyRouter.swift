@@ -1,6 +1,8 @@
+import ControlPlane
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
+import Telemetry
 
 /// Identifies one connection of a proxy to this node.
 struct ProxyRoute: Equatable, Sendable {

@@ -1,7 +1,8 @@
 import EventLoop
 import Glibc
-package import Node
+import NodeProtocol
 package import Primitives
+package import Telemetry
 
 /// A running proxy: one event loop without replicas or a data directory.
 package final class ProxyRuntime: Sendable {

@@ -1,7 +1,9 @@
+import ControlPlane
 import EventLoop
 import Gossip
-import Node
+import NodeProtocol
 import Primitives
+import Telemetry
 
 /// The shell of a ``ProxyCore``, in place of a node's ``HomeShell`` and ``Listeners``. Confined to the proxy's loop.
 ///

@@ -1,4 +1,4 @@
-package import Node
+package import Telemetry
 
 /// How often rare paths were reached in a run, or in many.
 package struct Marks: Equatable, Sendable {

@@ -1,5 +1,5 @@
 import Consensus
-import Node
+import NodeProtocol
 import Primitives
 
 /// The `[raft]` settings of one node, which differ from the other nodes' as during a rolling change.

@@ -1,6 +1,6 @@
 package import Consensus
 package import Journal
-package import Node
+package import NodeProtocol
 
 /// A bug that a run plants in every node, to show that the same faults and workloads find it.
 package enum PlantedBug: String, CaseIterable, Sendable {

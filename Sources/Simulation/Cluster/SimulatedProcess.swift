@@ -1,5 +1,7 @@
+import ControlPlane
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 

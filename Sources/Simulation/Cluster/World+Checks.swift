@@ -1,6 +1,7 @@
 import Consensus
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -208,7 +209,7 @@ extension World {
         case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory, .goOn, .raftDatagram,
             .changeDirectoryMembers, .transferLeadership,
             .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
-            .continueInBackground, .relayed,
+            .continueInBackground,
             .changeDirectory, .usersAreCurrent, .parametersChanged, .parametersRefused,
             .formerPeers,
             .formerDirectory, .condition,

@@ -1,3 +1,4 @@
+import ControlPlane
 import Node
 import Primitives
 import Topology

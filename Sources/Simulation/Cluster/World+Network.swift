@@ -1,4 +1,5 @@
-import Node
+import ControlPlane
+import NodeProtocol
 import Primitives
 import Topology
 

@@ -1,6 +1,8 @@
+import ControlPlane
 import Gossip
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 

@@ -1,4 +1,4 @@
-import Node
+import NodeProtocol
 import Primitives
 
 /// Changes the state of a replica without its knowledge, as a flipped bit in memory would. It adds a key

@@ -1,5 +1,7 @@
+import ControlPlane
 import Journal
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -222,6 +224,10 @@ final class World {
         case .endTurn(let life, let loop): endTurn(life, loop)
         case .post(let life, let message, let sender, let receiver):
             deliver(message, life, from: sender, to: receiver)
+        case .relay(let life, let work, let sender, let receiver):
+            withLoop(life, receiver) { core, moment in
+                core.received(relayed: work, from: sender, now: moment)
+            }
         case .jobDone(let life, let loop, let job):
             process(life)?.loops[loop].runner.run(job)
             withLoop(life, loop) { core, moment in core.jobFinished(job, now: moment) }
@@ -252,7 +258,8 @@ final class World {
         switch event {
         case .tick(let life, _), .homeTick(let life), .linkIsFree(let life, _, _),
             .endTurn(let life, _),
-            .post(let life, _, _, _), .diskDone(let life, _), .readResumes(let life, _),
+            .post(let life, _, _, _), .relay(let life, _, _, _), .diskDone(let life, _),
+            .readResumes(let life, _),
             .dial(let life, _),
             .jobDone(let life, _, _), .writable(let life, _, _):
             life.node
@@ -362,6 +369,8 @@ final class World {
             schedule(.linkIsFree(life, loop: loop, to: node), after: .microseconds(50))
         case .disk(let request): submit(DiskOperation(request), life, disk: loop)
         case .snapshot(let request): submit(DiskOperation(request), life, disk: loop)
+        case .relay(let work, let receiver):
+            schedule(.relay(life, work, from: loop, to: receiver), after: .microseconds(5))
         case .post(let message, let receiver):
             hear(message, life)
             schedule(

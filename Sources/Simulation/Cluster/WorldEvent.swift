@@ -1,4 +1,5 @@
 import Node
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -8,6 +9,7 @@ enum WorldEvent: Sendable {
     case homeTick(NodeLife)
     case endTurn(NodeLife, loop: Int)
     indirect case post(NodeLife, CoreMessage, from: CoreID, to: CoreID)
+    indirect case relay(NodeLife, RelayedWork, from: Int, to: Int)
     case diskDone(NodeLife, disk: Int)
     /// The stall of a snapshot thread ends.
     case readResumes(NodeLife, disk: Int)

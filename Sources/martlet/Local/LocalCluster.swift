@@ -1,7 +1,8 @@
+import Admin
 import EventLoop
 import FoundationEssentials
 import Glibc
-import Node
+import NodeProtocol
 import Primitives
 import Runtime
 import Settings

@@ -1,3 +1,4 @@
+import Admin
 import FoundationEssentials
 
 /// What a local cluster's folder remembers of it, in `local.json`.

@@ -1,3 +1,4 @@
+import Admin
 import FoundationEssentials
 import Logging
 import Settings

@@ -1,9 +1,9 @@
+import Admin
 import ArgumentParser
 import EventLoop
 import FoundationEssentials
 import Glibc
 import Logging
-import Node
 import Primitives
 import Runtime
 import Settings

@@ -1,8 +1,10 @@
+import Admin
+import ControlPlane
 import EventLoop
 import HTTP
-import Node
 import Primitives
 import Runtime
+import Telemetry
 
 /// Answers a proxy's metrics listener.
 struct ProxyStatusSource: StatusSource {

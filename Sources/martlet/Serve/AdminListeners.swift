@@ -1,5 +1,6 @@
+import Admin
+import ControlPlane
 import EventLoop
-import Node
 import Primitives
 import Settings
 

@@ -1,10 +1,11 @@
 import EventLoop
 import FoundationEssentials
 import Glibc
-import Node
+import NodeProtocol
 import Primitives
 import Runtime
 import Settings
+import Telemetry
 import Topology
 
 /// Keeps a node's secrets and certificates as their files have them, on a thread of its own. What can't be used is reported, and

@@ -1,5 +1,5 @@
 import Consensus
-import Node
+import NodeProtocol
 import Primitives
 import Runtime
 import Settings

@@ -1,4 +1,5 @@
-import Node
+import Admin
+import Telemetry
 
 /// Decides when the log reports a node's catch-up: at each new phase, periodically within one, and at the end.
 struct ProgressLog {

@@ -1,8 +1,10 @@
+import Admin
+import ControlPlane
 import EventLoop
-import Node
 import Primitives
 import Runtime
 import Synchronization
+import Telemetry
 
 /// Asks a running node's home core, on its own thread, for the admin listener.
 struct RuntimeStatusSource: StatusSource {
@@ -68,7 +70,7 @@ struct RuntimeStatusSource: StatusSource {
             name: status.nodes.first { $0.isSelf }?.addresses.name ?? "",
             isReady: StatusReport(status).missing.isEmpty,
             peers: states.map { state in
-                (state, status.nodes.count { !$0.isSelf && $0.health == state })
+                (state.rawValue, status.nodes.count { !$0.isSelf && $0.health == state })
             }, process: process, folder: folder.latest())
         node.progress = status.nodes.first { $0.isSelf }?.progress
         let proxies = try await answer { reply in runtime.proxyCounts(reply) }

@@ -1,9 +1,10 @@
+import Admin
 import ArgumentParser
 import EventLoop
 import FoundationEssentials
 import Glibc
 import Logging
-import Node
+import NodeProtocol
 import Primitives
 import Runtime
 import Settings
@@ -159,7 +160,8 @@ private struct NodeServer {
     ) {
         // A port that stays unusable ends the node after recovery.
         try? admin.serve(
-            from: RecoveryStatusSource(status: status, settings: settings, startedAt: startedAt))
+            from: RecoveryStatusSource(
+                status: status, settings: settings, startedAt: startedAt, version: Martlet.version))
         if let line = progressLog.line(StatusReport.Progress(status.progress), now: .now) {
             logger.info("node \(status.nodeID.label(named: settings.nodeName)) \(line)")
         }

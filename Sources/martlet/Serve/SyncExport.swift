@@ -1,6 +1,8 @@
+import Admin
 import Backup
 import Commands
 import Node
+import NodeProtocol
 import Primitives
 import Runtime
 

@@ -1,0 +1,206 @@
+package import ControlPlane
+import FoundationEssentials
+package import HTTP
+import Primitives
+import Telemetry
+
+/// Where the admin listener gets its answers from.
+package protocol StatusSource: Sendable {
+    /// What the node knows of its cluster at this moment.
+    func report() async throws -> StatusReport
+    func readiness() async throws -> Readiness
+    /// What the cluster did in the last ten minutes.
+    func history() async throws -> HistoryReport
+    /// What the node counts, as a page for Prometheus.
+    func metrics() async throws -> String
+    /// Asks for a change of the cluster.
+    ///
+    /// - Returns: Why the request is refused; `nil` when it was sent on.
+    func request(_ wish: ClusterWish) async throws -> String?
+}
+
+extension StatusSource {
+    package func readiness() async throws -> Readiness { Readiness(try await report()) }
+}
+
+/// What `POST /departures` takes.
+package struct DepartureRequest: Codable, Sendable {
+    /// The node that is to leave: sixteen hexadecimal digits.
+    package var node: String
+    /// Who takes its place; absent to forget the node.
+    package var successor: String?
+
+    package init(node: String, successor: String? = nil) {
+        self.node = node
+        self.successor = successor
+    }
+
+    /// `nil` when an id is malformed.
+    package var wish: ClusterWish? {
+        guard let node = NodeID(hexadecimal: node) else { return nil }
+        guard let successor else { return .forget(node) }
+        return NodeID(hexadecimal: successor).map { .replace(node, by: $0) }
+    }
+}
+
+/// What `POST /removals` takes.
+package struct RemovalRequest: Codable, Sendable {
+    /// The node that is to be emptied and to leave: sixteen hexadecimal digits.
+    package var node: String
+    /// Whether it is to stay after all.
+    package var cancel: Bool?
+
+    package init(node: String, cancel: Bool?) {
+        self.node = node
+        self.cancel = cancel
+    }
+
+    /// `nil` when the id is malformed.
+    package var wish: ClusterWish? {
+        NodeID(hexadecimal: node).map { cancel == true ? .keep($0) : .remove($0) }
+    }
+}
+
+/// What `POST /recoveries` takes.
+package struct RecoveryRequest: Codable, Sendable {
+    /// The nodes that are gone for good: sixteen hexadecimal digits each.
+    package var lost: [String]
+
+    package init(lost: [String]) {
+        self.lost = lost
+    }
+
+    private static let mostNodes = 1_000
+
+    /// `nil` when an id is malformed, or there are more than any cluster has.
+    package var wish: ClusterWish? {
+        let nodes = lost.prefix(Self.mostNodes).compactMap(NodeID.init(hexadecimal:))
+        return nodes.count < lost.count ? nil : .recover(without: nodes)
+    }
+}
+
+/// The answer to every refused request, and to each `POST`.
+package struct AdminOutcome: Codable, Sendable {
+    /// Why the request is refused; absent when it was sent on.
+    package var error: String?
+}
+
+/// The paths of the admin listener, and of the metrics listener, which has some of them.
+package struct AdminRoutes: Sendable {
+    package enum Purpose: String, Sendable {
+        case admin
+        /// Nothing that changes the cluster, or shows more of it than what is wrong.
+        case metrics
+    }
+
+    package let source: any StatusSource
+    package let names: ListenerNames
+    package var purpose = Purpose.admin
+
+    private static let reading = ["GET", "HEAD"]
+    private static let methods = [
+        "livez": reading, "readyz": reading, "metrics": reading, "topology": reading,
+        "departures": ["POST"], "removals": ["POST"], "recoveries": ["POST"], "history": reading,
+        "bootstrap": ["POST"],
+        // The console.
+        "": reading,
+    ]
+    private static let metricsPaths = ["livez", "readyz", "metrics"]
+
+    private var methods: [String: [String]] {
+        purpose == .admin
+            ? Self.methods : Self.methods.filter { Self.metricsPaths.contains($0.key) }
+    }
+
+    /// - Throws: ``HTTPRefusal`` when the request may not be served, or the node doesn't answer.
+    package func answer(_ request: HTTPRequest) async throws(HTTPRefusal) -> HTTPResponse {
+        let path = request.path.split(separator: "/").joined(separator: "/")
+        guard let methods = methods[path] else {
+            let paths = self.methods.keys.sorted().map { "/" + $0 }.joined(separator: ", ")
+            return Self.json(AdminOutcome(error: "expected one of \(paths)"), .notFound)
+        }
+        guard methods.contains(request.method) else {
+            let allowed = methods.joined(separator: ", ")
+            var response = Self.json(
+                AdminOutcome(error: "/\(path) takes \(allowed)"), .methodNotAllowed)
+            response.allowedMethods = allowed
+            return response
+        }
+        do {
+            switch path {
+            // Probes and Prometheus may use any name of the host.
+            case "livez": return Self.json(Liveness(), .ok)
+            case "readyz":
+                let readiness = try await source.readiness()
+                return Self.json(readiness, readiness.ready ? .ok : .unavailable)
+            case "metrics":
+                return HTTPResponse(
+                    .ok, contentType: MetricsText.contentType,
+                    body: Array(try await source.metrics().utf8))
+            case "topology":
+                try names.check(request)
+                return Self.json(try await source.report(), .ok)
+            case "history":
+                try names.check(request)
+                return Self.json(try await source.history(), .ok)
+            case "":
+                try names.check(request)
+                return HTTPResponse(
+                    .ok, contentType: "text/html; charset=utf-8",
+                    securityPolicy: ConsolePage.securityPolicy, body: Array(ConsolePage.text.utf8))
+            case "bootstrap":
+                try names.check(request)
+                return try await change(
+                    request, [String: String].self, { $0.isEmpty ? .bootstrap : nil },
+                    expected: "{}")
+            case "removals":
+                try names.check(request)
+                return try await change(
+                    request, RemovalRequest.self, \.wish,
+                    expected: "{\"node\": ID, \"cancel\": false}")
+            case "recoveries":
+                try names.check(request)
+                return try await change(
+                    request, RecoveryRequest.self, \.wish, expected: "{\"lost\": [ID, …]}")
+            default:
+                try names.check(request)
+                return try await change(
+                    request, DepartureRequest.self, \.wish,
+                    expected: "{\"node\": ID, \"successor\": ID}")
+            }
+        } catch let refusal as HTTPRefusal {
+            throw refusal
+        } catch {
+            throw HTTPRefusal(.unavailable, "the node is not responding")
+        }
+    }
+
+    /// Has the cluster do what the body of a `POST` asks for.
+    private func change<Body: Decodable>(
+        _ request: HTTPRequest, _ type: Body.Type, _ wish: (Body) -> ClusterWish?, expected: String
+    ) async throws -> HTTPResponse {
+        // A web form can't send this type, and a page's script would have to ask for permission first.
+        let mediaType = request.contentType?.lowercased().prefix { $0 != ";" && $0 != " " }
+        guard mediaType == "application/json" else {
+            let found = request.contentType.map(HTTPRefusal.quote) ?? "missing"
+            throw HTTPRefusal(
+                .unsupportedMediaType, "Content-Type is \(found), expected application/json")
+        }
+        let body = try? JSONDecoder().decode(type, from: Data(request.body))
+        guard let wish = body.flatMap(wish) else {
+            let hasIDs = expected.firstRange(of: "ID") != nil
+            let error =
+                "expected \(expected)" + (hasIDs ? ", with ids of 16 hexadecimal digits" : "")
+            return Self.json(AdminOutcome(error: error), .badRequest)
+        }
+        let error = try await source.request(wish)
+        return Self.json(AdminOutcome(error: error), error == nil ? .accepted : .conflict)
+    }
+
+    package static func json(_ value: some Encodable, _ status: HTTPStatus) -> HTTPResponse {
+        // Reports have no numbers or keys that JSON can't have.
+        let text = (try? jsonText(value)) ?? "{}"
+        return HTTPResponse(
+            status, contentType: "application/json", body: Array((text + "\n").utf8))
+    }
+}

@@ -1,0 +1,65 @@
+package import ControlPlane
+import HTTP
+package import Primitives
+package import Runtime
+package import Settings
+import Telemetry
+
+/// Answers the admin port while the node reads its data directory, and knows nothing else of its cluster.
+package struct RecoveryStatusSource: StatusSource {
+    package let status: RecoveryStatus
+    package let settings: NodeSettings
+    package let startedAt: Moment
+    package let version: String
+
+    package init(status: RecoveryStatus, settings: NodeSettings, startedAt: Moment, version: String)
+    {
+        self.status = status
+        self.settings = settings
+        self.startedAt = startedAt
+        self.version = version
+    }
+
+    package func report() -> StatusReport {
+        let id = status.nodeID.description
+        var own = StatusReport.Node(
+            id: id, name: settings.nodeName.isEmpty ? nil : settings.nodeName, state: "alive",
+            role: "joining", disk: "ok", cluster: settings.clusterAddress.description,
+            peer: settings.peerAddress.description, admin: settings.adminAddress.description)
+        own.progress = StatusReport.Progress(status.progress)
+        var report = StatusReport(
+            node: id,
+            cluster: StatusReport.Cluster(
+                id: status.clusterID?.description, name: settings.clusterName, epoch: 0,
+                formed: false, founders: 0, replicas: settings.replicaCount),
+            warnings: [], nodes: [own], shards: [])
+        report.starting = true
+        report.problems = [
+            Problem(
+                .starting, severity: .critical,
+                what: "This node is starting: \(status.progress.text)",
+                advice:
+                    "Wait: a restart would start over. Ask another node for the cluster's status.",
+                since: startedAt.wallMilliseconds)
+        ]
+        return report
+    }
+
+    package func history() -> HistoryReport {
+        HistoryReport(
+            milliseconds: ActivityHistory.sampleMilliseconds, nodes: [], slow: [], problems: [])
+    }
+
+    package func metrics() throws -> String {
+        guard let process = ProcessMeasures.current(startMilliseconds: startedAt.wallMilliseconds)
+        else { throw HTTPRefusal(.unavailable, "the node is not responding") }
+        var node = NodeMeasures(
+            name: settings.nodeName, isReady: false, peers: [], process: process, folder: nil)
+        node.progress = status.progress
+        return MetricsText.page([], node, version: version)
+    }
+
+    package func request(_ wish: ClusterWish) throws -> String? {
+        throw HTTPRefusal(.unavailable, "this node is \(status.progress.text)")
+    }
+}

@@ -1,0 +1,257 @@
+import Gossip
+import NodeProtocol
+package import Primitives
+import Telemetry
+import Topology
+
+/// Which nodes lead and which are alive, and since when both have stayed the same.
+struct BalanceWatch: Sendable {
+    var leaders = SortedMap<GroupID, NodeID>()
+    var aliveNodes: [NodeID] = []
+    var calmSince: Instant?
+}
+
+/// When this node hands over what it leads because it is slow.
+///
+/// While it stays slow, that is whenever it leads something. But if it becomes slow again, it waits: a load that makes
+/// every leader slow would else go round.
+struct SlowLead: Sendable {
+    private var isEnding = false
+    private var lastAt: Instant?
+    private var pauseMilliseconds = Self.leastPauseMilliseconds
+
+    private static let leastPauseMilliseconds = 300_000
+    private static let mostPauseMilliseconds = 3_600_000
+
+    mutating func isToEnd(isSlow: Bool, now: Instant) -> Bool {
+        guard isSlow, !isEnding else {
+            isEnding = isSlow
+            return isSlow
+        }
+        if let lastAt {
+            let waited = now.milliseconds(since: lastAt)
+            guard waited >= pauseMilliseconds else { return false }
+            pauseMilliseconds =
+                waited < 2 * pauseMilliseconds
+                ? min(2 * pauseMilliseconds, Self.mostPauseMilliseconds)
+                : Self.leastPauseMilliseconds
+        }
+        lastAt = now
+        isEnding = true
+        return true
+    }
+}
+
+/// Spreading the leaders of shards evenly, and handing them over before a stop.
+extension HomeCore {
+    /// Moves a few leaders, once nothing has changed for a while. Each move is a change, after which the wait
+    /// begins again.
+    mutating func balanceLeaders(now: Instant, into effects: inout [HomeEffect]) {
+        guard directory.isFormed, drain == nil, growthSettings.isBalancing else { return }
+        let leaders = freshLeaders(now: now)
+        let alive = nodesFitToLead(now: now)
+        guard leaders == balance.leaders, alive == balance.aliveNodes,
+            let calmSince = balance.calmSince, leaders.count == directory.shards.count
+        else {
+            if leaders != balance.leaders || alive != balance.aliveNodes || balance.calmSince == nil
+            {
+                balance = BalanceWatch(leaders: leaders, aliveNodes: alive, calmSince: now)
+            }
+            return
+        }
+        guard now.milliseconds(since: calmSince) >= settings.calmMilliseconds else { return }
+        let moves = Placement.leaderMoves(
+            directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
+            limit: max(settings.maxMoveCount, alive.count / 4)
+        )
+        .filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
+        balance.calmSince = now
+        for move in moves {
+            effects.append(
+                .log(
+                    .info,
+                    "moving the leadership of shard \(move.shard) from node \(label(move.from)) to \(label(move.to)) "
+                        + "to rebalance load"))
+            if move.from == nodeID, let report = ownReports[move.shard] {
+                effects.append(
+                    .post(.transferLeadership(move.shard, to: move.to), to: .loop(report.loop)))
+            } else {
+                send(
+                    .transferLeadership(move.shard, to: move.to), to: move.from, into: &effects)
+            }
+        }
+    }
+
+    /// Another leader would have to start the snapshot over, and may lack the log.
+    private func isServingCatchUp(_ shard: GroupID) -> Bool {
+        guard let status = leaderReports[shard]?.status else { return false }
+        return status.followers.contains {
+            $0.hindrance == .none && $0.lastHeardMilliseconds <= settings.maxMoveSilenceMilliseconds
+                && !isClose($0, to: status)
+        }
+    }
+
+    /// The leaders of shards, by reports that are not too old.
+    private func freshLeaders(now: Instant) -> SortedMap<GroupID, NodeID> {
+        var leaders = SortedMap<GroupID, NodeID>()
+        for (group, report) in leaderReports where group != .directory && isFresh(report, now) {
+            leaders[group] = report.leader
+        }
+        return leaders
+    }
+
+    /// Nodes that may become leaders: they are alive, not slow and stay in the cluster, follow closely, and their disks
+    /// work.
+    private func nodesFitToLead(now: Instant) -> [NodeID] {
+        var lagging = SortedMap<NodeID, Bool>()
+        for report in leaderReports.values where isFresh(report, now) {
+            for follower in report.status.followers where !isClose(follower, to: report.status) {
+                lagging[follower.member.node] = true
+            }
+        }
+        let hindrances = hindrances(now: now)
+        return directory.nodes.keys.filter { node in
+            (node == nodeID || gossip.member(node)?.status == .alive) && hindrances[node] == nil
+                && !slowNodes.contains(node) && directory.departures[node] == nil
+                && lagging[node] == nil && !laggingNodes.contains(node)
+        }
+    }
+
+    func isFresh(_ report: LeaderReport, _ now: Instant) -> Bool {
+        now.milliseconds(since: report.at) < settings.staleReportMilliseconds
+    }
+
+    func isClose(_ follower: FollowerStatus, to leader: GroupStatus) -> Bool {
+        follower.matchIndex > .zero
+            && follower.lastHeardMilliseconds <= settings.maxMoveSilenceMilliseconds
+            && leader.commitIndex - follower.matchIndex <= settings.maxMoveLag
+    }
+
+    // MARK: Slow nodes
+
+    /// Measures how long the other nodes take to answer, and tells them, as well as how long this node's disk takes. If
+    /// this node is the slow one, it hands over what it leads to others that are fit.
+    mutating func watchDelays(now: Instant, into effects: inout [HomeEffect]) {
+        let present = links.map(\.node).filter { node in
+            !isOutdated(node) && gossip.member(node).map { $0.status <= .suspect } ?? false
+        }
+        for question in slowNodes.questions(to: present, now: now) {
+            send(.question(question.number), to: question.node, into: &effects)
+        }
+        guard now >= nextComparisonAt else { return }
+        nextComparisonAt = now.advanced(milliseconds: settings.reportMilliseconds)
+        let disk = diskDelays.values.max() ?? 0
+        let delays = slowNodes.measured + [NodeDelay(node: nodeID, milliseconds: disk)]
+        slowNodes.learn(delays, isSlow: isSlow, from: nodeID, now: now)
+        var memory = MemoryUse()
+        for part in loopMemories.values { memory.add(part) }
+        memories[nodeID] = (memory, now)
+        let isLagging = !behindStatuses(now: now).isEmpty
+        let progress = sampleCatchUp(now: now)
+        laggingNodes.note(nodeID, isLagging: isLagging, progress: progress, now: now)
+        laggingNodes.expire(now: now)
+        let condition = HomeMessage.condition(
+            delays, isSlow: isSlow, memory: memory, isLagging: isLagging,
+            progress: progress,
+            refused: refusedNodes(now: now), isCopy: isOnCopyProbation)
+        for link in links { send(condition, to: link.node, into: &effects) }
+        // `label` reads this core, so the comparison can't mutate it in place.
+        var compared = slowNodes
+        let lines = compared.compare(now: now) { label($0) }
+        slowNodes = compared
+        for line in lines {
+            effects.append(.log(line.level, line.text))
+        }
+        guard slowLead.isToEnd(isSlow: isSlow, now: now), drain == nil else { return }
+        handOver(to: nodesFitToLead(now: now), into: &effects)
+    }
+
+    /// Whether this node answers much later than others, and so is to lead nothing.
+    package var isSlow: Bool { slowNodes.finds(nodeID) }
+
+    /// Offers each leadership of this node to the best of the followers, or of those among `nodes`.
+    private func handOver(to nodes: [NodeID]? = nil, into effects: inout [HomeEffect]) {
+        for (group, report) in ownReports where report.status.isLeader {
+            guard let successor = successor(of: report.status, among: nodes) else { continue }
+            effects.append(
+                .post(.transferLeadership(group, to: successor), to: .loop(report.loop)))
+        }
+    }
+
+    // MARK: Stopping
+
+    /// The node is about to stop: it says goodbye and hands over what it leads.
+    struct Drain: Sendable {
+        var nextAt: Instant
+    }
+
+    /// Prepares for the stop of the process. ``isDrained`` tells when every leadership that another node can
+    /// take is handed over.
+    package mutating func beginDraining(now: Moment, into effects: inout [HomeEffect]) {
+        guard drain == nil else { return }
+        drain = Drain(nextAt: now.boot.advanced(milliseconds: settings.retryMilliseconds))
+        var news: [GossipEffect] = []
+        gossip.leave(now: now.boot, into: &news)
+        carryOut(news, into: &effects)
+        spreadLeaderships(among: nil, into: &effects)
+    }
+
+    /// Offers each leadership to the node that leads least, of those that follow closely and are among `nodes`. What isn't
+    /// taken is offered again later.
+    ///
+    /// If one node got everything, it would be the only one that `CLUSTER SLOTS` names. redis-py forgets all others,
+    /// and loses the cluster when that node is restarted in its turn.
+    func spreadLeaderships(among nodes: [NodeID]?, into effects: inout [HomeEffect]) {
+        var ledCounts = SortedMap<NodeID, Int>()
+        for (group, report) in leaderReports where group != .directory {
+            ledCounts[report.leader, default: 0] += 1
+        }
+        for (group, report) in ownReports where report.status.isLeader {
+            // One that is stopping too leads least of all.
+            let close = fittest(of: report.status, among: nodes).filter {
+                isClose($0, to: report.status)
+                    && gossip.member($0.member.node)?.status == .alive
+            }.map(\.member.node)
+            let least = close.min { ledCounts[$0, default: 0] < ledCounts[$1, default: 0] }
+            guard let successor = least ?? successor(of: report.status, among: nodes) else {
+                continue
+            }
+            if group != .directory { ledCounts[successor, default: 0] += 1 }
+            effects.append(
+                .post(.transferLeadership(group, to: successor), to: .loop(report.loop)))
+        }
+    }
+
+    /// Whether this node leads no group that another could lead.
+    package var isDrained: Bool { ledReports.allSatisfy { successor(of: $0) == nil } }
+
+    mutating func continueDraining(now: Instant, into effects: inout [HomeEffect]) {
+        guard let drain, now >= drain.nextAt else { return }
+        self.drain?.nextAt = now.advanced(milliseconds: settings.retryMilliseconds)
+        handOver(into: &effects)
+    }
+
+    /// The voter with the longest log among those heard lately; one that isn't slow, has room on its disk and
+    /// stays in the cluster, if there is any.
+    private func successor(of status: GroupStatus, among nodes: [NodeID]? = nil) -> NodeID? {
+        fittest(of: status, among: nodes).max {
+            ($0.matchIndex, $1.member.replica) < ($1.matchIndex, $0.member.replica)
+        }?.member.node
+    }
+
+    private func fittest(of status: GroupStatus, among nodes: [NodeID]?) -> [FollowerStatus] {
+        let candidates = status.followers.filter { follower in
+            nodes?.contains(follower.member.node) != false && follower.hindrance != .stalled
+                && follower.hindrance != .halted
+                && follower.lastHeardMilliseconds <= settings.maxMoveSilenceMilliseconds
+                && status.configuration.voters.contains(follower.member)
+        }
+        let best = candidates.map { fitness(of: $0) }.max()
+        return candidates.filter { fitness(of: $0) == best }
+    }
+
+    private func fitness(of follower: FollowerStatus) -> Int {
+        (follower.hindrance == .none ? 4 : 0) + (slowNodes.contains(follower.member.node) ? 0 : 2)
+            + (directory.departures[follower.member.node] == nil ? 1 : 0)
+    }
+}

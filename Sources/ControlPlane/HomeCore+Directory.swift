@@ -1,0 +1,149 @@
+import Gossip
+import NodeProtocol
+import Primitives
+import Topology
+
+/// A node's wish to be in the directory with certain addresses.
+struct RegistrationWish: Sendable {
+    var addresses: AdvertisedAddresses
+    var at: Instant
+    var proposedAt: Instant?
+}
+
+/// When the leader of group 0 last made each kind of proposal, so that it repeats none too soon.
+struct DirectoryProposals: Sendable {
+    var createdAt: Instant?
+    var formedAt: Instant?
+    var membersAt: Instant?
+    var movesAt: Instant?
+    var levelsAt: Instant?
+    var plannedAt: Instant?
+    var sentinelAt: Instant?
+    var masterAt: Instant?
+}
+
+/// Since when this node leads group 0.
+struct DirectoryLead: Sendable {
+    var term: Term
+    /// Where the log ended when this node began to lead, or a little later: it holds all entries that were
+    /// committed before.
+    var lastIndex: LogIndex
+}
+
+/// The duties of the node that leads group 0. All it proposes is checked again when it is applied, so
+/// that proposing twice, or by two nodes that both think they lead, does no harm.
+extension HomeCore {
+    /// Group 0 as this node's replica sees it, while it leads.
+    var ledDirectory: GroupStatus? {
+        guard let status = ownReports[.directory]?.status, status.isLeader else { return nil }
+        return status
+    }
+
+    /// Whether this node leads group 0 and has applied all that was committed before it did: what it says
+    /// of replicas is then the newest.
+    var isDirectoryCurrent: Bool {
+        guard let status = ledDirectory, let directoryLead else { return false }
+        return status.appliedIndex >= directoryLead.lastIndex
+    }
+
+    mutating func leadDirectory(now: Instant, into effects: inout [HomeEffect]) {
+        guard let status = ledDirectory, let membership = founding.membership else { return }
+        guard directory.isCreated else {
+            guard isDue(proposals.createdAt, now: now) else { return }
+            proposals.createdAt = now
+            let founding = ClusterFounding(
+                clusterID: membership.clusterID, name: settings.clusterName,
+                hashSecret: generator.next(),
+                replicationFactor: UInt8(clamping: settings.replicationFactor),
+                founders: membership.founders, plainDatabaseZero: settings.plainDatabaseZero)
+            return propose(.createCluster(founding), into: &effects)
+        }
+        noteWish(nodeID, settings.addresses, now: now)
+        proposeWishes(now: now, into: &effects)
+        noteLevels(now: now, into: &effects)
+        formShards(now: now, into: &effects)
+        continueMoves(status, now: now, into: &effects)
+        balanceCopies(now: now, into: &effects)
+        adjustMembers(status, now: now, into: &effects)
+        balanceLeaders(now: now, into: &effects)
+    }
+
+    func propose(_ command: DirectoryCommand, into effects: inout [HomeEffect]) {
+        effects.append(.post(.proposeDirectory(command), to: .loop(0)))
+    }
+
+    /// Whether what was proposed at `last` should be proposed, or proposed again.
+    func isDue(_ last: Instant?, now: Instant) -> Bool {
+        last.map { now.milliseconds(since: $0) >= settings.retryMilliseconds } ?? true
+    }
+
+    // MARK: Registration
+
+    /// Makes sure that the directory has this node with its addresses.
+    mutating func registerSelf(now: Instant, into effects: inout [HomeEffect]) {
+        guard founding.membership != nil, ledDirectory == nil, now >= nextRegistrationAt,
+            directory.nodes[nodeID]?.addresses != settings.addresses,
+            let leader = directoryLeader, leader != nodeID
+        else { return }
+        nextRegistrationAt = now.advanced(milliseconds: settings.retryMilliseconds)
+        send(.register(nodeID, settings.addresses), to: leader, into: &effects)
+    }
+
+    /// Passes another node's wish to be registered on to the leader of group 0.
+    mutating func passOn(
+        _ node: NodeID, _ addresses: AdvertisedAddresses, now: Instant,
+        into effects: inout [HomeEffect]
+    ) {
+        if ledDirectory != nil {
+            noteWish(node, addresses, now: now)
+            leadDirectory(now: now, into: &effects)
+        } else if let leader = directoryLeader, leader != nodeID {
+            send(.register(node, addresses), to: leader, into: &effects)
+        }
+    }
+
+    mutating func noteWish(_ node: NodeID, _ addresses: AdvertisedAddresses, now: Instant) {
+        guard ledDirectory != nil, directory.nodes[node]?.addresses != addresses else { return }
+        if let known = wishes[node], known.addresses == addresses {
+            wishes[node]?.at = now
+        } else if wishes[node] != nil || wishes.count < settings.maxWishCount {
+            wishes[node] = RegistrationWish(addresses: addresses, at: now)
+        }
+    }
+
+    private mutating func proposeWishes(now: Instant, into effects: inout [HomeEffect]) {
+        let directory = directory
+        let lifetime = settings.wishMilliseconds
+        wishes.removeAll { node, wish in
+            directory.nodes[node]?.addresses == wish.addresses
+                || now.milliseconds(since: wish.at) >= lifetime
+        }
+        for (node, wish) in wishes where isDue(wish.proposedAt, now: now) {
+            wishes[node]?.proposedAt = now
+            let isKnown = directory.nodes[node] != nil
+            propose(
+                isKnown
+                    ? .updateAddresses(node, wish.addresses) : .registerNode(node, wish.addresses),
+                into: &effects)
+        }
+    }
+
+    // MARK: Shards
+
+    /// Creates the shards once all founders are registered, or, where some will never come, once
+    /// others have taken their places.
+    private mutating func formShards(now: Instant, into effects: inout [HomeEffect]) {
+        guard !directory.isFormed, isDue(proposals.formedAt, now: now) else { return }
+        let founders = directory.founders.map(\.node)
+        let registered = directory.nodes.keys
+        let areAllRegistered =
+            settings.firstNodeCount == 0 && founders.allSatisfy { directory.nodes[$0] != nil }
+        guard areAllRegistered || registered.count >= max(founders.count, settings.firstNodeCount)
+        else { return }
+        proposals.formedAt = now
+        let plans = Placement.initialShards(
+            on: areAllRegistered ? founders : registered, shardCount: settings.shardCount,
+            replicationFactor: directory.replicationFactor)
+        propose(.createShards(plans), into: &effects)
+    }
+}

@@ -1,0 +1,170 @@
+import Gossip
+import NodeProtocol
+import Primitives
+import Topology
+
+/// Finding the cluster and the other nodes.
+extension HomeCore {
+    mutating func carryOut(
+        _ steps: [FoundingEffect], now: Moment, into effects: inout [HomeEffect]
+    ) {
+        for step in steps {
+            switch step {
+            case .send(let message, let address):
+                send(.founding, message.encode(), to: address, into: &effects)
+            case .persist(let identity): effects.append(.persistIdentity(identity.encode()))
+            case .joined(let membership): join(membership, into: &effects)
+            case .registrationAsked(let node, let addresses):
+                passOn(node, addresses, now: now.boot, into: &effects)
+            case .note(let text): effects.append(.log(.info, text))
+            case .problem(let text): effects.append(.log(.warning, text))
+            case .stop(let text): effects.append(.stop(.unusable(text)))
+            }
+        }
+    }
+
+    private mutating func join(_ membership: Membership, into effects: inout [HomeEffect]) {
+        gossip.setClusterID(membership.clusterID)
+        post(toEachLoop: .cluster(membership.clusterID), into: &effects)
+        let host = CoreMessage.hostDirectory(
+            membership.replica, membership.foundingConfiguration)
+        effects.append(.post(host, to: .loop(0)))
+    }
+
+    /// Says ``foundingWarning`` once in the log.
+    mutating func warnOfFounding(into effects: inout [HomeEffect]) {
+        guard !hasWarnedOfFounding, let warning = foundingWarning else { return }
+        hasWarnedOfFounding = true
+        effects.append(.log(.warning, warning))
+    }
+
+    /// A warning, if the cluster was founded by too few nodes to survive a failure.
+    var foundingWarning: String? {
+        guard let membership = founding.membership else { return nil }
+        let count = membership.founders.count
+        // It may have grown since, which a node that starts doesn't know until its directory has caught up.
+        guard progresses[.directory]?.currentAt != nil else { return nil }
+        let voterCount = leaderReports[.directory]?.status.configuration.voters.count ?? 0
+        let copyCount = min(3, directory.replicationFactor)
+        guard count < 3,
+            voterCount < 3
+                || directory.shards.values.contains(where: { $0.replicas.count < copyCount })
+        else { return nil }
+        return
+            "this cluster was bootstrapped with \(count == 1 ? "one seed" : "two seeds") and tolerates no "
+            + "node failure: it needs at least three nodes with replicas"
+    }
+
+    /// A warning, if the cluster has another kind of database 0 than this node's setting says.
+    var databaseZeroWarning: String? {
+        let (own, cluster) = (settings.plainDatabaseZero, directory.plainDatabaseZero)
+        guard directory.isCreated, own != cluster else { return nil }
+        return
+            "plain.database0 = \"\(own.kindName)\" of node \(label(nodeID)) has no effect: the cluster was "
+            + "bootstrapped with \"\(cluster.kindName)\", which can't be changed"
+    }
+
+    // MARK: Gossip
+
+    mutating func carryOut(_ news: [GossipEffect], into effects: inout [HomeEffect]) {
+        var hints: [LeaderHint] = []
+        for piece in news {
+            switch piece {
+            case .datagram(let address, let bytes):
+                send(.gossip, bytes, to: address, into: &effects)
+            case .stream(let node, let bytes): send(.gossip(bytes), to: node, into: &effects)
+            case .memberChanged(let member): logChange(of: member, into: &effects)
+            case .hintChanged(let hint): hints.append(hint)
+            case .epochSeen(let epoch, let node):
+                effects.append(
+                    .log(
+                        .debug,
+                        "node \(label(node)) is at metadata epoch \(epoch), this node at \(directory.epoch)"
+                    ))
+            case .identityConflict(let isOursLater):
+                noteConflict(isOursLater: isOursLater, into: &effects)
+            }
+        }
+        if !hints.isEmpty { post(toEachLoop: .leaderHints(hints), into: &effects) }
+    }
+
+    /// How the log calls a node.
+    func label(_ node: NodeID) -> String { node.label(named: name(of: node)) }
+
+    /// A node's name for status output, or its id if it has no name.
+    func shownName(_ node: NodeID) -> String {
+        let nodeName = name(of: node)
+        return nodeName.isEmpty ? node.description : nodeName
+    }
+
+    private func name(of node: NodeID) -> String {
+        if node == nodeID { return settings.addresses.name }
+        return (gossip.member(node)?.addresses ?? directory.nodes[node]?.addresses)?.name ?? ""
+    }
+
+    private func logChange(of member: GossipMember, into effects: inout [HomeEffect]) {
+        guard !directory.removedNodes.contains(member.id) || member.status == .alive else { return }
+        let name = "node \(label(member.id)) at \(member.addresses.peer)"
+        switch member.status {
+        case .alive: effects.append(.log(.info, "\(name) is alive"))
+        case .suspect: effects.append(.log(.info, "\(name) is suspected down"))
+        case .dead: effects.append(.log(.warning, "\(name) is declared dead"))
+        case .left: effects.append(.log(.info, "\(name) has left"))
+        }
+    }
+
+    /// Tells the loops which nodes don't answer, for `CLUSTER NODES`: clients would wait for each of them.
+    mutating func tellAbsences(now: Instant, into effects: inout [HomeEffect]) {
+        let knowsAll = now.milliseconds(since: startedAt) >= Self.introductionMilliseconds
+        let absent = directory.nodes.keys.filter { node in
+            switch healthByGossip(of: node) {
+            case .dead, .left: true
+            case .unknown: knowsAll
+            case .alive, .slow, .suspect: false
+            }
+        }
+        guard absent != absentNodes else { return }
+        absentNodes = absent
+        post(toEachLoop: .absentNodes(absent), into: &effects)
+    }
+
+    /// After its start a node may not have heard of the others for so long.
+    private static let introductionMilliseconds = 10_000
+
+    /// Gives gossip a hint that it may not know yet.
+    ///
+    /// - Returns: Whether it is news.
+    mutating func offer(_ hint: LeaderHint) -> Bool {
+        guard gossip.hint(hint.group).map({ $0.term < hint.term }) ?? true else { return false }
+        gossip.offer(hint: hint)
+        return true
+    }
+
+    // MARK: Links
+
+    /// Keeps links to every node of the directory. The directory may be empty or old here: so also to every
+    /// node that answers at the seeds or is alive in gossip, even to one that was removed and doesn't know it
+    /// yet. Gossip's addresses are the newest.
+    mutating func updateLinks(into effects: inout [HomeEffect]) {
+        // Otherwise a node could become known by a start that its folder lacks later.
+        guard founding.isStartDurable else { return }
+        var addresses = SortedMap<NodeID, Address>()
+        for seed in founding.knownSeeds { addresses[seed.node] = seed.address }
+        for (node, record) in directory.nodes { addresses[node] = record.peer }
+        for member in gossip.members {
+            let isReachable = member.status <= .suspect
+            if isReachable || directory.nodes[member.id] != nil {
+                addresses[member.id] = member.addresses.peer
+            }
+        }
+        for node in directory.removedNodes where gossip.member(node)?.status != .alive {
+            addresses[node] = nil
+        }
+        addresses[nodeID] = nil
+        let wanted = addresses.map { PeerLink(node: $0.0, address: $0.1, name: name(of: $0.0)) }
+        guard wanted != links || shownStarts != founding.identity.starts else { return }
+        links = wanted
+        shownStarts = founding.identity.starts
+        effects.append(.links(wanted, shownStarts))
+    }
+}

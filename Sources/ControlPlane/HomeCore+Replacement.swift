@@ -1,0 +1,145 @@
+import Gossip
+import Journal
+import NodeProtocol
+import Primitives
+import Topology
+
+/// What a node said of the replicas that it must not use, and when.
+struct QuarantineReport: Sendable {
+    var replicas: [QuarantinedReplica]
+    var at: Instant
+}
+
+/// Rebuilds replicas, and confirms those that have moved. The plans are in the directory, so that the next leader of
+/// group 0 goes on with them.
+extension HomeCore {
+    // MARK: Any node
+
+    /// Tells all nodes, and so the leader of group 0 too, which replicas here are to be rebuilt.
+    mutating func reportQuarantines(now: Instant, into effects: inout [HomeEffect]) {
+        guard now >= nextQuarantineReportAt else { return }
+        nextQuarantineReportAt = now.advanced(milliseconds: settings.quarantineMilliseconds)
+        // Not those whose shards have moved to other nodes.
+        let replicas = quarantines.flatMap { $0 }.filter { lost in
+            directory.shards[lost.group].map { $0.replica(on: nodeID) != nil } ?? true
+                || lost.replica != .unknown && lost.replica.rawValue >= directory.nextReplica
+        }
+        quarantineReports[nodeID] = nil
+        guard !replicas.isEmpty else { return }
+        take(replicas, from: nodeID, now: now, into: &effects)
+        for link in links { send(.quarantined(replicas), to: link.node, into: &effects) }
+    }
+
+    // MARK: The leader of group 0
+
+    /// A node has said which of its replicas it must not use.
+    mutating func take(
+        _ replicas: [QuarantinedReplica], from node: NodeID, now: Instant,
+        into effects: inout [HomeEffect]
+    ) {
+        guard let record = directory.nodes[node] else { return }
+        quarantineReports[node] = QuarantineReport(replicas: replicas, at: now)
+        guard isDirectoryCurrent else { return }
+        for lost in replicas {
+            if lost.group == .directory, lost.replica < record.directoryReplica {
+                tell(
+                    node, .directory, record.directoryReplica, directory.foundingConfiguration,
+                    into: &effects)
+            } else if lost.replica == .unknown, let shard = directory.shards[lost.group],
+                let replica = shard.replica(on: node)
+            {
+                tell(node, shard.id, replica, shard.initialConfiguration, into: &effects)
+            }
+        }
+    }
+
+    /// Tells every node which replica of group 0 it should have. A node that has given up its replica, and
+    /// was stopped before it learnt of the new one, gets no news of the directory otherwise.
+    func sendDirectoryReplicas(into effects: inout [HomeEffect]) {
+        guard isDirectoryCurrent else { return }
+        for link in links {
+            guard let record = directory.nodes[link.node] else { continue }
+            tell(
+                link.node, .directory, record.directoryReplica, directory.foundingConfiguration,
+                into: &effects)
+        }
+    }
+
+    private func tell(
+        _ node: NodeID, _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration,
+        into effects: inout [HomeEffect]
+    ) {
+        if node == nodeID {
+            learnReplica(group, replica, configuration, into: &effects)
+        } else {
+            send(.currentReplica(group, replica, configuration), to: node, into: &effects)
+        }
+    }
+
+    func learnReplica(
+        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration,
+        into effects: inout [HomeEffect]
+    ) {
+        let loop = group.loop(of: settings.loopCount)
+        effects.append(
+            .post(.currentReplica(group, replica, configuration), to: .loop(loop)))
+    }
+
+    mutating func continueMoves(
+        _ status: GroupStatus, now: Instant, into effects: inout [HomeEffect]
+    ) {
+        guard isDue(proposals.movesAt, now: now) else { return }
+        let commands =
+            surrenders() + finishedSplits() + confirmations(now: now) + rebuilds(now: now)
+            + removals(status, now: now)
+        guard !commands.isEmpty else { return }
+        proposals.movesAt = now
+        for command in commands { propose(command, into: &effects) }
+    }
+
+    /// Children whose state a majority of their voters has: their parents may move then.
+    private func finishedSplits() -> [DirectoryCommand] {
+        directory.splits.values.filter { split in
+            guard let status = leaderReports[split.child]?.status else { return false }
+            let count = 1 + status.followers.count { $0.matchIndex > .zero }
+            return 2 * count > status.configuration.voters.count
+        }
+        .map { .confirmSplit(child: $0.child) }
+    }
+
+    /// Shards whose new replicas are voters, and whose leaving ones are gone, as their leaders report. After a recovery
+    /// (docs/decisions/0044) others may be missing still, which are to be replaced too.
+    private func confirmations(now: Instant) -> [DirectoryCommand] {
+        directory.shards.values.compactMap { shard in
+            guard shard.isMoving, let report = leaderReports[shard.id], isFresh(report, now),
+                report.status.isSettled
+            else { return nil }
+            let voters = report.status.configuration.voters
+            guard shard.coming.allSatisfy(voters.contains), voters.allSatisfy(shard.target.contains)
+            else { return nil }
+            return .confirmReplicas(shard.id, shard.target.map(\.replica))
+        }
+    }
+
+    /// New replicas for those that their nodes must not use. They can only be built while the group has a
+    /// leader.
+    private func rebuilds(now: Instant) -> [DirectoryCommand] {
+        var commands: [DirectoryCommand] = []
+        for (node, report) in quarantineReports
+        where now.milliseconds(since: report.at) < 3 * settings.quarantineMilliseconds {
+            for lost in report.replicas {
+                if lost.group == .directory {
+                    guard directory.nodes[node]?.directoryReplica == lost.replica else { continue }
+                    commands.append(.replaceDirectoryReplica(node, leaving: lost.replica))
+                } else if let shard = directory.shards[lost.group],
+                    shard.target.contains(Member(replica: lost.replica, node: node)),
+                    directory.departures[node] == nil,
+                    let leader = leaderReports[lost.group], isFresh(leader, now)
+                {
+                    commands.append(.moveReplica(lost.group, leaving: lost.replica, to: node))
+                }
+            }
+        }
+        return commands
+    }
+}

@@ -1,0 +1,285 @@
+import Gossip
+import NodeProtocol
+package import Primitives
+import Telemetry
+import Topology
+
+extension HomeCore {
+    package func status(now: Moment) -> ClusterStatus {
+        let group = shardStatus(.directory, desired: directory.founders, now: now.boot)
+        var obstacle = founding.obstacle(standing, directory: directory, now: now.boot)
+        // Then it is why the others don't answer.
+        if clusterID == nil, !settings.seeds.isEmpty, let text = strangerText(now: now.boot) {
+            obstacle = Obstacle(
+                text,
+                remedy:
+                    "Set the same cluster.secret on all nodes and restart those that changed."
+            )
+        }
+        let plan = balancePlan(now: now.boot)
+        return ClusterStatus(
+            node: nodeID, clusterID: clusterID, name: settings.clusterName,
+            epoch: directory.epoch, level: directory.level, isFormed: directory.isFormed,
+            founderCount: founding.membership?.founders.count ?? 0,
+            replicationFactor: directory.isCreated
+                ? directory.replicationFactor : settings.replicationFactor,
+            obstacle: obstacle?.text, remedy: obstacle?.remedy,
+            plainDatabaseZero: directory.isCreated
+                ? directory.plainDatabaseZero : settings.plainDatabaseZero,
+            isBalancing: growthSettings.isBalancing,
+            isLevelHeld: directory.parameters["hold-level"] == "yes",
+            maxMemory: directory.number(ofParameter: "maxmemory"),
+            warnings: warnings(now: now),
+            nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
+            directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,
+            shards: directory.shards.values.map {
+                shardStatus($0.id, desired: $0.replicas, now: now.boot)
+            },
+            quarantines: quarantineStatuses(now: now.boot), halts: haltStatuses(now: now.boot),
+            departures: departureStatuses(plan, voters: group.replicas, now: now.boot),
+            movement: movement(plan, now: now.boot), behind: behindStatuses(now: now.boot),
+            busyKeys: BusyKeys(
+                ofCluster: activities.keys.compactMap {
+                    // The others lead by now what a lost node has led.
+                    healthByGossip(of: $0) == .alive
+                        ? activity(of: $0, now: now.boot)?.busyKeys : nil
+                }),
+            isStopping: drain != nil)
+    }
+
+    private func warnings(now: Moment) -> [ClusterWarning] {
+        var all: [ClusterWarning] = []
+        if let foundingWarning { all.append(.init(.noFaultTolerance, foundingWarning)) }
+        if let databaseZeroWarning { all.append(.init(.databaseZeroIgnored, databaseZeroWarning)) }
+        if let directoryWarning { all.append(.init(.noMetadataLeader, directoryWarning)) }
+        all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
+        all += refusalWarnings(now: now.boot)
+        all += laggingNodes.copies.map { node in
+            ClusterWarning(
+                .copiedDataDirectory,
+                "node \(shownName(node)) runs on a copied data directory: until it has caught up, its votes count "
+                    + "only if all replicas of a shard agree. Start the other nodes, or run martlet cluster status "
+                    + "on that node for an alternative")
+        }
+        all += slowNodes.warnings(label: { shownName($0) }).map { ClusterWarning(.nodeSlow, $0) }
+        all += laggingNodes.persistent.map { node in
+            let detail = laggingNodes.progress(of: node).map { ": \($0.text)" } ?? ""
+            return ClusterWarning(
+                .nodeCatchingUp,
+                "node \(shownName(node)) has not caught up with its shards' leaders\(detail)")
+        }
+        all += memoryWarnings(now: now.boot)
+        all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
+        return all + credentialWarnings(now: now)
+    }
+
+    /// The shards go on without the directory, so this makes no node unready.
+    private var directoryWarning: String? {
+        directory.isFormed && directoryLeader == nil
+            ? "the metadata group has no known leader: membership and parameter changes are unavailable"
+            : nil
+    }
+
+    private func credentialWarnings(now: Moment) -> [ClusterWarning] {
+        activities.keys.flatMap { node -> [ClusterWarning] in
+            guard let credentials = activity(of: node, now: now.boot)?.credentials else {
+                return []
+            }
+            var warnings = credentials.warnings.map {
+                ClusterWarning(.suspiciousSetting, "node \(shownName(node)), \($0)")
+            }
+            if let days = credentials.certificateDayCount(now: now),
+                days < Credentials.warningDayCount
+            {
+                let when = days < 0 ? "has expired" : "expires within \(days + 1) days"
+                warnings.append(
+                    ClusterWarning(
+                        days < 0 ? .certificateExpired : .certificateExpiring,
+                        "the TLS certificate of node \(shownName(node)) \(when)"))
+            }
+            if !credentials.problem.isEmpty {
+                warnings.append(
+                    ClusterWarning(
+                        .reloadFailed,
+                        "node \(shownName(node)) keeps its previous certificate and secrets: \(credentials.problem)"
+                    )
+                )
+            }
+            if credentials.isUnlocked {
+                warnings.append(
+                    ClusterWarning(
+                        .aclUnlocked,
+                        "node \(shownName(node)) runs with security.unlock: the default user has all permissions there"
+                    )
+                )
+            }
+            return warnings
+        }
+    }
+
+    private func memoryWarnings(now: Instant) -> [ClusterWarning] {
+        let uses = directory.nodes.keys.compactMap { node in
+            memory(of: node, now: now).map { (node: node, use: $0) }
+        }
+        let isRefusing = uses.contains { $0.use.isRefusing }
+        guard uses.contains(where: \.use.isScarce) else {
+            return uses.filter(\.use.isRefusing).map { node, use in
+                ClusterWarning(
+                    .memoryFull,
+                    "node \(shownName(node)) has refused writes that did not fit in its memory, or in that of another "
+                        + "replica's node: its data uses \(use.percent) % of the limit")
+            }
+        }
+        return uses.filter(\.use.isScarce).map { node, use in
+            use.isFull || isRefusing
+                ? ClusterWarning(
+                    .memoryFull,
+                    "node \(shownName(node)) is out of memory: writes that need more are refused")
+                : ClusterWarning(
+                    .memoryLow,
+                    "node \(shownName(node)) is low on memory: data uses \(use.percent) % of the limit"
+                )
+        }
+    }
+
+    func memory(of node: NodeID, now: Instant) -> MemoryUse? {
+        memories[node].flatMap {
+            now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.use : nil
+        }
+    }
+
+    private func haltStatuses(now: Instant) -> [ClusterStatus.HaltStatus] {
+        var halts: [ClusterStatus.HaltStatus] = []
+        func add(_ group: GroupID, _ member: Member, _ index: LogIndex?) {
+            guard !halts.contains(where: { $0.group == group && $0.member == member }) else {
+                return
+            }
+            let level = leaderReports[group]?.status.level ?? ApplyLevel.first
+            halts.append(
+                ClusterStatus.HaltStatus(
+                    group: group, member: member, index: index,
+                    isOutdated: level > commonLevel(with: member.node) ?? ApplyLevel.first))
+        }
+        for (group, own) in ownReports where own.status.hindrance == .halted {
+            add(
+                group, Member(replica: own.status.replica, node: nodeID),
+                own.status.appliedIndex.next)
+        }
+        for (group, report) in leaderReports where isFresh(report, now) {
+            if report.status.hindrance == .halted {
+                add(
+                    group, Member(replica: report.status.replica, node: report.leader),
+                    report.status.appliedIndex.next)
+            }
+            for follower in report.status.followers where follower.hindrance == .halted {
+                add(group, follower.member, nil)
+            }
+        }
+        return halts.sorted { ($0.group, $0.member) < ($1.group, $1.member) }
+    }
+
+    private func quarantineStatuses(now: Instant) -> [ClusterStatus.QuarantineStatus] {
+        quarantineReports.flatMap { node, report in
+            now.milliseconds(since: report.at) < 3 * settings.quarantineMilliseconds
+                ? report.replicas.map { .init(node: node, replica: $0) } : []
+        }
+    }
+
+    private func nodeStatuses(
+        directory replicas: [ClusterStatus.ReplicaStatus], _ plan: BalancePlan, now: Instant
+    ) -> [ClusterStatus.NodeStatus] {
+        var nodes = SortedMap<NodeID, AdvertisedAddresses>()
+        for member in gossip.members
+        where member.status <= .suspect && !directory.removedNodes.contains(member.id) {
+            nodes[member.id] = member.addresses
+        }
+        for (id, record) in knownDirectory.nodes { nodes[id] = record.addresses }
+        if !directory.removedNodes.contains(nodeID) { nodes[nodeID] = settings.addresses }
+        let (hindrances, growthSettings) = (hindrances(now: now), growthSettings)
+        return nodes.map { id, addresses in
+            let replica = replicas.first { $0.member.node == id }
+            return ClusterStatus.NodeStatus(
+                id: id, addresses: addresses, health: health(of: id),
+                role: replica.map { $0.isVoter ? .voter : .learner } ?? .joining,
+                disk: hindrances[id] ?? .none, activity: activity(of: id, now: now),
+                memory: memory(of: id, now: now),
+                level: commonLevel(with: id) ?? directory.nodes[id]?.level,
+                labels: directory.nodes[id]?.labels ?? NodeLabels(),
+                secondsUntilLost: secondsUntilLost(id, growthSettings),
+                obstacle: directory.departures[id] == nil
+                    ? plan.obstacles[id].map { sentence(of: $0) } : nil, isSelf: id == nodeID,
+                progress: catchUpProgress(of: id, now: now))
+        }
+    }
+
+    func activity(of node: NodeID, now: Instant) -> NodeActivity? {
+        activities[node].flatMap {
+            now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.activity : nil
+        }
+    }
+
+    private func health(of node: NodeID) -> ClusterStatus.Health {
+        let health = healthByGossip(of: node)
+        return health == .alive && slowNodes.contains(node) ? .slow : health
+    }
+
+    func healthByGossip(of node: NodeID) -> ClusterStatus.Health {
+        if node == nodeID { return .alive }
+        return switch gossip.member(node)?.status {
+        case .alive: .alive
+        case .suspect: .suspect
+        case .dead: .dead
+        case .left: .left
+        case nil: .unknown
+        }
+    }
+
+    private func shardStatus(
+        _ group: GroupID, desired: [Member], now: Instant
+    ) -> ClusterStatus.ShardStatus {
+        let own = ownReports[group]?.status
+        let fresh = leaderReports[group].flatMap {
+            now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.status : nil
+        }
+        let shown = fresh ?? own
+        let configuration = shown?.configuration ?? Configuration(voters: desired)
+        let leader = knownLeader(of: group, fresh: fresh, own: own)
+        return ClusterStatus.ShardStatus(
+            id: group, slots: directory.slots(of: group), term: shown?.term ?? .zero,
+            leader: leader, commitIndex: shown?.commitIndex ?? .zero,
+            appliedIndex: shown?.appliedIndex ?? .zero, keyCount: shown?.keyCount ?? 0,
+            byteCount: shown?.byteCount ?? 0, level: shown?.level ?? ApplyLevel.first,
+            replicas: configuration.members.map {
+                replicaStatus($0, configuration: configuration, leader: fresh)
+            })
+    }
+
+    /// The leader by its own report, if that is fresh; otherwise the one that this node's replica follows.
+    private func knownLeader(
+        of group: GroupID, fresh: GroupStatus?, own: GroupStatus?
+    ) -> NodeID? {
+        guard let fresh else { return own?.leader?.node }
+        if let own, own.term > fresh.term || own.replica == fresh.replica && !own.isLeader {
+            return own.leader?.node
+        }
+        return leaderReports[group]?.leader
+    }
+
+    private func replicaStatus(
+        _ member: Member, configuration: Configuration, leader: GroupStatus?
+    ) -> ClusterStatus.ReplicaStatus {
+        var status = ClusterStatus.ReplicaStatus(
+            member: member, isVoter: configuration.hasVote(member.replica), match: nil, lag: nil,
+            silentMilliseconds: nil)
+        guard let leader else { return status }
+        if leader.replica == member.replica {
+            status.match = leader.lastIndex
+            status.lag = 0
+        } else if let follower = leader.followers.first(where: { $0.member == member }) {
+            status.match = follower.matchIndex
+            status.lag = UInt64(max(0, leader.lastIndex - follower.matchIndex))
+            status.silentMilliseconds = follower.lastHeardMilliseconds
+        }
+        return status
+    }
+}

@@ -1,0 +1,166 @@
+import Gossip
+import NodeProtocol
+import Primitives
+import Topology
+
+/// Who votes on the directory. A vote is never given up while another node can take it: with two voters
+/// left, the next failure would stop the cluster.
+extension HomeCore {
+    /// With fewer voters the directory survives no failure.
+    private static let leastVoterCount = 3
+    /// So many vote in a cluster that has grown, unless more have founded it.
+    private static let usualVoterCount = 5
+
+    /// Every registered node follows group 0: a node without a vote is a learner. A voter whose node leaves,
+    /// or has another replica by now, gives its vote to the one that takes its place, once that one has
+    /// caught up; one at a time.
+    mutating func adjustMembers(
+        _ status: GroupStatus, now: Instant, into effects: inout [HomeEffect]
+    ) {
+        guard status.isSettled, isDue(proposals.membersAt, now: now) else { return }
+        let configuration = status.configuration
+        let voters = nextVoters(status)
+        let members = directory.nodes.values.map(\.directoryMember) + removedLearners(status)
+        let learners = members.filter { !voters.contains($0) }.sorted()
+        guard voters != configuration.voters || learners != configuration.learners else { return }
+        proposals.membersAt = now
+        effects.append(
+            .post(.changeDirectoryMembers(voters: voters, learners: learners), to: .loop(0)))
+    }
+
+    /// Learners on nodes that were removed from the cluster and don't know it yet: they still answer, and a
+    /// node that knows it stops.
+    private func removedLearners(_ status: GroupStatus) -> [Member] {
+        status.configuration.learners.filter { learner in
+            directory.removedNodes.contains(learner.node)
+                && status.followers.contains {
+                    $0.member == learner
+                        && $0.lastHeardMilliseconds < settings.staleReportMilliseconds
+                }
+        }
+    }
+
+    private func nextVoters(_ status: GroupStatus) -> [Member] {
+        let voters = status.configuration.voters
+        for voter in voters where !isToStay(voter) {
+            let others = voters.filter { $0 != voter }
+            if let heir = heir(of: voter), !others.contains(heir) {
+                if isClose(heir, status) { return (others + [heir]).sorted() }
+            } else if let spare = spareVoter(status, beside: others) {
+                return (others + [spare]).sorted()
+            } else if voters.count != Self.leastVoterCount, hasQuorum(others, status) {
+                return others
+            }
+        }
+        // A node has left with its vote when there was nobody to take it.
+        if voters.count < directory.foundingVoterCount,
+            let spare = spareVoter(
+                status, beside: voters, where: { presence(of: $0, growthSettings) != .lost })
+        {
+            return (voters + [spare]).sorted()
+        }
+        return betterVoters(status) ?? voters
+    }
+
+    /// One step towards three voters, or five where there are as many nodes, that answer and lie in different zones.
+    private func betterVoters(_ status: GroupStatus) -> [Member]? {
+        let growthSettings = growthSettings
+        guard growthSettings.isBalancing, directory.level >= ApplyLevel.growth else { return nil }
+        let voters = status.configuration.voters
+        func isFit(_ node: NodeID) -> Bool {
+            presence(of: node, growthSettings) == .fit && directory.departures[node] == nil
+        }
+        if let lost = voters.first(where: { presence(of: $0.node, growthSettings) == .lost }) {
+            let others = voters.filter { $0 != lost }
+            if let spare = spareVoter(status, beside: others, where: isFit) {
+                return (others + [spare]).sorted()
+            }
+            // The status may be a second old, and gossip may know of newer failures.
+            if others.contains(where: { presence(of: $0.node, growthSettings) == .away }) {
+                return nil
+            }
+            // Three that answer survive a failure. With a fourth that doesn't, they survive none.
+            return others.count >= Self.leastVoterCount && hasQuorum(others, status) ? others : nil
+        }
+        guard voters.allSatisfy({ isFit($0.node) }) else { return nil }
+        let fitCount = directory.nodes.keys.count(where: isFit)
+        let wanted = [Self.usualVoterCount, Self.leastVoterCount].first { $0 <= fitCount } ?? 1
+        if voters.count < wanted {
+            return spareVoter(status, beside: voters, where: isFit).map { (voters + [$0]).sorted() }
+        }
+        guard
+            let crowded = voters.max(by: {
+                neighbourCount(of: $0, among: voters) < neighbourCount(of: $1, among: voters)
+            })
+        else { return nil }
+        let others = voters.filter { $0 != crowded }
+        let count = neighbourCount(of: crowded, among: others)
+        guard count > 0, let spare = spareVoter(status, beside: others, where: isFit),
+            neighbourCount(of: spare, among: others) < count
+        else { return nil }
+        return (others + [spare]).sorted()
+    }
+
+    /// Whether a majority of these voters is up to date. Without one, a change to them could never be committed or undone.
+    private func hasQuorum(_ voters: [Member], _ status: GroupStatus) -> Bool {
+        voters.count { $0.replica == status.replica || isClose($0, status) } > voters.count / 2
+    }
+
+    /// How many of the voters lie in the member's zone.
+    private func neighbourCount(of member: Member, among voters: [Member]) -> Int {
+        guard let labels = directory.nodes[member.node]?.labels else { return 0 }
+        return voters.count { directory.nodes[$0.node]?.labels.sharesZone(with: labels) == true }
+    }
+
+    private func isToStay(_ voter: Member) -> Bool {
+        guard let record = directory.nodes[voter.node] else {
+            // A founder that has not registered yet.
+            return !directory.removedNodes.contains(voter.node)
+        }
+        return directory.departures[voter.node] == nil && record.directoryReplica == voter.replica
+    }
+
+    /// The replica that was chosen to vote in the place of `voter`.
+    private func heir(of voter: Member) -> Member? {
+        guard let departure = directory.departures[voter.node] else {
+            return directory.nodes[voter.node]?.directoryMember
+        }
+        return departure.successor.flatMap { directory.nodes[$0]?.directoryMember }
+    }
+
+    /// A replica that could vote, and isn't to take another's place; in a zone with as few of the other voters as can be.
+    private func spareVoter(
+        _ status: GroupStatus, beside others: [Member],
+        where isFit: (NodeID) -> Bool = { _ in true }
+    ) -> Member? {
+        directory.nodes.values.filter { record in
+            !status.configuration.voters.contains { $0.node == record.id }
+                && !directory.departures.contains {
+                    $0.0 == record.id || $0.1.successor == record.id
+                }
+                && isFit(record.id) && isClose(record.directoryMember, status)
+        }.map(\.directoryMember).min {
+            neighbourCount(of: $0, among: others) < neighbourCount(of: $1, among: others)
+        }
+    }
+
+    private func isClose(_ member: Member, _ status: GroupStatus) -> Bool {
+        status.followers.contains { $0.member == member && isClose($0, to: status) }
+    }
+
+    /// Why a node can't leave: the directory would keep too few votes.
+    func voteObjection(toLeaving node: NodeID, for successor: NodeID?) -> String? {
+        let report = leaderReports[.directory]?.status ?? ownReports[.directory]?.status
+        let voters = report?.configuration.voters.map(\.node) ?? []
+        guard voters.contains(node), voters.count >= Self.leastVoterCount else { return nil }
+        let rest = directory.nodes.keys.filter { other in
+            other != node && directory.departures[other] == nil
+                && (other == successor || other == nodeID || voters.contains(other)
+                    || gossip.member(other)?.status == .alive)
+        }
+        guard rest.count < Self.leastVoterCount else { return nil }
+        return
+            "node \(label(node)) is a metadata voter and no node can take over its vote: with \(rest.count) "
+            + "voters left, the next failure would lose quorum. Start another node first"
+    }
+}

@@ -1,0 +1,425 @@
+package import Gossip
+package import NodeProtocol
+package import Primitives
+package import Telemetry
+package import Topology
+
+/// The part of a node that exists once, whatever the number of loops: it finds or founds the cluster,
+/// gossips, follows the directory, and, while this node leads group 0, registers nodes, creates the shards
+/// and spreads their copies and leaders.
+///
+/// A pure core: events come with the time in them and append effects. It runs on loop 0's thread, and
+/// talks with the loops by ``CoreMessage``.
+package struct HomeCore: ~Copyable {
+    let settings: HomeSettings
+    var founding: Founding
+    var gossip: GossipCore
+    /// Replaced when the cluster's secrets change.
+    package var sealer: any PacketSealing
+    /// For the cluster's hash secret.
+    var generator: SeededGenerator
+
+    /// As loop 0 posted it last; it may lag behind other nodes'.
+    package internal(set) var directory = DirectoryState()
+    /// What this node's log held when it started: all that is known while no leader says what is committed.
+    private(set) var formerDirectory = DirectoryState()
+    /// Nodes that an operator has given up since this one started.
+    var givenUp: [NodeID] = []
+    /// When an operator had shards go on without those, while this node waits to hear how far the others' logs are.
+    var recoveryBeganAt: Instant?
+    var logEnds = SortedMap<NodeID, (ends: [LogEnd], at: Instant)>()
+    /// What this node's loops say of the groups that they host.
+    var ownReports = SortedMap<GroupID, OwnReport>()
+    /// What the leader of each group said last, on whichever node it is.
+    var leaderReports = SortedMap<GroupID, LeaderReport>()
+    /// How this node's replicas follow their leaders.
+    var progresses = SortedMap<GroupID, ReplicaProgress>()
+    /// The registrations that this node was asked for while it leads group 0.
+    var wishes = SortedMap<NodeID, RegistrationWish>()
+    /// When this node, if it leads group 0, last made each kind of proposal.
+    var proposals = DirectoryProposals()
+    var directoryLead: DirectoryLead?
+    /// As the loops know it.
+    var standing = Standing.serves
+    var hasWarnedOfFounding = false
+    /// What was wrong with other nodes at the seeds when the node last looked.
+    var seedWarnings: [String] = []
+    var balance = BalanceWatch()
+    var growth: GrowthWatch
+    /// Set while this node leaves because its process is to end.
+    var ownDeparture: OwnDeparture?
+    var slowNodes = SlowNodes()
+    var slowLead = SlowLead()
+    var masterWatch: MasterWatch
+    /// How long the disk takes, by loop, in milliseconds.
+    var diskDelays = SortedMap<Int, Int>()
+    /// What the data takes in memory: of each loop of this node, and of each node, with the time when it said so.
+    var loopMemories = SortedMap<Int, MemoryUse>()
+    var memories = SortedMap<NodeID, (use: MemoryUse, at: Instant)>()
+    var laggingNodes = LaggingNodes()
+    var catchUp = CatchUpTracker()
+    var moveRates = MoveRates()
+    /// What each loop of this node did in the last second.
+    var loopActivities: [LoopActivity]
+    /// What the nodes said last, and when.
+    var activities = SortedMap<NodeID, (activity: NodeActivity, at: Instant)>()
+    package internal(set) var history = ActivityHistory()
+    /// This node's data folder, once the shell has measured it.
+    package var folder: FolderMeasures?
+    /// Set by the shell while it warns that the data directory is a copy which has not caught up.
+    package var isOnCopyProbation = false
+    var nextComparisonAt: Instant
+    /// Where this node keeps links to.
+    var links: [PeerLink] = []
+    /// The highest apply level that each other node and this one both know, by the last link to it.
+    var peerLevels = SortedMap<NodeID, UInt16>()
+    /// What the other nodes are shown of this one's starts.
+    var shownStarts = StartHistory()
+    /// Who makes links to this node.
+    var linkBook = LinkBook()
+    var nextMinuteAt: Instant
+    /// Another process has this node's identity: whether this one started later, and since when it is known.
+    var conflict: (isOursLater: Bool, since: Instant?)?
+    /// Whether another node has let this process in.
+    var isLetIn = false
+    private let process: UInt64
+    let startedAt: Instant
+    /// Those of which the loops were told that they don't answer.
+    var absentNodes: [NodeID] = []
+    /// What other nodes have told of the ports of their loops, and when.
+    var loopPorts = SortedMap<NodeID, (ports: [UInt16], at: Instant)>()
+    var nextReportAt: Instant
+    var nextRegistrationAt: Instant
+    var drain: Drain?
+    /// For each loop, its replicas that it must not use any more.
+    var quarantines: [[QuarantinedReplica]]
+    var nextQuarantineReportAt: Instant
+    /// The replicas that nodes must not use, as each node has reported.
+    var quarantineReports = SortedMap<NodeID, QuarantineReport>()
+    /// Changes of parameters and users that clients of this node wait for; the first one is on its way.
+    var parameterChanges: [AwaitedChange] = []
+    var spreadingChanges: [SpreadingChange] = []
+    /// The last change of this node that each other one has said it has.
+    var spreadMarks = SortedMap<NodeID, ParameterChangeMark>()
+    var areUsersCurrent = false
+    /// What this node proves itself with, once the shell has said it.
+    package var credentials: Credentials?
+    var lastParameterChange: ParameterChangeMark
+
+    /// Datagrams that did not open: of another secret, or damaged.
+    package private(set) var rejectedDatagramCount = 0
+    /// Datagrams and frames whose contents make no sense.
+    private var unreadableCount = 0
+    package var malformedCount: Int { unreadableCount + gossip.malformedCount }
+
+    /// What a loop said of a group, and which loop it was.
+    struct OwnReport: Sendable {
+        var status: GroupStatus
+        var loop: Int
+    }
+
+    /// What a group's leader said, and when.
+    struct LeaderReport: Sendable {
+        var status: GroupStatus
+        var leader: NodeID
+        var at: Instant
+    }
+
+    /// - Parameters:
+    ///   - settings: From the configuration.
+    ///   - identity: The contents of the identity file; `nil` for an empty folder.
+    ///   - newNodeID: The node's id if the folder is empty; drawn at random.
+    ///   - processSeed: Drawn at random at each start.
+    ///   - seed: For everything random here; another one at each start.
+    ///   - sealer: Seals datagrams with the cluster's secret.
+    ///   - now: The time.
+    /// - Throws: Why the folder can't be used with this configuration.
+    package init(
+        settings: HomeSettings, identity: [UInt8]?, newNodeID: NodeID, processSeed: UInt64,
+        seed: UInt64, sealer: any PacketSealing, now: Moment
+    ) throws(IdentityError) {
+        let known =
+            if let identity {
+                try NodeIdentity(decoding: identity, clusterName: settings.clusterName)
+            } else {
+                NodeIdentity(node: newNodeID, clusterName: settings.clusterName)
+            }
+        self.settings = settings
+        self.sealer = sealer
+        generator = SeededGenerator(seed: seed)
+        var foundingSettings = FoundingSettings(
+            name: settings.clusterName, seeds: settings.seeds, addresses: settings.addresses)
+        foundingSettings.plainDatabaseZero = settings.plainDatabaseZero
+        foundingSettings.foundsAlone = settings.foundsAlone
+        foundingSettings.isBootstrapManual = settings.isBootstrapManual
+        if let folder = settings.dataDirectory { foundingSettings.dataDirectory = folder }
+        founding = Founding(
+            identity: known, settings: foundingSettings,
+            seed: generator.next(), now: now.boot)
+        gossip = GossipCore(
+            self: known.node, addresses: settings.addresses,
+            clusterID: founding.membership?.clusterID,
+            startIncarnation: UInt64(max(0, now.wallMilliseconds)), seeds: settings.seeds,
+            settings: settings.gossip, seed: generator.next(), processSeed: processSeed,
+            now: now.boot)
+        process = processSeed
+        startedAt = now.boot
+        lastParameterChange = ParameterChangeMark(process: processSeed, number: 0)
+        nextReportAt = now.boot
+        nextMinuteAt = now.boot.advanced(milliseconds: settings.minuteMilliseconds)
+        nextComparisonAt = now.boot
+        growth = GrowthWatch(now: now.boot)
+        masterWatch = MasterWatch(downAfterMilliseconds: settings.masterDownMilliseconds)
+        nextRegistrationAt = now.boot
+        quarantines = Array(repeating: [], count: settings.loopCount)
+        loopActivities = Array(repeating: LoopActivity(), count: settings.loopCount)
+        nextQuarantineReportAt = now.boot
+    }
+
+    mutating func noteUnreadable() { unreadableCount += 1 }
+
+    package var nodeID: NodeID { founding.node }
+    /// `nil` until the node's membership of a cluster is durable.
+    package var clusterID: ClusterID? { founding.membership?.clusterID }
+
+    /// Gossip packets and news of another cluster.
+    package var foreignPacketCount: Int { gossip.foreignCount }
+
+    // MARK: Events
+
+    package mutating func start(now: Moment, into effects: inout [HomeEffect]) {
+        var steps: [FoundingEffect] = []
+        if !settings.loopPorts.isEmpty {
+            post(toEachLoop: .loopPorts(settings.loopPorts, of: nodeID), into: &effects)
+        }
+        founding.start(process: process, now: now.boot, into: &steps)
+        carryOut(steps, now: now, into: &effects)
+        updateLinks(into: &effects)
+    }
+
+    /// Called every 10 to 50 ms.
+    package mutating func tick(now: Moment, into effects: inout [HomeEffect]) {
+        var steps: [FoundingEffect] = []
+        founding.tick(now: now.boot, into: &steps)
+        carryOut(steps, now: now, into: &effects)
+        watchStanding(now: now.boot, into: &effects)
+        warnOfFounding(into: &effects)
+        var news: [GossipEffect] = []
+        gossip.tick(now: now.boot, into: &news)
+        carryOut(news, into: &effects)
+        sendReports(now: now.boot, into: &effects)
+        watchDelays(now: now.boot, into: &effects)
+        watchGrowth(now: now.boot, into: &effects)
+        registerSelf(now: now.boot, into: &effects)
+        reportQuarantines(now: now.boot, into: &effects)
+        leadDirectory(now: now.boot, into: &effects)
+        continueParameterChanges(now: now.boot, into: &effects)
+        announceCurrentUsers(into: &effects)
+        continueDraining(now: now.boot, into: &effects)
+        continueLeaving(now: now.boot, into: &effects)
+        tellAbsences(now: now.boot, into: &effects)
+        watchMaster(now: now.boot, into: &effects)
+        countMinutes(now: now, into: &effects)
+        settleConflict(now: now.boot, into: &effects)
+        updateLinks(into: &effects)
+    }
+
+    /// The oldest ``HomeEffect/persistIdentity(_:)`` is durable.
+    package mutating func identityPersisted(now: Moment, into effects: inout [HomeEffect]) {
+        var steps: [FoundingEffect] = []
+        founding.persisted(now: now.boot, into: &steps)
+        carryOut(steps, now: now, into: &effects)
+        updateLinks(into: &effects)
+    }
+
+    /// A datagram as it came from the network.
+    package mutating func datagramReceived(
+        _ bytes: [UInt8], from source: Address, now: Moment, into effects: inout [HomeEffect]
+    ) {
+        guard let kind = bytes.first.flatMap(DatagramKind.init(rawValue:)) else {
+            unreadableCount += 1
+            return
+        }
+        guard let plain = sealer.open(Array(bytes.dropFirst()), context: [kind.rawValue]) else {
+            rejectedDatagramCount += 1
+            noteOtherSecret(kind, at: source, now: now.boot, into: &effects)
+            return
+        }
+        switch kind {
+        case .gossip:
+            var news: [GossipEffect] = []
+            gossip.receive(datagram: plain, from: source, now: now.boot, into: &news)
+            carryOut(news, into: &effects)
+        case .founding:
+            do throws(DecodingFailure) {
+                let message = try FoundingMessage(decoding: plain)
+                var steps: [FoundingEffect] = []
+                founding.receive(
+                    message, from: source, directory: directory, now: now.boot, into: &steps)
+                carryOut(steps, now: now, into: &effects)
+                watchStanding(now: now.boot, into: &effects)
+            } catch {
+                unreadableCount += 1
+            }
+        case .consensus:
+            return receive(raftDatagram: plain, now: now.boot, into: &effects)
+        }
+        updateLinks(into: &effects)
+    }
+
+    /// The body of a ``FrameType/home`` frame.
+    package mutating func frameReceived(
+        from node: NodeID, body: [UInt8], now: Moment, into effects: inout [HomeEffect]
+    ) {
+        let message: HomeMessage
+        do throws(DecodingFailure) {
+            message = try HomeMessage(decoding: body)
+        } catch {
+            unreadableCount += 1
+            return
+        }
+        switch message {
+        case .gossip(let packet):
+            var news: [GossipEffect] = []
+            gossip.receive(stream: packet, from: node, now: now.boot, into: &news)
+            carryOut(news, into: &effects)
+            updateLinks(into: &effects)
+        case .register(let wisher, let addresses):
+            noteWish(wisher, addresses, now: now.boot)
+            leadDirectory(now: now.boot, into: &effects)
+        case .transferLeadership(let group, let successor):
+            guard let report = ownReports[group] else { return }
+            effects.append(
+                .post(.transferLeadership(group, to: successor), to: .loop(report.loop)))
+        case .reports(let reports):
+            receiveReports(reports, from: node, now: now.boot, into: &effects)
+        case .quarantined(let replicas):
+            take(replicas, from: node, now: now.boot, into: &effects)
+        case .currentReplica(let group, let replica, let configuration):
+            learnReplica(group, replica, configuration, into: &effects)
+        case .propose(let command):
+            if ledDirectory != nil { propose(command, into: &effects) }
+        case .removed: stopAsRemoved(into: &effects)
+        case .masterHeartbeat: masterWatch.heard(from: node)
+        case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
+        case .question(let number): send(.answer(number), to: node, into: &effects)
+        case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
+        case .condition(
+            let delays, let isSlow, let memory, let isLagging, let progress, let refused, let isCopy
+        ):
+            laggingNodes.note(node, isCopy: isCopy, now: now.boot)
+            linkBook.reports.note(refused, by: node, now: now.boot)
+            laggingNodes.note(node, isLagging: isLagging, progress: progress, now: now.boot)
+            slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
+            memories[node] = memory.map { (use: $0, at: now.boot) }
+        case .activity(let activity): note(activity, of: node, now: now.boot)
+        case .loopPorts(let ports): learn(loopPorts: ports, of: node, now: now.boot, into: &effects)
+        case .hasChange(let mark):
+            spreadMarks[node] = mark
+            continueParameterChanges(now: now.boot, into: &effects)
+        case .goOn(let lost): goOn(without: lost, now: now.boot, into: &effects)
+        case .logEnds(let ends):
+            logEnds[node] = (ends, now.boot)
+            continueRecovery(now: now.boot, into: &effects)
+        }
+    }
+
+    package mutating func received(
+        _ message: CoreMessage, from core: CoreID, now: Moment, into effects: inout [HomeEffect]
+    ) {
+        switch message {
+        case .directory(let state):
+            guard state.replaces(directory, on: nodeID) else { return }
+            let former = directory
+            directory = state
+            acknowledgeChanges(since: former, into: &effects)
+            followMaster(into: &effects)
+            if state.nodes[nodeID] != nil {
+                growth.leavesInOrder = state.departures[nodeID]?.isOrderly == true
+            }
+            if !former.isCreated, let warning = databaseZeroWarning {
+                effects.append(.log(.warning, warning))
+            }
+            watchStanding(now: now.boot, into: &effects)
+            gossip.setTopologyEpoch(state.epoch)
+            if state.removedNodes.contains(nodeID) { stopAsRemoved(into: &effects) }
+            updateLinks(into: &effects)
+            registerSelf(now: now.boot, into: &effects)
+            continueParameterChanges(now: now.boot, into: &effects)
+        case .contradiction(let node, let text): contradicted(by: node, text, into: &effects)
+        case .raftDatagram(let node, let body):
+            return send(raftMessages: body, to: node, into: &effects)
+        case .formerPeers(let addresses): gossip.add(seeds: addresses, now: now.boot)
+        case .formerDirectory(let state): formerDirectory = state
+        case .condition(let diskMilliseconds, let memory):
+            guard case .loop(let loop) = core else { return }
+            diskDelays[loop] = diskMilliseconds
+            loopMemories[loop] = memory
+            return
+        case .activity(let activity):
+            guard case .loop(let loop) = core else { return }
+            take(activity, loop: loop, now: now.boot, into: &effects)
+            return
+        case .changeDirectory(let ticket, let wish):
+            change(wish, ticket: ticket, for: core, now: now.boot, into: &effects)
+        case .groupStatus(let reports):
+            guard case .loop(let loop) = core else { return }
+            take(reports, loop: loop, now: now.boot, into: &effects)
+            announceCurrentUsers(into: &effects)
+        case .quarantines(let replicas):
+            guard case .loop(let loop) = core else { return }
+            if quarantines[loop] != replicas { nextQuarantineReportAt = now.boot }
+            quarantines[loop] = replicas
+            // A quarantined replica doesn't report any more that it has stopped leading.
+            ownReports.removeAll { group, report in
+                replicas.contains { $0.group == group && $0.replica == report.status.replica }
+            }
+            if ownReports[.directory] == nil { directoryLead = nil }
+        case .replicaDropped(let group, let replica):
+            guard ownReports[group]?.status.replica == replica else { return }
+            ownReports[group] = nil
+            progresses[group] = nil
+        case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory,
+            .changeDirectoryMembers,
+            .transferLeadership, .goOn,
+            .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
+            .continueInBackground,
+            .parametersChanged, .parametersRefused, .usersAreCurrent:
+            preconditionFailure("a loop posted \(message) to the home")
+        }
+        leadDirectory(now: now.boot, into: &effects)
+    }
+
+    /// A link to `node` is up: it is told at once what this node leads. `applyLevel` is the highest that both know.
+    package mutating func linkUp(
+        _ node: NodeID, applyLevel: UInt16, now: Moment, into effects: inout [HomeEffect]
+    ) {
+        peerLevels[node] = applyLevel
+        isLetIn = true
+        // It may have started again, with other settings.
+        learn(loopPorts: [], of: node, now: now.boot, into: &effects)
+        tellLoopPorts(to: node, into: &effects)
+        let reports = ledReports
+        if !reports.isEmpty { send(.reports(reports), to: node, into: &effects) }
+        if node == directoryLeader { registerSelf(now: now.boot, into: &effects) }
+    }
+
+    // MARK: Sending
+
+    func send(_ message: HomeMessage, to node: NodeID, into effects: inout [HomeEffect]) {
+        let body = message.encode(for: peerLevels[node] ?? ApplyLevel.first)
+        effects.append(.frame(to: node, PeerFrame(type: .home, body: body)))
+    }
+
+    mutating func send(
+        _ kind: DatagramKind, _ plain: [UInt8], to address: Address,
+        into effects: inout [HomeEffect]
+    ) {
+        let sealed = sealer.seal(plain, context: [kind.rawValue])
+        effects.append(.datagram(to: address, [kind.rawValue] + sealed))
+    }
+
+    func post(toEachLoop message: CoreMessage, into effects: inout [HomeEffect]) {
+        for loop in 0..<settings.loopCount { effects.append(.post(message, to: .loop(loop))) }
+    }
+}

@@ -1,0 +1,91 @@
+import Consensus
+import Gossip
+import Primitives
+import Telemetry
+import Topology
+
+/// One of the cores of a node.
+package enum CoreID: Hashable, Sendable {
+    case home
+    case loop(Int)
+}
+
+/// What the cores of one node tell each other.
+package enum CoreMessage: Sendable {
+    // Home to loops.
+
+    /// To loop 0: host group 0 as this replica. Sent once, after founding or joining is durable;
+    /// a loop that already hosts it (recovered from the journal) ignores it.
+    case hostDirectory(ReplicaID, Configuration)
+    /// To loop 0: propose to the directory; ignored when this node doesn't lead it.
+    case proposeDirectory(DirectoryCommand)
+    /// To loop 0: change group 0's membership, likewise.
+    case changeDirectoryMembers(voters: [Member], learners: [Member])
+    /// Hand the group's leadership to the node, if led here.
+    case transferLeadership(GroupID, to: NodeID)
+    /// An operator has given up these nodes. Groups without a leader go on without them and the replicas that can't be used;
+    /// not those whose replicas here are `outdated`.
+    case goOn(without: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID])
+    /// The leader of group 0 says which replica of the group this node has, or should have. It is sent when
+    /// the node can't know that itself: the journal's first record of the group is lost, or the group is 0.
+    case currentReplica(GroupID, ReplicaID, Configuration)
+    /// Neither the directory nor the shard's leader has this replica any more. Repeated until it is dropped.
+    case dropReplica(GroupID, ReplicaID)
+    /// What gossip knows of leaders elsewhere.
+    case leaderHints([LeaderHint])
+    /// All nodes of the directory that don't answer, whenever that changes.
+    case absentNodes([NodeID])
+    /// The ports that a node's loops have for clients, whenever that changes; empty: none.
+    case loopPorts([UInt16], of: NodeID)
+    /// The cluster's identity, once it is known.
+    case cluster(ClusterID)
+    /// Whether clients may be served; until it is told, they may.
+    case standing(Standing)
+    /// The directory has caught up with its leader, for the first time since the start.
+    case usersAreCurrent(DirectoryState)
+    /// The change that the loop asked for is made: the directory has it from this epoch on. `count` is the reply, if not `OK`.
+    case parametersChanged(ticket: UInt64, epoch: UInt64, count: Int?)
+    /// The change was not made, or may not have been.
+    case parametersRefused(ticket: UInt64, String)
+
+    // Loop 0 to home and to the other loops.
+
+    /// The directory as of its last applied entry.
+    case directory(DirectoryState)
+
+    // Loops to home and to each other.
+
+    /// The groups that changed; every second, all groups.
+    case groupStatus([GroupStatus])
+    /// All replicas that this loop has and must not use, once a second while there are any, and when
+    /// they change.
+    case quarantines([QuarantinedReplica])
+    /// The loop has dropped a replica, because another one has taken its place.
+    case replicaDropped(GroupID, ReplicaID)
+    /// The addresses of the cluster's nodes when this node stopped, as far as its log tells; sent once, when
+    /// the loop starts. Without them, the nodes of a cluster whose seeds were all replaced could not find
+    /// each other after a power cut.
+    case formerPeers([Address])
+    /// The directory with all that this node's log holds, committed or not; sent once, when the loop starts.
+    case formerDirectory(DirectoryState)
+    /// The node has broken a rule of Raft, and its message was ignored.
+    case contradiction(NodeID, String)
+    /// About how many milliseconds the disk takes to make something durable, and what the loop's data takes in memory;
+    /// once a second.
+    case condition(diskMilliseconds: Int, memory: MemoryUse)
+    /// What the loop did for clients; once a second.
+    case activity(LoopActivity)
+    /// Set parameters or change users for the whole cluster; answered with the same ticket.
+    case changeDirectory(ticket: UInt64, DirectoryWish)
+
+    // Between loops and home, either way.
+
+    /// Messages of Raft for another node, or from it, which go by datagram (``RaftDatagrams``).
+    case raftDatagram(NodeID, [UInt8])
+
+    // A loop to itself: there are more entries to apply than one turn may take.
+    case continueApplying
+    // A loop to itself: the next slice of background work is due.
+    case continueInBackground
+
+}

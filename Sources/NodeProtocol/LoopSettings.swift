@@ -1,0 +1,104 @@
+import Consensus
+import Journal
+import Primitives
+import Telemetry
+import Topology
+
+/// The settings of a loop core. Every limit is in the unit that its name ends with.
+package struct LoopSettings: Sendable {
+    package var loopIndex = 0
+    package var loopCount = 1
+    package var nodeID: NodeID
+    package var durability = Durability.sync
+    package var raft = RaftSettings()
+    package var journal: JournalSettings
+    package var limits = NodeLimits()
+    package var growth = GrowthSettings()
+    /// How many file descriptors the process can have.
+    package var descriptorCount = Int.max
+    /// Nodes that found the cluster; 0 for a node of its own.
+    package var founderCount = 0
+    /// The client address of a proxy, which is not in the metadata; `nil` on a node.
+    package var proxyListener: Address?
+    /// Empty on a node.
+    package var lossyChannels = LossyChannels([])
+    /// Whether the process started on a copy of its data directory.
+    package var isDataCopied = false
+    /// Requests that are longer than two parts of this size reach the log in parts, and replies that are longer than one
+    /// reach other nodes so.
+    package var partByteCount = 128 << 10
+    /// The longest reply, counted with the unsent output before it; a longer one is replaced by an error.
+    package var replyByteCount = 1 << 30
+    /// Past this many pending replies, a connection's requests wait.
+    package var pendingReplyCount = 16_384
+    /// The same for the bytes of requests that other loops have not answered.
+    package var forwardedByteCount = 4 << 20
+    /// Requests wait once a shard has this much proposed and not yet applied.
+    package var proposalByteCount = 32 << 20
+    /// Whether the memory for scripts is acquired at the start. Simulated loops wait for their first script.
+    package var preparesScripts = false
+    /// Snapshot chunk size: how much is written at a time, and how much is sent.
+    package var snapshotChunkByteCount = 256 << 10
+    /// About how much one turn adds to a snapshot; each key counts a little more than its bytes.
+    package var snapshotSliceByteCount = 64 << 10
+    /// How often the states of a shard's replicas are compared; 0 for never.
+    package var stateCheckMilliseconds = 0
+    /// Whether clients may use `DEBUG`.
+    package var allowsDebug = false
+    /// How many commands one turn may apply, for all shards together, so that heartbeats are not delayed; 256
+    /// bytes of an entry count as one command.
+    package var applyBatchCommandCount = 8_000
+    /// How much work requests may cause in one turn (``LoopServices/workInTurn``); then the others wait for
+    /// the next turn.
+    package var turnWorkByteCount = 4 << 20
+    /// The ``CommandReport/work`` after which a request continues on a worker thread: about 10 ms.
+    package var inlineWork = 8 << 20
+    /// The memory that the process can have (``ScriptHeadroom``); `nil`: scripts get the least limit.
+    package var processByteLimit: Int?
+    /// Whether to note each applied entry, for the simulator's checkers.
+    package var tracksHistory = false
+    /// Whether simple requests skip the questions of routing. The simulator compares both ways.
+    package var takesShortWay = true
+    /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.
+    package var plainDatabaseZero = DatabaseID.whole(0)
+    package var password: [UInt8]?
+    /// Whether the user `default` goes by the settings, whatever the directory has.
+    package var unlocksDefaultUser = false
+    /// How long requests wait after the start for the directory to catch up (``UserKnowledge``).
+    package var userPatienceMilliseconds = 0
+    /// Gives so many bytes that nobody can guess, for `ACL GENPASS` alone.
+    package var drawSecret: (@Sendable (Int) -> [UInt8])?
+    /// A clock that measures how long commands take, in nanoseconds; nothing else depends on it. `nil`: they
+    /// are counted and not timed.
+    package var stopwatch: (@Sendable () -> UInt64)?
+    package var serverVersion = "0.3.0"
+    package var serverCommit = "unknown"
+    /// What `INFO` says of the process and its machine; `nil`: nothing.
+    package var host: HostFacts?
+    /// How long a request waits for a leader to be known.
+    package var parkMilliseconds = 1000
+    /// The same on the standalone port, once the shard has had a leader.
+    package var standaloneParkMilliseconds = shortestLeaderWaitMilliseconds
+    /// How long a proposal's fate is followed before its client is told that it is unknown.
+    package var unknownMilliseconds = shortestLeaderWaitMilliseconds
+    /// The highest apply level that the node knows. The simulator has older releases.
+    package var applyLevel = ApplyLevel.newest
+    /// A bug planted to see the simulator find it; never set outside it.
+    package var fault: NodeFault?
+
+    package init(nodeID: NodeID, journal: JournalSettings) {
+        self.nodeID = nodeID
+        self.journal = journal
+    }
+
+    /// Lets requests outlast an election with one split vote: each round takes up to two timeouts.
+    package mutating func scaleLeaderWaits(electionMilliseconds: Int) {
+        unknownMilliseconds = max(shortestLeaderWaitMilliseconds, 5 * electionMilliseconds)
+        standaloneParkMilliseconds = unknownMilliseconds
+    }
+}
+
+private let shortestLeaderWaitMilliseconds = 5000
+
+/// How often replicas repeat a notice about their memory while it holds.
+package let noticeMilliseconds = 50

@@ -1,0 +1,149 @@
+import Commands
+import Consensus
+import Journal
+import Keyspace
+import Primitives
+
+/// Bugs of the loop core that the simulator must be able to find.
+package enum NodeFault: String, CaseIterable, Sendable {
+    /// A node is let in though its data folder is an old copy.
+    case oldCopyAdmitted
+    /// "Not done" is answered for an entry whose fate is open.
+    case notDoneForCommitted
+    /// A read is served at once though its connection's own write is not applied yet.
+    case readBeforeOwnWrite
+    /// Equal writes are run as one though others wait for their keys.
+    case runWakesNobody
+    /// Expiry is judged by the leader's present clock.
+    case expiryByPresentClock
+    /// A snapshot leaves out the shard clock.
+    case snapshotWithoutClock
+    /// A snapshot leaves out what has come of a long request.
+    case snapshotMissesParts
+    /// A snapshot leaves out a key that changes before the walk has come to it.
+    case snapshotMissesChangedKey
+    /// A leader takes the leaving replica out before the coming one is in.
+    case replacementRemovesFirst
+    /// A replica that was given up is hosted again, empty.
+    case retiredReplicaVotes
+    /// A replica that differs from a majority of its group is still used.
+    case differingReplicaStays
+    /// A forwarded write whose fate is unknown is sent again.
+    case unknownForwardSentAgain
+    /// Answers to a node without a link are lost, and a forwarded read is sent again though a later write of
+    /// its connection is done.
+    case lostReadSentAgain
+    /// `EXEC` compares its watched keys when it is proposed, and not when it is applied.
+    case watchedKeysComparedEarly
+    /// Whether a transaction has run under its `ONCE` is looked up when it is proposed, and not when it is applied.
+    case onceLookedUpEarly
+    /// A replica that may have lost what it promised votes as if it had not.
+    case periodicWithoutAmnesia
+    /// Requests that wait to be served stay when the leader changes, though their clients ask again.
+    case waitersOutliveTerm
+    /// Of the reads that wait for a key only the first is served when it changes.
+    case oneWaitingReadServed
+    /// When the time of a waiting request is over, the leader alone forgets it.
+    case waitEndsUnlogged
+    /// What `RATE.LIMIT` allows is answered at once, and taken of no limit.
+    case rateTakenUnlogged
+    /// `DEL` of a missing key is answered without a look at whether somebody computes its value.
+    case leaseOutlivesDelete
+    /// The delay of a stream's entry is a second shorter.
+    case delayCutShort
+    /// Who asks for a lock gets it though others wait for it.
+    case lockWaitersPassed
+    /// An entry that is given back to its work queue comes again at once.
+    case returnWithoutWait
+    /// `PERKEY` of a work queue lets one entry more through.
+    case oneMoreOfKey
+    /// Who reads all partitions of a sharded stream doesn't keep them from giving lower IDs later.
+    case partitionsNotRaised
+    /// `RATE` of a work queue lets one entry more through.
+    case oneMoreInPeriod
+    /// `STREAM.EVERY` with a period of 0 stops nothing.
+    case stoppedComesAgain
+    /// An element that a waiting pop is given stays where it is.
+    case servedElementStays
+    /// An element that a waiting `BLMOVE` takes never reaches the other list.
+    case movedElementLost
+    /// `SMOVE` leaves the member in its source too.
+    case movedMemberStays
+    /// A member of a sorted set keeps its score when it is given a lower one.
+    case lowerScoreIgnored
+    /// A script's tables lie elsewhere on each replica, and `pairs` goes by their addresses.
+    case scriptOrderByAddress
+    /// How much a script may do depends on the replica's clock.
+    case scriptLimitByClock
+    /// The cluster's apply level rises though some nodes don't know the next one.
+    case levelRaisedEarly
+    /// The same, and a replica leaves out entries of a level that it doesn't know.
+    case laterEntriesSkipped
+    /// Shards without a leader wait for nodes that an operator has given up.
+    case lostNodesAwaited
+    /// Messages of Raft take the link alone, however long it is silent.
+    case noRaftDatagrams
+    /// Subscribers stay connected when the home of their channel is lost.
+    case silentGap
+    /// Each channel is ordered by its hash slot.
+    case channelsWithoutHub
+    /// A new leader sends its first messages twice to the loops that come from the last one.
+    case messagesReplayedTwice
+    /// Tracked clients are told nothing when a shard has another leader.
+    case trackedKeysSurviveLeader
+    /// The keyspace event `del` is not told.
+    case eventLeftOut
+    /// Locks, rate limits, leases and streams are evicted like other keys.
+    case protectedKeyEvicted
+    /// A key is evicted though it was written after it was chosen.
+    case rewrittenKeyEvicted
+    /// Leaders go by the memory of their own nodes alone.
+    case followerMemoryIgnored
+    /// Followers keep the keys that their leader evicts.
+    case evictedByLeaderAlone
+    /// A move is taken back by another move, so that the node of the old replica drops it for a new one.
+    case liveVoterRetired
+    /// The planner doesn't count the copies that are on their way.
+    case plannerForgetsMoves
+    /// The planner places copies as if no node had a zone.
+    case zoneIgnored
+    /// A founded shard's log is applied to the slots that the directory gives it today.
+    case childFromDirectory
+    /// A shard takes a snapshot, and drops its log, before its child has a snapshot.
+    case parentSnapshotEarly
+
+    /// Subscribers hear a child from when their node comes to it, and not from its first term.
+    case childHeardLate
+    /// Requests go on waiting in a shard whose child has their keys.
+    case waitersStayWithParent
+    /// The wait of a closed connection ends with the next tick, behind later writes.
+    case closedWaiterServed
+    /// Writes are not held for a cancelled blocking request that isn't applied yet.
+    case unappliedWaiterServed
+    /// The blocked clients of a silent node keep their waits.
+    case hungNodeServed
+    /// The worker executes a suspended script's last command again.
+    case resumedScriptRepeatsCall
+    /// An aborted script keeps its writes.
+    case abortedScriptKeepsWrites
+    /// A write that a worker has finished serves no blocked client.
+    case workerWakesNobody
+    /// An attempt takes the term of its first request.
+    case attemptNotPinned
+    /// Requests of an attempt are still executed after its settlement has begun.
+    case attemptNotFenced
+    /// A verdict is given from the applied state, whatever the log still holds.
+    case settledEarly
+    /// A missing receipt always means that the request had no effect.
+    case receiptFloorIgnored
+    /// Reads before a write are not logged.
+    case noShadowReads
+    /// Replies to writes without an entry are not logged before the next write.
+    case noLiteralReceipts
+    /// A write is answered without an entry although its connection's shadow read is not applied yet.
+    case dryRunPassesShadow
+    /// A blocked request that is served leaves no receipt.
+    case servedWithoutReceipt
+    /// A blocked request stays in the queue when its link breaks and its attempt is settled.
+    case waiterOutlivesSettle
+}

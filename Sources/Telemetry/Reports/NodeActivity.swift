@@ -1,0 +1,150 @@
+import Primitives
+
+/// What a node does for clients, as it tells the other nodes once a second.
+package struct NodeActivity: Equatable, Sendable {
+    /// Requests taken from clients, and those answered with an error because a shard had no leader or no room, or because
+    /// the outcome is unknown; each a second.
+    package var requestRate = 0
+    package var failureRate = 0
+    /// In the last second, half of the batches of writes were confirmed within this time, and 99 of 100 within the other; 0
+    /// where there were none.
+    package var typicalMicroseconds = 0
+    package var longMicroseconds = 0
+    /// What is free on the disk of the data folder, and how large that is; 0 until it has been measured.
+    package var freeByteCount = 0
+    package var diskByteCount = 0
+    /// The slowest commands since the last message.
+    package var slowCommands: [SlowCommand] = []
+    /// Of the shards that it leads.
+    package var busyKeys = BusyKeys()
+    /// Keys that reads found, keys that they didn't, and keys that were evicted; each a second. 0 from earlier releases.
+    package var hitRate = 0
+    package var missRate = 0
+    package var evictionRate = 0
+    /// `nil` from earlier releases.
+    package var credentials: Credentials?
+
+    package init() {}
+}
+
+/// A command that took long, without its values: this is shown to people who need no password.
+package struct SlowCommand: Equatable, Sendable {
+    /// When it ended, since 1970.
+    package var seconds: Int64
+    package var microseconds: Int64
+    package var name: String
+    /// The beginning of its first key; empty for a command without keys.
+    package var key: [UInt8]
+    /// Who sent it, and what that client calls itself.
+    package var client: String
+
+    package static let keyByteLimit = 64
+
+    package init(
+        seconds: Int64, microseconds: Int64, name: String, key: [UInt8], client: String
+    ) {
+        self.seconds = seconds
+        self.microseconds = microseconds
+        self.name = name
+        self.key = key
+        self.client = client
+    }
+}
+
+/// What one loop did in the last second.
+package struct LoopActivity: Sendable {
+    package var requestRate = 0
+    package var failureRate = 0
+    package var (hitRate, missRate, evictionRate) = (0, 0, 0)
+    package var commitLatency = LatencyHistogram()
+    package var slowCommands: [SlowCommand] = []
+    package var busyKeys = BusyKeys()
+
+    package init() {}
+}
+
+extension NodeActivity {
+    /// How many slow commands a message has at most.
+    package static let slowCommandLimit = 5
+
+    /// - Parameters:
+    ///   - loops: What each loop of the node did.
+    ///   - folder: The data folder, once it was measured.
+    package init(_ loops: [LoopActivity], folder: FolderMeasures?) {
+        var latency = LatencyHistogram()
+        for loop in loops {
+            requestRate += loop.requestRate
+            failureRate += loop.failureRate
+            hitRate += loop.hitRate
+            missRate += loop.missRate
+            evictionRate += loop.evictionRate
+            latency.add(loop.commitLatency)
+            slowCommands += loop.slowCommands
+        }
+        busyKeys = BusyKeys(ofLoops: loops.map(\.busyKeys))
+        typicalMicroseconds = latency.microseconds(percent: 50)
+        longMicroseconds = latency.microseconds(percent: 99)
+        freeByteCount = folder?.freeByteCount ?? 0
+        diskByteCount = folder?.diskByteCount ?? 0
+        slowCommands.keepSlowest(Self.slowCommandLimit)
+    }
+
+    package func encode(for level: UInt16, into bytes: inout [UInt8]) {
+        for number in [requestRate, failureRate, typicalMicroseconds, longMicroseconds] {
+            bytes.append(littleEndian: UInt32(clamping: number))
+        }
+        bytes.append(littleEndian: UInt64(clamping: freeByteCount))
+        bytes.append(littleEndian: UInt64(clamping: diskByteCount))
+        bytes.append(littleEndian: UInt32(slowCommands.count))
+        for command in slowCommands {
+            bytes.append(littleEndian: UInt64(clamping: command.seconds))
+            bytes.append(littleEndian: UInt64(clamping: command.microseconds))
+            bytes.append(sized: command.name)
+            bytes.append(sized: command.key)
+            bytes.append(sized: command.client)
+        }
+        busyKeys.encode(into: &bytes)
+        guard level >= ApplyLevel.eviction else { return }
+        for number in [hitRate, missRate, evictionRate] {
+            bytes.append(littleEndian: UInt32(clamping: number))
+        }
+        if level >= ApplyLevel.users { credentials?.encode(for: level, into: &bytes) }
+    }
+
+    package init(reading reader: inout ByteReader) throws(DecodingFailure) {
+        requestRate = Int(try reader.read(UInt32.self, "requests"))
+        failureRate = Int(try reader.read(UInt32.self, "failures"))
+        typicalMicroseconds = Int(try reader.read(UInt32.self, "typical time"))
+        longMicroseconds = Int(try reader.read(UInt32.self, "long time"))
+        freeByteCount = try reader.readQuantity("free bytes")
+        diskByteCount = try reader.readQuantity("size of the disk")
+        for _ in 0..<(try reader.read(UInt32.self, "slow commands")) {
+            slowCommands.append(
+                SlowCommand(
+                    seconds: Int64(try reader.readQuantity("time")),
+                    microseconds: Int64(try reader.readQuantity("duration")),
+                    name: try reader.readText("command"), key: try reader.readSized("key"),
+                    client: try reader.readText("client")))
+        }
+        busyKeys = try BusyKeys(reading: &reader)
+        guard !reader.isAtEnd else { return }
+        hitRate = Int(try reader.read(UInt32.self, "hits"))
+        missRate = Int(try reader.read(UInt32.self, "misses"))
+        evictionRate = Int(try reader.read(UInt32.self, "evictions"))
+        if !reader.isAtEnd { credentials = try Credentials(reading: &reader) }
+    }
+}
+
+extension [SlowCommand] {
+    package mutating func keepSlowest(_ count: Int) {
+        sort { ($0.microseconds, $0.seconds) > ($1.microseconds, $1.seconds) }
+        if self.count > count { removeLast(self.count - count) }
+    }
+}
+
+extension LatencyHistogram {
+    /// The percentile, rounded up to the end of a bucket; 0 without any counts.
+    fileprivate func microseconds(percent: Double) -> Int {
+        Int(clamping: (LatencyBuckets.percentile(percent, of: counts[...]) + 999) / 1000)
+    }
+}

@@ -1,0 +1,138 @@
+import Admin
+import Dispatch
+import EventLoop
+import FoundationEssentials
+import Primitives
+
+/// Asks a node's admin listener.
+struct AdminClient: Sendable {
+    let address: Address
+    var tls: TLSClient?
+    var timeoutSeconds: Double = 5
+
+    /// `GET path`, or `POST path` with a body.
+    ///
+    /// - Parameters:
+    ///   - path: With its slash.
+    ///   - body: What to post.
+    /// - Returns: The status code and the body.
+    /// - Throws: ``CommandFailure`` when there is no answer in time.
+    func get(_ path: String, posting body: Data? = nil) async throws -> (status: Int, body: Data) {
+        try await withCheckedThrowingContinuation { done in
+            // Not on a thread of the tasks: the tests' listeners answer on these.
+            DispatchQueue.global().async {
+                done.resume(with: Result { try ask(path, posting: body) })
+            }
+        }
+    }
+
+    private func ask(_ path: String, posting body: Data?) throws -> (status: Int, body: Data) {
+        let socket = try AdminSocket(to: address, timeoutSeconds: timeoutSeconds)
+        // The name only served to find the address: the listener may not know it (docs/decisions/0021).
+        var head = "\(body == nil ? "GET" : "POST") \(path) HTTP/1.1\r\nHost: \(socket.address)\r\n"
+        if let body {
+            head += "Content-Type: application/json\r\nContent-Length: \(body.count)\r\n"
+        }
+        head += "Connection: close\r\n\r\n"
+        let session = tls.map { TLSSession(connecting: $0, to: address.host) }
+        let answer = Data(
+            try socket.exchange(Array(head.utf8) + (body ?? Data()), through: session))
+        guard let parsed = Self.parse(answer) else {
+            throw CommandFailure(
+                .unavailable, "\(address) doesn't answer as an admin listener of Martlet does")
+        }
+        return parsed
+    }
+
+    /// The status and the body of a whole answer; `nil` of anything else.
+    static func parse(_ answer: Data) -> (status: Int, body: Data)? {
+        guard let end = answer.firstRange(of: Data("\r\n\r\n".utf8)) else { return nil }
+        let lines = String(decoding: answer[..<end.lowerBound], as: UTF8.self)
+            .split(whereSeparator: \.isNewline)
+        let first = lines[0].split(separator: " ")
+        let lengths = lines.dropFirst().compactMap { line -> Int? in
+            let field = line.split(separator: ":", maxSplits: 1)
+            guard field.count == 2, field[0].lowercased() == "content-length" else { return nil }
+            return Int(field[1].drop { $0 == " " })
+        }
+        let body = answer[end.upperBound...]
+        guard first.count > 1, first[0].hasPrefix("HTTP/"), let status = Int(first[1]),
+            lengths == [body.count]
+        else { return nil }
+        return (status, Data(body))
+    }
+
+    /// Asks for a node to leave.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func request(_ departure: DepartureRequest) async throws {
+        try await post(departure, to: "/departures")
+    }
+
+    /// Asks for a node to be emptied, or to stay after all.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func request(_ removal: RemovalRequest) async throws {
+        try await post(removal, to: "/removals")
+    }
+
+    /// Has the cluster go on without nodes that are gone for good.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func request(_ recovery: RecoveryRequest) async throws {
+        try await post(recovery, to: "/recoveries")
+    }
+
+    /// Approves the bootstrap of a new cluster.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func requestBootstrap() async throws {
+        try await post([String: String](), to: "/bootstrap")
+    }
+
+    private func post(_ request: some Encodable, to path: String) async throws {
+        let (status, body) = try await get(path, posting: try JSONEncoder().encode(request))
+        guard status != 404 else {
+            throw CommandFailure(
+                .unavailable,
+                "the release that runs at \(address) can't do this: upgrade that node first")
+        }
+        guard status == 202 else { throw failure(path, status, body) }
+    }
+
+    /// What the node knows of its cluster.
+    ///
+    /// - Throws: ``CommandFailure``, also while the node reads its WAL: no decision may rest on its report then.
+    func report() async throws -> StatusReport {
+        let report = try await reportEvenIfStarting()
+        guard report.starting != true else {
+            throw CommandFailure(
+                .unavailable, "\(address) is \(report.ownProgress?.text ?? "starting")")
+        }
+        return report
+    }
+
+    func reportEvenIfStarting() async throws -> StatusReport {
+        let (status, body) = try await get("/topology")
+        guard status == 200 else { throw failure("/topology", status, body) }
+        do {
+            return try JSONDecoder().decode(StatusReport.self, from: body)
+        } catch {
+            throw CommandFailure(
+                .unavailable,
+                "\(address) is no admin listener of Martlet: its /topology is \(error)")
+        }
+    }
+
+    /// What the cluster did lately; `nil` when the node doesn't tell.
+    func history() async -> HistoryReport? {
+        guard let answer = try? await get("/history"), answer.status == 200 else { return nil }
+        return try? JSONDecoder().decode(HistoryReport.self, from: answer.body)
+    }
+
+    private func failure(_ path: String, _ status: Int, _ body: Data) -> CommandFailure {
+        let outcome = try? JSONDecoder().decode(AdminOutcome.self, from: body)
+        return CommandFailure(
+            .unavailable, outcome?.error ?? "\(address) answered \(path) with status \(status)")
+    }
+}
