@@ -10,8 +10,10 @@ package struct CommitMark: Equatable, Sendable {
     package let term: Term
     /// On the shard's clock, in milliseconds since the epoch.
     package var time: Int64
+    package var lag: ClockLag
 
-    package init(group: GroupID, index: LogIndex, term: Term, time: Int64) {
+    package init(group: GroupID, index: LogIndex, term: Term, time: Int64, lag: ClockLag) {
+        self.lag = lag
         (self.group, self.index, self.term, self.time) = (group, index, term, time)
     }
 }
@@ -20,7 +22,7 @@ package struct CommitMark: Equatable, Sendable {
 /// outage, after which the log may have a gap.
 ///
 /// ```
-/// UInt8 format (1); for each mark UInt32 group, UInt64 index, UInt64 term, Int64 time; UInt32 CRC-32C
+/// UInt8 format (1); for each mark UInt32 group, UInt64 index, UInt64 term, Int64 time, 3 × Int64 clock lag; UInt32 CRC-32C
 /// ```
 package struct CommitMarks: Equatable, Sendable {
     package static let fileName = "commit-marks"
@@ -41,7 +43,7 @@ package struct CommitMarks: Equatable, Sendable {
             let mark = CommitMark(
                 group: GroupID(try reader.read(UInt32.self, "group")),
                 index: try reader.readIndex("index"), term: try reader.readTerm("term"),
-                time: try reader.readStamp("time"))
+                time: try reader.readStamp("time"), lag: try ClockLag(reading: &reader))
             groups[mark.group, default: []].append(mark)
         }
     }
@@ -53,9 +55,12 @@ package struct CommitMarks: Equatable, Sendable {
         if let last = groups[mark.group]?.last {
             // A restarted replica has yet to learn the commit index.
             guard (mark.term, mark.index) >= (last.term, last.index) else { return }
-            if mark.term == last.term, mark.time - last.time < Self.outageMilliseconds {
-                mark.time = max(mark.time, last.time)
-                groups[mark.group]?.removeLast()
+            if mark.term == last.term, let lag = last.lag.refined(by: mark.lag) {
+                mark.lag = lag
+                if mark.time - last.time < Self.outageMilliseconds {
+                    mark.time = max(mark.time, last.time)
+                    groups[mark.group]?.removeLast()
+                }
             }
         }
         groups[mark.group, default: []].append(mark)
@@ -75,6 +80,7 @@ package struct CommitMarks: Equatable, Sendable {
             bytes.append(littleEndian: mark.index.rawValue)
             bytes.append(littleEndian: mark.term.rawValue)
             bytes.append(littleEndian: mark.time)
+            mark.lag.encode(into: &bytes)
         }
         bytes.append(littleEndian: crc32c(bytes.span))
         return bytes

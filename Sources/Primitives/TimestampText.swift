@@ -42,7 +42,8 @@ package func parseTimestamp(_ text: String) -> Int64? {
     }
     if !skip("Zz") {
         let sign = rest.first == UInt8(ascii: "-") ? -1 : 1
-        guard skip("+-"), let hours = number(2, 0...23), skip(":"), let minutes = number(2, 0...59)
+        guard skip("+-"), let hours = number(2, 0...23), skip(":") || rest.count == 2,
+            let minutes = number(2, 0...59)
         else { return nil }
         minute -= sign * (hours * 60 + minutes)
     }

@@ -10,7 +10,7 @@ import Primitives
 /// A file's age counts from its archiving. The files that were live at any instant suffice to rebuild that instant's state, so
 /// expiry needs no knowledge of their contents.
 ///
-/// Sendable: `reported`, `isEnded` and `thread` are guarded by the lock, and only the archive's thread uses the other variables.
+/// Sendable: `reported`, `cutByteCount`, `isEnded` and `thread` are guarded by the lock, and only the archive's thread uses the other variables.
 final class Archive: @unchecked Sendable {
     private struct Item {
         let path: String
@@ -26,6 +26,7 @@ final class Archive: @unchecked Sendable {
     private let marksPath: String
     private let lock = Lock()
     private var reported = SortedMap<GroupID, CommitMark>()
+    private var cutByteCount = 0
     private var isEnded = false
     private var thread: WorkerThread?
     private var marks = CommitMarks()
@@ -74,6 +75,9 @@ final class Archive: @unchecked Sendable {
     func report(_ marks: [CommitMark]) {
         lock.withLock { for mark in marks { reported[mark.group] = mark } }
     }
+
+    /// How much history was deleted before it expired.
+    var droppedByteCount: Int { lock.withLock { cutByteCount } }
 
     /// Stores the last marks, and waits for the thread.
     func finish() {
@@ -127,6 +131,7 @@ final class Archive: @unchecked Sendable {
                     "deleting history archived \((now - item.archivedAt) / 1000) s ago, because only "
                         + "\(room.availableByteCount >> 20) MB of disk space are free and "
                         + "journal.retention-min-free requires \(wanted >> 20) MB")
+                lock.withLock { cutByteCount += item.byteCount }
             }
             try FileSystem.remove(item.path)
             shortfall -= item.byteCount

@@ -181,6 +181,9 @@ package final class NodeRuntime: Sendable {
         }
     }
 
+    /// How much retained history has given way to a filling disk; `nil` without retention.
+    package var droppedHistoryByteCount: Int? { archive?.droppedByteCount }
+
     /// Waits until the node has ended. Call it once.
     package func run() -> ExitReason {
         for thread in threads { thread.join() }

@@ -28,8 +28,8 @@ struct PointInTimeCommand: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Recover the state just before the flush that a node logged with this time.",
-            valueName: "time"))
+            "Recover the state just before the flush that a node logged with this recovery point.",
+            valueName: "point"))
     var beforeFlush: String?
 
     @Option(
@@ -42,7 +42,7 @@ struct PointInTimeCommand: ParsableCommand {
 
     func run() throws {
         try reportingFailures {
-            let requested = try requestedTime()
+            let requested = try requestedPoint()
             let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
                 "scanned \(sizeText(byteCount)) of WAL"
             }
@@ -50,16 +50,18 @@ struct PointInTimeCommand: ParsableCommand {
                 try ClusterHistory(directories: directories, report: report)
             }
             for warning in history.warnings { Console.error("martlet: warning: \(warning)") }
-            guard let time = requested ?? history.recoverableTimes.last?.upperBound else {
+            guard
+                let point = requested ?? history.recoverableTimes.last.map({ .time($0.upperBound) })
+            else {
                 throw CommandFailure(.badData, history.summary)
             }
             guard let out else { return Console.print(history.summary) }
-            try recover(history, at: time, to: out)
+            try recover(history, at: point, to: out)
         }
     }
 
     /// Checks the options. `nil` stands for the latest time.
-    private func requestedTime() throws -> Int64? {
+    private func requestedPoint() throws -> RecoveryPlan.Point? {
         guard to == nil || beforeFlush == nil else {
             throw CommandFailure(.usage, "--to and --before-flush exclude each other")
         }
@@ -72,18 +74,35 @@ struct PointInTimeCommand: ParsableCommand {
             throw CommandFailure(.usage, "\(out) already exists and will not be overwritten")
         }
         if to == "latest" { return nil }
-        guard let time = parseTimestamp(text) else {
+        let words = text.split(
+            separator: "/", maxSplits: to == nil ? 1 : 0, omittingEmptySubsequences: false)
+        guard let time = parseTimestamp(String(words[0])) else {
             throw CommandFailure(
                 .usage,
                 "\(text): expected a time with its zone, such as 2026-03-01T09:30:00.250Z or "
                     + "2026-03-01T10:30:00+01:00")
         }
-        return time
+        guard words.count > 1 else { return to == nil ? .beforeFlush(time, nil) : .time(time) }
+        if let database = DatabaseID.all.first(where: {
+            words[1] == $0.number.map { "db\($0)" } ?? "sharded"
+        }) {
+            return .beforeFlush(time, database)
+        }
+        guard words[1].hasPrefix("entry"), let index = UInt64(words[1].dropFirst(5)), index > 0
+        else {
+            throw CommandFailure(
+                .usage,
+                "\(text): expected the recovery point of a flush's log line, such as 2026-03-01T09:30:00.250Z/db0"
+            )
+        }
+        return .beforeEntry(LogIndex(index), stamp: time)
     }
 
-    private func recover(_ history: ClusterHistory, at time: Int64, to out: String) throws {
+    private func recover(_ history: ClusterHistory, at goal: RecoveryPlan.Point, to out: String)
+        throws
+    {
         let plan = try backingUp { () throws(BackupFailure) in
-            try RecoveryPlan(history, time: time, stopsBeforeFlush: beforeFlush != nil)
+            try RecoveryPlan(history, at: goal)
         }
         if let flush = plan.includedFlush {
             Console.error(
@@ -97,7 +116,7 @@ struct PointInTimeCommand: ParsableCommand {
         }
         let point =
             plan.excludedFlush.map { "before the flush at \(timestampText($0))" }
-            ?? "at \(timestampText(time))"
+            ?? "at \(timestampText(plan.time))"
         Console.print(
             "\(out): the state \(point), \(counted(done.shardCount, "shard")), \(sizeText(done.byteCount))"
         )

@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 import types
 
 import harness
@@ -38,18 +39,18 @@ def periods(*directories):
     return re.findall(r"recoverable from (\S+) to (\S+)", martlet("recover", *directories, status=None))
 
 
-def wait_reaches(time, directory):
-    wait_until(lambda: any(end > time for _, end in periods(directory)), 20, f"{directory} reaches {time}")
+def wait_reaches(moment, directory):
+    wait_until(lambda: any(end > moment for _, end in periods(directory)), 20, f"{directory} reaches {moment}")
 
 
 def point(client):
-    """A time after all earlier writes and before all later ones, on every shard's clock."""
+    """A time after all earlier writes and before all later ones, on the wall clock and on every shard's clock."""
     def clocks():
         times = [client.eval("return redis.call('TIME')", 1, key) for key in "abcd"]
-        return [int(seconds) * 1000 + int(micros) // 1000 for seconds, micros in times]
-    time = max(clocks())
-    wait_until(lambda: min(clocks()) > time, 10, "the clocks advance")
-    return text_of(time)
+        return [time.time_ns() // 10**6, *(int(seconds) * 1000 + int(micros) // 1000 for seconds, micros in times)]
+    middle = max(clocks()) + 50
+    wait_until(lambda: min(clocks()) > middle + 50, 10, "the clocks advance")
+    return text_of(middle)
 
 
 def churn(client, megabytes):
@@ -182,8 +183,8 @@ def test_recovery_before_a_flush_has_exactly_the_earlier_writes(past, restored):
 
 @pytest.mark.parametrize("name", ["start", "outage", "unsplit", "split", "after"])
 def test_recovery_to_a_time(past, restored, name):
-    time, expected = past.states[name]
-    assert strings(restored(past.crashed, past.lost, past.kept, "--to", time)) == expected
+    moment, expected = past.states[name]
+    assert strings(restored(past.crashed, past.lost, past.kept, "--to", moment)) == expected
 
 
 def test_replay_through_a_split_without_any_snapshot(past, restored, tmp_path):
@@ -235,6 +236,7 @@ def test_missing_shards_and_foreign_directories_are_refused(past, tmp_path):
     ("plain_port", ["FLUSHDB"], "FLUSHDB of database 0"),
     ("plain_port", ["MULTI", "SET inside 1", "FLUSHDB", "EXEC"], "FLUSHDB of database 0"),
     ("plain_port", ["MULTI", "FLUSHALL", "DISCARD", "MULTI", "FLUSHALL", "EXEC"], "FLUSHALL"),
+    ("plain_port", ["MULTI", "SET inside " + "x" * 600_000, "FLUSHDB", "EXEC"], "FLUSHDB of database 0"),
     ("plain_port", ["EVAL redis.call('FLUSHDB') 0"], "FLUSHDB of database 0 in a script"),
     ("cluster_port", ["FLUSHALL"], "FLUSHALL"),
 ])
@@ -250,7 +252,7 @@ def test_every_flush_logs_its_recovery_point(port, commands, action, tmp_path):
         nodes.local("stop")
         [(said, option)] = re.findall("(FLUSH.*); recovery point: (.*)", log(nodes, 1))
         assert said == f'{action} requested by user "default" from {address}'
-        wait_reaches(option.split()[1], data(nodes))
+        wait_reaches(option.split()[1].split("/")[0], data(nodes))
         martlet("recover", data(nodes), *option.split(), "--out", tmp_path / "out")
         assert re.findall(b"precious|inside|later", (tmp_path / "out").read_bytes()) == [b"precious"]
 
@@ -262,7 +264,7 @@ def test_retention_starts_late_and_gives_way_to_age_and_disk_space(restored, lim
         churn(client, 7)
         client.save()
         client.set("key", "early")
-        time = point(client)
+        moment = point(client)
         assert not list(data(nodes).glob("*/archive"))
         assert "without journal.retention" in martlet("recover", data(nodes), status=65)
         client = restart(nodes, *RETAINED)
@@ -270,11 +272,63 @@ def test_retention_starts_late_and_gives_way_to_age_and_disk_space(restored, lim
         churn(client, 7)
         client.save()
         wait_reaches(point(client), data(nodes))
-        assert strings(restored(data(nodes), "--to", time)) == {"key": "early"}
+        assert strings(restored(data(nodes), "--to", moment)) == {"key": "early"}
         assert list(data(nodes).glob("*/archive/segment-*"))
 
         restart(nodes, *limit)
         wait_until(lambda: not list(data(nodes).glob("*/archive/*")), 20, "the archive is deleted")
-        assert periods(data(nodes))[0][0] > time
+        assert periods(data(nodes))[0][0] > moment
         assert strings(restored(data(nodes), "--to", "latest")) == {"key": "late"}
         assert ("journal.retention is not met" in log(nodes, 1)) == (RETAINED[0] in limit)
+        assert ("retention_dropped_bytes_total 0" in harness.admin(nodes.nodes[0], "/metrics")[1]) == (RETAINED[0] not in limit)
+
+
+def keys_in_recovery(nodes, number, *option):
+    file = nodes.path / "recovered"
+    file.unlink(missing_ok=True)
+    wait_until(lambda: "out of reach" not in martlet("recover", data(nodes, number), *option, "--out", file, status=None), 20, "recovery")
+    return sorted(re.findall(rb"key:(\w+);", file.read_bytes()))
+
+
+def test_flushes_within_a_second_are_told_apart():
+    with harness.cluster(1, (*SMALL, *RETAINED)) as nodes:
+        for name, database in (("a", 0), ("b", 0), ("c", 1)):
+            client = client_of(nodes, 1, db=database)
+            client.set(f"key:{name};", 1)
+            client.flushdb()
+            time.sleep(0.3)
+        nodes.local("stop")
+        points = re.findall(r"--before-flush (\S+)", log(nodes, 1))
+        assert [keys_in_recovery(nodes, 1, "--before-flush", each) for each in points] == [[b"a"], [b"b"], [b"c"]]
+
+
+def test_a_shard_whose_clock_lags():
+    with harness.cluster(3, (*SMALL, *RETAINED)) as nodes:
+        def shard_lag():
+            start = time.time()
+            return start - int(client.eval("return redis.call('TIME')[1]", 0)) - 1
+
+        # Stalled followers take the dead leader's queued heartbeats for current.
+        client_of(nodes, 1).ping()
+        leader = next(number for number in (1, 2, 3) if nodes.slots_led_by(number))
+        others = [number for number in (1, 2, 3) if number != leader]
+        for number in others:
+            os.kill(nodes.nodes[number - 1]["pid"], signal.SIGSTOP)
+        time.sleep(0.5)
+        nodes.kill(leader)
+        time.sleep(4)
+        for number in others:
+            os.kill(nodes.nodes[number - 1]["pid"], signal.SIGCONT)
+        wait_until(lambda: any(nodes.slots_led_by(number) for number in others), 30, "a new leader")
+        client = client_of(nodes, others[0])
+        print(f"the shard's clock lags by at least {shard_lag():.1f} s")
+        client.set("key:before;", 1)
+        time.sleep(1)
+        between = text_of(time.time() * 1000)
+        time.sleep(1)
+        client.flushall()
+        client.set("key:after;", 1)
+        [flush] = wait_until(lambda: re.findall(r"--before-flush (\S+)", log(nodes, others[0])), 10, "the flush is logged")
+        for number in others:
+            for option in (("--before-flush", flush), ("--to", between)):
+                assert keys_in_recovery(nodes, number, *option) == [b"before"]

@@ -1,5 +1,4 @@
 import ControlPlane
-import Node
 
 /// Decides from successive status reports whether the cluster is healthy and every replica has caught up.
 ///

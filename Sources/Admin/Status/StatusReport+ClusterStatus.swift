@@ -1,5 +1,4 @@
 package import ControlPlane
-import Node
 import Primitives
 package import Telemetry
 

@@ -59,7 +59,7 @@ package final class ClusterHistory {
         }
         let absent = groups.values.filter(\.periods.isEmpty).map(\.group)
         let advice =
-            "these directories have no history of \(Self.names(of: absent)): add those of other nodes"
+            "these directories have no history of \(Self.names(of: absent)): add those of other nodes with journal.retention"
         return
             ((lines.isEmpty ? ["no time is recoverable"] : lines)
             + (absent.isEmpty ? [] : [advice]))
@@ -74,6 +74,16 @@ package final class ClusterHistory {
                 (shards.count == 1 ? "shard " : "shards ") + shards.joined(separator: ", "))
         }
         return parts.joined(separator: " and ")
+    }
+
+    /// The wall time of the shard entry with this index and stamp.
+    func time(ofEntry index: LogIndex, stamp: Int64) throws -> Int64? {
+        for history in groups.values.dropFirst() {
+            if let entry = try history.log.entry(at: index), entry.stamp == stamp {
+                return history.clock.time(of: entry)
+            }
+        }
+        return nil
     }
 
     /// The time from which a backup needs the group.
@@ -105,7 +115,7 @@ package final class ClusterHistory {
                     throw BackupFailure.badHistory(
                         "the cluster metadata needs a later release: \(reason)")
                 }
-                visit(state, entry.stamp)
+                visit(state, history.clock.time(of: entry))
             }
         }
         return state

@@ -72,12 +72,14 @@ struct CommittedLog {
         return try item.journal.entries(of: group, in: item.page).first
     }
 
-    /// The last index in `range` that is stamped no later than `time`, or else the first. Stamps never decrease.
-    func lastIndex(until time: Int64, in range: ClosedRange<LogIndex>) throws -> LogIndex {
+    /// The last index in `range` that was logged no later than `time`, or else the first.
+    func lastIndex(until time: Int64, by clock: WallClock, in range: ClosedRange<LogIndex>) throws
+        -> LogIndex
+    {
         var (low, high) = (range.lowerBound, range.upperBound)
         while low < high {
             let middle = low + (high - low + 1) / 2
-            if let entry = try entry(at: middle), entry.stamp <= time {
+            if let entry = try entry(at: middle), clock.time(of: entry) <= time {
                 low = middle
             } else {
                 high = middle.previous

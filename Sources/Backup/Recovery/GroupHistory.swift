@@ -3,7 +3,7 @@ import Journal
 import Node
 import Primitives
 
-/// The states of one group that can be rebuilt, and from what.
+/// The states of one group that can be rebuilt, and from what. All times are wall time.
 final class GroupHistory {
     /// What the data directories hold of a group.
     struct Findings {
@@ -34,6 +34,7 @@ final class GroupHistory {
     }
 
     let log: CommittedLog
+    let clock: WallClock
     /// The entry that split this shard off, if the parent's log still has it.
     private(set) var birth: (parent: GroupID, index: LogIndex, time: Int64)?
     private(set) var periods: [Period] = []
@@ -41,6 +42,7 @@ final class GroupHistory {
 
     /// `older` are the groups with lower IDs, among which is a split shard's parent.
     init(_ group: GroupID, _ findings: Findings, older: [GroupHistory]) throws {
+        clock = WallClock(findings.marks)
         log = CommittedLog(
             group, logs: findings.logs,
             proofs: findings.marks.map { ($0.term, $0.index) }
@@ -49,14 +51,16 @@ final class GroupHistory {
             // A split records the child's first state as a snapshot, which may never get a file.
             if let first = findings.snapshots.keys.min() { try findBirth(at: first, in: older) }
         } else if let first = try log.entry(at: LogIndex(1)) {
-            bases.append(Base(index: .zero, time: first.stamp, source: .empty))
+            bases.append(Base(index: .zero, time: clock.time(of: first), source: .empty))
         }
         for (index, journal) in findings.files {
             guard let snapshot = findings.snapshots[index], !log.isReplaced(snapshot) else {
                 continue
             }
             bases.append(
-                Base(index: index, time: snapshot.stamp, source: .snapshot(snapshot, journal)))
+                Base(
+                    index: index, time: clock.time(of: snapshot.stamp, in: snapshot.term),
+                    source: .snapshot(snapshot, journal)))
         }
         bases.sort { $0.index < $1.index }
         try findPeriods(findings.marks)
@@ -99,9 +103,10 @@ final class GroupHistory {
             guard let entry = try parent.log.entry(at: index), entry.child == group else {
                 continue
             }
-            birth = (parent.group, index, entry.stamp)
+            birth = (parent.group, index, parent.clock.time(of: entry))
             if parent.periods.contains(where: { $0.indexes.contains(index.previous) }) {
-                bases.append(Base(index: index, time: entry.stamp, source: .split(parent)))
+                bases.append(
+                    Base(index: index, time: parent.clock.time(of: entry), source: .split(parent)))
             }
         }
     }
@@ -110,8 +115,10 @@ final class GroupHistory {
         for base in bases where periods.last?.indexes.contains(base.index) != true {
             let end = log.end(after: base.index)
             // The next entry could have the same stamp.
-            var time = (try log.entry(at: end)?.stamp ?? base.time) - 1
-            for mark in marks where mark.index <= end { time = max(time, mark.time) }
+            var time = (try log.entry(at: end).map { clock.time(of: $0) } ?? base.time) - 1
+            for mark in marks where mark.index <= end {
+                time = max(time, clock.time(of: mark.time, in: mark.term))
+            }
             guard time >= base.time else { continue }
             periods.append(Period(indexes: base.index...end, times: base.time...time))
         }

@@ -1,25 +1,44 @@
 import Node
-import Primitives
+package import Primitives
 
 /// The last entry of each group that a recovery applies.
 package struct RecoveryPlan {
-    /// A logged flush has the wall time of its client's node, and each shard stamps it with its own clock.
-    private static let flushToleranceMilliseconds: Int64 = 1000
-    private static let lookBackMilliseconds: Int64 = 60_000
+    package enum Point {
+        case time(Int64)
+        /// Before the flush that a node logged with this time; `nil` for all databases.
+        case beforeFlush(Int64, DatabaseID?)
+        /// Before a shard's entry, which a script's flush is logged with.
+        case beforeEntry(LogIndex, stamp: Int64)
+    }
 
+    /// A logged flush has the wall time of its client's node, and reaches each shard a little later.
+    private static let flushToleranceMilliseconds: Int64 = 1000
+    private static let searchMilliseconds: Int64 = 60_000
+
+    private let point: Point
     package let time: Int64
-    /// The stamp of the earliest flush before which a shard stops.
+    /// The time of the earliest flush before which a shard stops.
     package private(set) var excludedFlush: Int64?
-    /// The stamp of the last flush that is applied, if it is so recent that this may be a mistake.
+    /// The time of the last flush that is applied, if it is so recent that this may be a mistake.
     package private(set) var includedFlush: Int64?
     /// The metadata's is the first.
     private(set) var cuts: [(history: GroupHistory, index: LogIndex)] = []
 
-    /// Plans the state at `time`. With `stopsBeforeFlush`, a shard that has flushes around then stops just before the first.
-    package init(_ cluster: ClusterHistory, time: Int64, stopsBeforeFlush: Bool)
-        throws(BackupFailure)
-    {
-        self.time = time
+    package init(_ cluster: ClusterHistory, at point: Point) throws(BackupFailure) {
+        self.point = point
+        var stopsBeforeFlush = false
+        switch point {
+        case .time(let given): time = given
+        case .beforeFlush(let given, _): (time, stopsBeforeFlush) = (given, true)
+        case .beforeEntry(let index, let stamp):
+            guard let found = try recovering({ try cluster.time(ofEntry: index, stamp: stamp) })
+            else {
+                throw .badHistory(
+                    "entry \(index) of \(timestampText(stamp)) is out of reach\n" + cluster.summary
+                        + Self.advice(for: stamp, cluster))
+            }
+            time = found
+        }
         var missing: [GroupID] = []
         for history in cluster.groups.values {
             var ownTime = time
@@ -37,19 +56,18 @@ package struct RecoveryPlan {
                 missing.append(history.group)
                 continue
             }
-            let index = try recovering { try cut(history, in: period, stopsBeforeFlush) }
+            let index = try recovering { try cut(history, in: period) }
             cuts.append((history, index))
         }
         guard missing.isEmpty else {
             throw .badHistory(
                 (stopsBeforeFlush ? "the second before " : "")
                     + "\(timestampText(time)) is out of reach for \(ClusterHistory.names(of: missing))\n"
-                    + cluster.summary)
+                    + cluster.summary + Self.advice(for: time, cluster))
         }
         guard !stopsBeforeFlush || excludedFlush != nil else {
-            let hint = includedFlush.map { " There is one at \(timestampText($0))." } ?? ""
             throw .badHistory(
-                "no flush was found within a second of \(timestampText(time)).\(hint) "
+                "no flush was found within a second of \(timestampText(time)): it may have been refused, or delayed. "
                     + "--to recovers to a time, whatever followed it")
         }
     }
@@ -62,27 +80,54 @@ package struct RecoveryPlan {
             && period.times.lowerBound > time - Self.flushToleranceMilliseconds
     }
 
-    private mutating func cut(
-        _ history: GroupHistory, in period: GroupHistory.Period, _ stopsBeforeFlush: Bool
-    ) throws -> LogIndex {
-        let (log, time) = (history.log, time)
-        let index = try log.lastIndex(until: time, in: period.indexes)
-        guard history.group != .directory else { return index }
-        let tolerance = stopsBeforeFlush ? Self.flushToleranceMilliseconds : 0
-        var flushes: [(index: LogIndex, time: Int64)] = []
-        try log.read(
-            after: try log.lastIndex(until: time - Self.lookBackMilliseconds, in: period.indexes),
-            through: try log.lastIndex(until: time + tolerance, in: period.indexes)
-        ) { entries in
-            flushes += entries.filter(\.hasFlush).map { ($0.index, $0.stamp) }
+    private static func advice(for time: Int64, _ cluster: ClusterHistory) -> String {
+        guard let end = cluster.recoverableTimes.last?.upperBound, (1...5000).contains(time - end)
+        else { return "" }
+        return "\nthe history of a running node trails by about a second: try again"
+    }
+
+    private mutating func cut(_ history: GroupHistory, in period: GroupHistory.Period) throws
+        -> LogIndex
+    {
+        let (log, clock, time) = (history.log, history.clock, time)
+        func lastIndex(_ offset: Int64) throws -> LogIndex {
+            try log.lastIndex(until: time + offset, by: clock, in: period.indexes)
         }
-        for flush in flushes {
-            if flush.time > time - tolerance {
-                excludedFlush = min(flush.time, excludedFlush ?? .max)
-                return flush.index.previous
+        var index = try lastIndex(0)
+        guard history.group != .directory else { return index }
+        var finder = FlushFinder()
+        try log.read(
+            after: try lastIndex(-Self.searchMilliseconds),
+            through: try lastIndex(Self.searchMilliseconds)
+        ) { entries in
+            for entry in entries { finder.read(entry, time: clock.time(of: entry)) }
+        }
+        switch point {
+        case .time: break
+        case .beforeEntry(let entry, let stamp):
+            if period.indexes.contains(entry.previous), try log.entry(at: entry)?.stamp == stamp {
+                (index, excludedFlush) = (entry.previous, time)
             }
+        case .beforeFlush(_, let database):
+            guard let flush = Self.first(of: finder.flushes, at: time, in: database) else { break }
+            (index, excludedFlush) = (flush.index.previous, min(flush.time, excludedFlush ?? .max))
+        }
+        for flush in finder.flushes where flush.index <= index {
             includedFlush = max(flush.time, includedFlush ?? .min)
         }
         return index
+    }
+
+    /// Where the command logged at `time` begins in a shard. Its part in each database is the flush nearest to that time.
+    private static func first(
+        of flushes: [FlushFinder.Flush], at time: Int64, in database: DatabaseID?
+    ) -> FlushFinder.Flush? {
+        let near = flushes.filter { abs($0.time - time) <= flushToleranceMilliseconds }
+        let parts = (database.map { [$0] } ?? Array(DatabaseID.all)).compactMap { database in
+            near.filter { $0.database == database }.min {
+                abs($0.time - time) < abs($1.time - time)
+            }
+        }
+        return parts.min { $0.index < $1.index }
     }
 }

@@ -386,7 +386,8 @@ extension CommandExecutor {
             script.hasWritten = true
             if table.rows[row].isScriptOrFlush, script.counts, !reply.isError {
                 scriptFlush = FlushNotice(
-                    scriptIn: context.database, stamp: context.now, user: script.rights?.user)
+                    scriptIn: context.database, index: context.index, stamp: context.now,
+                    user: script.rights?.user)
             }
             var byteCount = 0
             if table.heard[row].message == nil {

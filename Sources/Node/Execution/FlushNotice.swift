@@ -5,7 +5,7 @@ import Primitives
 /// The log line about a flush, with the option of `martlet recover` that goes back to before it.
 struct FlushNotice: Sendable {
     private let action: String
-    private let option: String
+    private let point: String
     /// Unknown for a script of an unrestricted user that was forwarded.
     var user: UserName?
     var address: String?
@@ -13,13 +13,14 @@ struct FlushNotice: Sendable {
     /// A client's request, on the node that it is connected to.
     init(_ command: SessionCommand, in database: DatabaseID, now: Moment) {
         action = command == .flushall ? "FLUSHALL" : "FLUSHDB of \(database.prose)"
-        option = "--before-flush \(timestampText(now.wallMilliseconds))"
+        let scope = command == .flushall ? "" : database.number.map { "/db\($0)" } ?? "/sharded"
+        point = timestampText(now.wallMilliseconds) + scope
     }
 
     /// A script's call, on the shard's leader.
-    init(scriptIn database: DatabaseID, stamp: Int64, user: UserName?) {
+    init(scriptIn database: DatabaseID, index: UInt64, stamp: Int64, user: UserName?) {
         action = "FLUSHDB of \(database.prose) in a script"
-        option = "--to \(timestampText(stamp - 1))"
+        point = "\(timestampText(stamp))/entry\(index)"
         self.user = user
     }
 
@@ -27,6 +28,6 @@ struct FlushNotice: Sendable {
         // Quoted, so that a name can't forge log lines.
         let who = user.map { "user \($0.description.debugDescription)" } ?? "an unrestricted user"
         return "\(action) requested by \(who)\(address.map { " from \($0)" } ?? ""); "
-            + "recovery point: \(option)"
+            + "recovery point: --before-flush \(point)"
     }
 }

@@ -1,4 +1,3 @@
-import Keyspace
 import Primitives
 
 /// The commands that scripts have called, kept for `MONITOR` until the end of the event-loop iteration.

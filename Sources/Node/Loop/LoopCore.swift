@@ -225,7 +225,9 @@ package struct LoopCore: ~Copyable {
     package func commitMarks(now: Moment) -> [CommitMark] {
         replicas.shardIndexes.compactMap { group, index in
             replicas.shards[index].raft.commitPoint(now: now).map {
-                CommitMark(group: group, index: $0.index, term: $0.term, time: $0.time)
+                CommitMark(
+                    group: group, index: $0.index, term: $0.term, time: $0.time,
+                    lag: ClockLag(stamp: replicas.shards[index].raft.stamp(now: now), now: now))
             }
         }
     }

@@ -8,18 +8,47 @@ extension LogEntry {
     /// The shard that it splits off.
     package var child: GroupID? { EntryPayload.split(by: self)?.child }
 
-    /// Whether it has a flush. Those in scripts, and in transactions that are logged in parts, are not found.
-    package var hasFlush: Bool {
-        guard kind == .command else { return false }
+}
+
+/// Finds the flushes in consecutive entries of a shard, except those in scripts.
+package struct FlushFinder {
+    package struct Flush {
+        package let database: DatabaseID
+        package let index: LogIndex
+        /// Of the request's first entry: a large transaction is logged in parts.
+        package let time: Int64
+    }
+
+    package private(set) var flushes: [Flush] = []
+    private var parts = RequestInParts()
+    private var partsBeganAt: Int64 = 0
+
+    package init() {}
+
+    package mutating func read(_ entry: LogEntry, time: Int64) {
+        guard entry.kind == .command else { return }
+        let payload = entry.payload
         let bytes = payload.span
         var offset = EntryPayload.headerByteCount
         while let command = try? EntryPayload.command(of: bytes, at: &offset) {
-            if command.kind == .flushDatabase { return true }
-            if command.kind == .request, Self.isFlush(bytes.extracting(command.request)) {
-                return true
+            let request = bytes.extracting(command.request)
+            switch command.kind {
+            case .flushDatabase: break
+            case .request where Self.isFlush(request): break
+            case .joined:
+                let whole = parts.takeWhole()
+                guard Self.isFlush(whole.span) else { continue }
+            case .part:
+                parts.take(request)
+                if parts.byteCount < request.count { partsBeganAt = time }
+                continue
+            default: continue
             }
+            flushes.append(
+                Flush(
+                    database: command.location.database, index: entry.index,
+                    time: command.kind == .joined ? partsBeganAt : time))
         }
-        return false
     }
 
     private static func isFlush(_ bytes: Span<UInt8>) -> Bool {

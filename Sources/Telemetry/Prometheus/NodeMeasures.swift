@@ -14,6 +14,8 @@ package struct NodeMeasures: Sendable {
     package var progress: CatchUpProgress?
     /// `nil` unless the node accepts proxies.
     package var proxies: ProxyCounts?
+    /// `nil` without `journal.retention`.
+    package var droppedHistoryByteCount: Int?
 
     package init(
         name: String, isReady: Bool, peers: [(state: String, count: Int)],
@@ -89,6 +91,11 @@ extension MetricsText {
             page.gauge(
                 "tls_certificate_days", days,
                 "Whole days until the node's certificate expires; 0 from its last day on.")
+        }
+        if let byteCount = node.droppedHistoryByteCount {
+            page.counter(
+                "retention_dropped_bytes_total", byteCount,
+                "History deleted before its time to free disk space.")
         }
         node.proxies?.add(to: &page)
         addCatchUp(node.progress, to: &page)

@@ -75,6 +75,7 @@ struct RuntimeStatusSource: StatusSource {
         node.progress = status.nodes.first { $0.isSelf }?.progress
         let proxies = try await answer { reply in runtime.proxyCounts(reply) }
         node.proxies = proxies
+        node.droppedHistoryByteCount = runtime.droppedHistoryByteCount
         node.certificateDayCount = credentials.current.certificateDayCount
         return MetricsText.page(reports, node, version: Martlet.version)
     }
