@@ -12,11 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from compiled_clients import GOPATH, with_jedis
 from harness import cluster, end_process, wait_until
 from sentinels import agreed_master
 
 PROGRAMS = pathlib.Path(__file__).parent / "clients/sentinel"
+GOPATH = pathlib.Path("/usr/share/gocode")
 
 
 def commands(scratch: pathlib.Path) -> dict[str, list[str | pathlib.Path]]:
@@ -24,9 +24,12 @@ def commands(scratch: pathlib.Path) -> dict[str, list[str | pathlib.Path]]:
         pytest.skip("needs tools/setup --extended")
     subprocess.run(["go", "build", "-o", scratch / "go-redis", PROGRAMS / "go-redis.go"], check=True,
                    env={**os.environ, "GO111MODULE": "off", "GOPATH": str(GOPATH), "GOCACHE": str(scratch / "cache")})
-    return {"redis-py": [sys.executable, PROGRAMS / "python.py"], "ruby-redis": ["ruby", PROGRAMS / "ruby-redis.rb"],
-            "predis": ["php", PROGRAMS / "predis.php"], "go-redis": [scratch / "go-redis"],
-            "jedis": with_jedis(PROGRAMS / "JedisClient.java")}
+    found = {"redis-py": [sys.executable, PROGRAMS / "python.py"], "ruby-redis": ["ruby", PROGRAMS / "ruby-redis.rb"],
+             "predis": ["php", PROGRAMS / "predis.php"], "go-redis": [scratch / "go-redis"]}
+    # Debian does not package Jedis.
+    if classpath := os.environ.get("JEDIS_CLASSPATH"):
+        found["jedis"] = ["java", "-cp", classpath, PROGRAMS / "JedisClient.java"]
+    return found
 
 
 def increment(name: str, client: subprocess.Popen) -> tuple[int, list[str]]:

@@ -3,15 +3,12 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"gopkg.in/redis.v5"
 )
-
-var ctx = context.Background()
 
 func check(err error) {
 	if err != nil {
@@ -26,72 +23,74 @@ func show(commands ...redis.Cmder) {
 	}
 }
 
+// generic sends a command that this version of the library has no method for.
+func generic(client *redis.Client, arguments ...interface{}) *redis.Cmd {
+	command := redis.NewCmd(arguments...)
+	check(client.Process(command))
+	return command
+}
+
 func data(client *redis.Client) {
-	show(client.SetNX(ctx, "lock", "a", time.Hour), client.SetNX(ctx, "lock", "b", time.Hour), client.MGet(ctx, "lock", "absent"))
-	show(client.HSet(ctx, "hash", "f", "v"), client.HGetAll(ctx, "hash"))
-	show(client.ZAdd(ctx, "scores", redis.Z{Score: 1.5, Member: "m"}), client.ZRangeWithScores(ctx, "scores", 0, -1))
-	increment := func(pipeline redis.Pipeliner) error {
+	show(client.SetNX("lock", "a", time.Hour), client.SetNX("lock", "b", time.Hour), client.MGet("lock", "absent"))
+	show(client.HSet("hash", "f", "v"), client.HGetAll("hash"))
+	show(client.ZAdd("scores", redis.Z{Score: 1.5, Member: "m"}), client.ZRangeWithScores("scores", 0, -1))
+	increment := func(pipeline *redis.Pipeline) error {
 		for count := 0; count < 20; count++ {
-			pipeline.Incr(ctx, "counter")
+			pipeline.Incr("counter")
 		}
 		return nil
 	}
-	fmt.Println(client.Pipelined(ctx, increment))
+	fmt.Println(client.Pipelined(increment))
 	for _, conflicts := range []bool{false, true} {
-		fmt.Println(client.Watch(ctx, func(transaction *redis.Tx) error {
+		fmt.Println(client.Watch(func(transaction *redis.Tx) error {
 			if conflicts {
-				show(client.Incr(ctx, "counter"))
+				show(client.Incr("counter"))
 			}
-			_, err := transaction.TxPipelined(ctx, increment)
+			_, err := transaction.Pipelined(increment)
 			return err
 		}, "counter"))
 	}
-	show(redis.NewScript("return redis.call('GET', KEYS[1])").Run(ctx, client, []string{"counter"}))
-	show(client.XGroupCreateMkStream(ctx, "stream", "group", "0"))
-	show(client.XAdd(ctx, &redis.XAddArgs{Stream: "stream", ID: "1-1", Values: []string{"f", "v"}}))
-	show(client.XReadGroup(ctx, &redis.XReadGroupArgs{Group: "group", Consumer: "worker", Streams: []string{"stream", ">"}}))
-	show(client.XInfoGroups(ctx, "stream"))
+	show(redis.NewScript("return redis.call('GET', KEYS[1])").Run(client, []string{"counter"}))
+}
+
+func streams(client *redis.Client) {
+	show(generic(client, "xgroup", "create", "stream", "group", "0", "mkstream"))
+	show(generic(client, "xadd", "stream", "1-1", "f", "v"))
+	show(generic(client, "xreadgroup", "group", "group", "worker", "streams", "stream", ">"))
+	show(generic(client, "xinfo", "groups", "stream"))
+	show(generic(client, "xack", "stream", "group", "1-1"))
 }
 
 func messages(client *redis.Client) {
 	job := make(chan redis.Cmder)
-	go func() { job <- client.BLPop(ctx, 0, "queue") }()
-	show(client.RPush(ctx, "queue", "job"), <-job)
-	channel := fmt.Sprint("news", client.Options().Protocol)
-	subscription := client.Subscribe(ctx, channel)
+	go func() { job <- client.BLPop(0, "queue") }()
+	show(client.RPush("queue", "job"), <-job)
+	subscription, err := client.Subscribe("news")
+	check(err)
 	defer subscription.Close()
-	fmt.Println(subscription.Receive(ctx))
-	show(client.Publish(ctx, channel, "hello"))
-	fmt.Println(subscription.ReceiveMessage(ctx))
+	fmt.Println(subscription.Receive())
+	show(client.Publish("news", "hello"))
+	fmt.Println(subscription.ReceiveMessage())
 }
 
-func monitoring(client *redis.Client) {
-	show(client.ConfigSet(ctx, "slowlog-log-slower-than", "0"), client.StrLen(ctx, "lock"))
-	entries, err := client.SlowLogGet(ctx, 128).Result()
-	check(err)
-	for _, entry := range entries {
-		if entry.Args[0] == "strlen" {
-			fmt.Println(entry.Args, entry.ClientName)
-			break
+func slowLog(client *redis.Client) {
+	show(client.ConfigSet("slowlog-log-slower-than", "0"), client.StrLen("lock"))
+	for _, entry := range generic(client, "slowlog", "get", 128).Val().([]interface{}) {
+		if arguments := entry.([]interface{})[3].([]interface{}); arguments[0] == "strlen" {
+			fmt.Println(arguments)
+			return
 		}
 	}
-	// The parsers of these replies reject unknown fields.
-	check(client.ClientInfo(ctx).Err())
-	check(client.Command(ctx).Err())
-	check(client.XInfoStream(ctx, "stream").Err())
-	check(client.XInfoStreamFull(ctx, "stream", 10).Err())
-	check(client.XInfoConsumers(ctx, "stream", "group").Err())
+	panic("STRLEN is not in the slow log")
 }
 
 func main() {
-	for _, protocol := range []int{2, 3} {
-		client := redis.NewClient(&redis.Options{
-			Addr: "127.0.0.1:" + os.Args[1], Protocol: protocol, ClientName: "tour", ReadTimeout: time.Minute})
-		show(client.FlushDB(ctx), client.ScriptFlush(ctx))
-		data(client)
-		messages(client)
-		monitoring(client)
-		check(client.Close())
-	}
+	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + os.Args[1], ReadTimeout: time.Minute})
+	show(client.FlushDb(), client.ScriptFlush())
+	data(client)
+	streams(client)
+	messages(client)
+	slowLog(client)
+	check(client.Close())
 	fmt.Println("[done]")
 }
