@@ -5,7 +5,7 @@ import sys
 import harness
 
 sys.path.append(str(harness.ROOT / "tools/lib"))
-import large_values  # noqa: E402
+from benchmarks.jobs import large_values  # noqa: E402
 
 suite = harness.Suite("large values")
 

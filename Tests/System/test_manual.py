@@ -1,7 +1,6 @@
 """The README's examples print what their comments say, and the benchmark page matches its data."""
 import json
 import re
-import runpy
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -9,6 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 import harness
+
+sys.path.append(str(harness.ROOT / "tools/lib"))
+from benchmarks import report  # noqa: E402
 
 README = (harness.ROOT / "README.md").read_text()
 
@@ -35,6 +37,5 @@ def test_readme_example(port: int, name: str) -> None:
 
 
 def test_benchmark_page_is_generated_from_its_data() -> None:
-    page = runpy.run_path(str(harness.ROOT / "tools/bench"))["page"]
     document = json.loads((harness.ROOT / "docs/benchmarks.json").read_text())
-    assert page(document) == (harness.ROOT / "docs/benchmarks.md").read_text()
+    assert report.page(document) == (harness.ROOT / "docs/benchmarks.md").read_text()

@@ -2,8 +2,14 @@
 from collections.abc import Iterator
 
 import harness
-import keys_at_rest
 
+from .. import servers
+from ..formatting import section, table
+from ..options import Options
+from ..rounds import Result, progress
+
+ROW = "elements"
+ROWS = (ROW,)
 COUNT, QUICK_COUNT = 2_000_000, 20_000
 COMMANDS = {"list": "RPUSH", "set": "SADD", "sorted set": "ZADD"}
 SMALL = 5
@@ -11,7 +17,7 @@ SMALL = 5
 BATCH = 100
 
 
-class Martlet(keys_at_rest.Martlet):
+class Martlet(servers.Martlet):
     def words(self) -> list[str]:
         # One shard, and little of its log in memory: what grows is the data.
         words = [word.replace("16mb", "1mb") for word in super().words()]
@@ -29,7 +35,7 @@ def requests(command: str, size: int, count: int) -> Iterator[bytes]:
         yield harness.request(words)
 
 
-def fill(server: keys_at_rest.Server, pending: list[bytes]) -> None:
+def fill(server: servers.Server, pending: list[bytes]) -> None:
     with server.connect() as client:
         for start in range(0, len(pending), BATCH):
             batch = pending[start:start + BATCH]
@@ -38,7 +44,7 @@ def fill(server: keys_at_rest.Server, pending: list[bytes]) -> None:
                 assert (reply := client.reply()).startswith(b":"), reply
 
 
-def growth(kind: type[keys_at_rest.Server], pending: list[bytes], is_quick: bool) -> int:
+def growth(kind: type[servers.Server], pending: list[bytes], is_quick: bool) -> int:
     """By how many bytes a new server grows with these requests."""
     with harness.folder() as folder:
         server = kind(folder)
@@ -60,6 +66,20 @@ def measure(count: int) -> list[dict[str, str | float]]:
     for name, command in COMMANDS.items():
         for size in (SMALL, count // 2):
             pending = list(requests(command, size, count))
-            ours, theirs = (growth(kind, pending, count < COUNT) / count for kind in (Martlet, keys_at_rest.Redis))
+            ours, theirs = (growth(kind, pending, count < COUNT) / count for kind in (Martlet, servers.Redis))
             cases.append({"type": name, "size": size, "martlet": ours, "redis-server": theirs})
     return cases
+
+
+def run(options: Options) -> Iterator[Result]:
+    count = QUICK_COUNT if options.quick else COUNT
+    progress(f"== {ROW}: memory for each of {count:,} elements, beside redis-server")
+    found = measure(count)
+    progress(f"   {found}")
+    yield {"row": ROW, "count": count, "cases": found}
+
+
+def markdown(result: Result) -> list[str]:
+    lines = section("Memory per element", f"RSS growth in bytes per element, for {result['count']:,} 16-byte elements and their keys:")
+    return lines + table(["Type", "Elements per key", "Bytes"], 1, [
+        (case["type"], f"{case['size']:,}", f"{case['martlet']:.1f}/{case['redis-server']:.1f}") for case in result["cases"]])

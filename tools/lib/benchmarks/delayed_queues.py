@@ -3,8 +3,12 @@ import re
 import select
 import statistics
 import time
+from collections.abc import Callable, Sequence
+from typing import Any
 
 import harness
+
+from .rounds import Result
 
 DELAY_MS = 100
 # Each client has so many queues of its own, and a pipeline does one step with each of them.
@@ -18,7 +22,7 @@ class Martlet:
         rb"\$\d+\r\n\d+-\d+\r\n(?:\*-1\r\n|\*1\r\n\*2\r\n\$\d+\r\n\w+\r\n\*1\r\n\*2\r\n\$\d+\r\n(\d+-\d+)\r\n"
         rb"\*2\r\n\$5\r\nfield\r\n\$64\r\n" + VALUE + rb"\r\n):([01])\r\n")
 
-    def __init__(self, client, queues):
+    def __init__(self, client: harness.RawClient, queues: Sequence[str]) -> None:
         self.template = b""
         for queue in queues:
             assert client.run("STREAM.SET", queue, "KEEP", "UNACKED", "GROUP", "group") == b"+OK\r\n"
@@ -28,14 +32,14 @@ class Martlet:
                 ("XACK", queue, "group", "ID")])).replace(b"$2\r\nID", b"$%d\r\n%b")
         self.read = [b""] * len(queues)
 
-    def requests(self):
+    def requests(self) -> bytes:
         ids = [id or b"0-0" for id in self.read]
         return self.template % tuple(part for id in ids for part in (len(id), id))
 
-    def finish(self, steps):
+    def finish(self, steps: list[tuple[bytes, bytes]]) -> int:
         """How many entries were acknowledged."""
-        for id, (_, acknowledged) in zip(self.read, steps):
-            assert acknowledged == (b"1" if id else b"0"), f"{id}: acknowledged {acknowledged} times"
+        for id, (_, acknowledged) in zip(self.read, steps, strict=True):
+            assert acknowledged == (b"1" if id else b"0"), f"{id!r}: acknowledged {acknowledged!r} times"
         count = len(steps) - self.read.count(b"")
         self.read = [id for id, _ in steps]
         return count
@@ -47,7 +51,7 @@ class Redis:
             "if #due > 0 then redis.call('ZREM', KEYS[1], unpack(due)) end return due")
     STEP = re.compile(rb":1\r\n\*(?:0|1\r\n\$74\r\n(\d{10})" + VALUE + rb")\r\n")
 
-    def __init__(self, client, queues):
+    def __init__(self, client: harness.RawClient, queues: Sequence[str]) -> None:
         name = client.run("SCRIPT", "LOAD", self.TAKE).split()[1]
         # A set has each member once, so a number makes them different.
         self.template = b"".join(
@@ -55,20 +59,24 @@ class Redis:
             + harness.request(("EVALSHA", name, 1, queue, "T" * 13)) for queue in queues)
         self.number = 0
 
-    def requests(self):
+    def requests(self) -> bytes:
         self.number += 1
         now = time.time_ns() // 1_000_000
         return self.template.replace(b"D" * 13, b"%d" % (now + DELAY_MS)).replace(
             b"T" * 13, b"%d" % now).replace(b"N" * 10, b"%010d" % self.number)
 
-    def finish(self, steps):
+    def finish(self, steps: list[bytes]) -> int:
         """How many entries were taken."""
         return len(steps) - steps.count(b"")
 
 
-def measure(side, port, clients, seconds, warmup, cpu_seconds):
+def measure(side: type[Martlet | Redis], port: int, clients: int, seconds: float, warmup: float,
+            cpu_seconds: Callable[[], float]) -> Result:
     """What `martlet bench` tells of a round, for whole steps."""
-    poll, loads, times = select.epoll(), {}, []
+    poll = select.epoll()
+    # By file descriptor: the client, its workload, and when its last pipeline was sent.
+    loads: dict[int, list[Any]] = {}
+    times: list[float] = []
     count, measuring, end = 0, False, time.monotonic() + warmup + DELAY_MS / 1000
     try:
         for number in range(clients):
@@ -87,16 +95,16 @@ def measure(side, port, clients, seconds, warmup, cpu_seconds):
                 begin, cpu, own = time.monotonic(), cpu_seconds(), time.process_time()
                 end = begin + seconds
             for descriptor, _ in poll.poll(1):
-                client, queues, sent = loads[descriptor]
+                client, workload, sent = loads[descriptor]
                 client.buffer += client.socket.recv(1 << 16)
                 steps = side.STEP.findall(client.buffer)
                 if len(steps) == PIPELINE:
                     client.buffer = b""
-                    count += queues.finish(steps)
+                    count += workload.finish(steps)
                     now = time.monotonic()
                     times.append(now - sent)
                     loads[descriptor][2] = now
-                    client.send_raw(queues.requests())
+                    client.send_raw(workload.requests())
                 assert b"\n-" not in b"\n" + client.buffer, client.buffer
         passed = time.monotonic() - begin
         shares = statistics.quantiles(times, n=1000)

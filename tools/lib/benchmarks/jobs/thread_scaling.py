@@ -6,12 +6,16 @@ import collections
 import pathlib
 import re
 import statistics
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Iterator
 
 import harness
 
+from ..load_generator import CLIENTS, KEYS, VALUE_BYTES, martlet_bench
+from ..options import Options
+from ..rounds import Result, alternating, progress
+
 ROW = "two-loops"
+ROWS = (ROW,)
 COMMANDS = ("set", "get")
 SETTINGS = {"one": ("durability=periodic",), "two": ("durability=periodic", "node.loops=2", "listen.loop-step=10")}
 
@@ -28,17 +32,17 @@ def loop_times(pid: int) -> collections.Counter[str]:
     return times
 
 
-def measure(bench: Callable[..., Any], load: list[object], round_count: int) -> dict[str, Any]:
+def measure(load: list[object], round_count: int) -> Result:
     """For each command and side, the microseconds that a request takes of the node's busiest loop."""
     rounds: dict[str, dict[str, list[float]]] = {command: {side: [] for side in SETTINGS} for command in COMMANDS}
     with harness.cluster(1, SETTINGS["one"]) as one, harness.cluster(1, SETTINGS["two"]) as two:
         sides = [("one", one.nodes[0]), ("two", two.nodes[0])]
         for command in COMMANDS:
             for number in range(round_count):
-                for side, node in sides if number % 2 == 0 else reversed(sides):
+                for side, node in alternating(sides, number):
                     before = loop_times(node["pid"])
-                    report = bench(*load, "--cluster", f"127.0.0.1:{node['cluster_port']}", "--command", command,
-                                   "--pids", node["pid"], "--seed", number + 1)
+                    report = martlet_bench(*load, "--cluster", f"127.0.0.1:{node['cluster_port']}", "--command", command,
+                                           "--pids", node["pid"], "--seed", number + 1)
                     spent = loop_times(node["pid"]) - before
                     rounds[command][side].append(
                         report["median"]["server_cpu_s_per_million"] * max(spent.values()) / spent.total())
@@ -47,7 +51,16 @@ def measure(bench: Callable[..., Any], load: list[object], round_count: int) -> 
     return {"row": ROW, "ratios": ratios, "rounds": rounds}
 
 
-def markdown(result: dict[str, Any]) -> list[str]:
+def run(options: Options) -> Iterator[Result]:
+    progress(f"== {ROW}: 1 node with two loops beside 1 node with one, periodic, by processor time")
+    load: list[object] = ["--clients", CLIENTS, "--keys", KEYS, "--size", VALUE_BYTES, "--pipeline", 16, "--seconds", options.seconds,
+                          "--warmup", options.warmup]
+    result = measure(load, options.rounds)
+    progress(f"   {result['ratios']}")
+    yield result
+
+
+def markdown(result: Result) -> list[str]:
     figures = ", ".join(f"`{command.upper()}` **{ratio:.2f}** ×" for command, ratio in result["ratios"].items())
     return ["", "## Thread scaling", "",
             f"Two event loops with a port each, relative to one thread, at pipeline 16: {figures}. This is a projection to a core "

@@ -5,10 +5,21 @@ import select
 import socket
 import struct
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 
 import harness
 
+from ..formatting import pair, ratio, table
+from ..load_generator import CLIENTS
+from ..options import Options
+from ..processes import cpu_seconds
+from ..rounds import Result, alternating, medians, progress
+
+# By row: nodes, subscribers, publishers. With 10,000 subscribers one pipeline is 16 MB already.
+CASES = {"publish-1": (1, 1, CLIENTS), "publish-100": (1, 100, CLIENTS),
+         "publish-10000": (1, 10_000, 1), "publish-3-nodes": (3, 100, CLIENTS)}
+ROWS = tuple(CASES)
+QUICK_SUBSCRIBERS = 500
 PIPELINE = 16
 CHANNEL, TEXT = b"channel", b"x" * 64
 READ_BYTES = 1 << 18
@@ -68,8 +79,8 @@ class Load:
 
 
 def measure(ports: list[int], subscriber_count: int, publisher_count: int, seconds: float, warmup: float,
-            cpu_seconds: Callable[[], float]) -> dict[str, float]:
-    """One round, with the connections spread over the ports. `cpu_seconds` gives the servers' processor time."""
+            server_cpu: Callable[[], float]) -> dict[str, float]:
+    """One round, with the connections spread over the ports. `server_cpu` gives the servers' processor time."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     with contextlib.ExitStack() as stack:
@@ -90,8 +101,51 @@ def measure(ports: list[int], subscriber_count: int, publisher_count: int, secon
         load = Load(stack.enter_context(select.epoll()), [each.socket for each in subscribers],
                     [connect(number).socket for number in range(publisher_count)])
         load.run(warmup)
-        begin, cpu, own = time.monotonic(), cpu_seconds(), time.process_time()
+        begin, cpu, own = time.monotonic(), server_cpu(), time.process_time()
         count = load.run(seconds)
         passed = time.monotonic() - begin
         return {"throughput": count / passed, "generator_cpu": (time.process_time() - own) / passed,
-                "server_cpu_s_per_million": (cpu_seconds() - cpu) / (count * subscriber_count) * 1e6}
+                "server_cpu_s_per_million": (server_cpu() - cpu) / (count * subscriber_count) * 1e6}
+
+
+def run_cluster(node_count: int, options: Options) -> Iterator[Result]:
+    """The rows of CASES with so many nodes; redis-server is always one process."""
+    chosen = {name: row for name, row in CASES.items() if row[0] == node_count and options.selects(name)}
+    if not chosen:
+        return
+    with harness.cluster(node_count, ("limits.max-clients=12000",)) as cluster, \
+            harness.redis_server("--maxclients", "12000") as (port, pid):
+        cluster.wait_ready()
+        if node_count == 3:
+            cluster.wait_balanced()
+        sides = {"martlet": ([node["plain_port"] for node in cluster.nodes], [node["pid"] for node in cluster.nodes]),
+                 "redis-server": ([port], [pid])}
+        for name, (_, count, publishers) in chosen.items():
+            count = min(count, QUICK_SUBSCRIBERS) if options.quick else count
+            progress(f"== {name}: PUBLISH, pipeline {PIPELINE}, to {count:,} subscribers, beside redis-server")
+            rounds: dict[str, list[Result]] = {server: [] for server in sides}
+            for number in range(options.rounds):
+                for server in alternating(sides, number):
+                    ports, pids = sides[server]
+                    rounds[server].append(measure(
+                        ports, count, publishers, options.seconds, options.warmup, lambda: cpu_seconds(pids)))
+                progress(f"   round {number + 1}: " + ", ".join(
+                    f"{server} {each[-1]['throughput']:>9.0f}/s" for server, each in rounds.items()))
+            ours, peer = map(medians, rounds.values())
+            yield {"row": name, "nodes": node_count, "subscribers": count, "publishers": publishers,
+                   "martlet_median": ours, "peer_median": peer, "ratio": ours["throughput"] / peer["throughput"], "rounds": rounds}
+
+
+def run(options: Options) -> Iterator[Result]:
+    for node_count in (1, 3):
+        yield from run_cluster(node_count, options)
+
+
+def markdown(results: Sequence[Result]) -> list[str]:
+    return ["", "## Pub/sub", "",
+            f"`PUBLISH` of {len(TEXT)} bytes to one channel, pipeline {PIPELINE}, with clients spread over "
+            "the nodes' standalone ports. The peer is one Redis without persistence. A message counts once every subscriber has "
+            "verified it. CPU is seconds per million deliveries.",
+            *table(["Nodes", "Subscribers", "Publishers", "Messages/s", "Ratio", "CPU"], 0, [
+                (str(result["nodes"]), f"{result['subscribers']:,}", str(result["publishers"]), pair(result, "throughput", ",.0f"),
+                 ratio(result), pair(result, "server_cpu_s_per_million", ".3f")) for result in results])]

@@ -1,10 +1,18 @@
 """How long small writes take while another client stores large values."""
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import harness
 
+from ..formatting import section
+from ..options import Options
+from ..rounds import Result, progress
+
+ROW = "large"
+ROWS = (ROW,)
+LARGE_BYTES, QUICK_LARGE_BYTES = 60_000_000, 1_000_000
+LARGE_COUNT, QUICK_LARGE_COUNT = 12, 3
 SMALL_CLIENTS = 4
 # How often each of them writes, in seconds. A write that takes long holds up the next one, whose time counts from when it was due.
 PERIOD = 0.05
@@ -72,3 +80,25 @@ def measure(ports: Sequence[int], byte_count: int, count: int) -> dict[str, floa
     return {"large_s": sorted(stored)[len(stored) // 2], "refused": refused, "errors": errors, "elections": elections(ports) - before,
             **{f"{name}_p99_ms": found[len(found) * 99 // 100] * 1000 for name, found in times.items()},
             "longest_ms": times["beside"][-1] * 1000}
+
+
+def run(options: Options) -> Iterator[Result]:
+    byte_count = QUICK_LARGE_BYTES if options.quick else LARGE_BYTES
+    progress(f"== {ROW}: small writes beside SETs of {byte_count / 1e6:g} MB: 3 nodes, sync")
+    with harness.cluster(3, ("durability=sync",)) as cluster:
+        cluster.wait_ready()
+        # What moves the first leaders is not the large values.
+        cluster.wait_balanced()
+        found = measure(
+            [node["plain_port"] for node in cluster.nodes], byte_count,
+            QUICK_LARGE_COUNT if options.quick else LARGE_COUNT)
+    progress(f"   {found}")
+    yield {"row": ROW, "bytes": byte_count} | found
+
+
+def markdown(result: Result) -> list[str]:
+    return section("Large values", f"One client writes {result['bytes'] / 1e6:g} MB values through each of three `sync` nodes in turn: "
+                   f"median {result['large_s']:.2f} s, {result['refused']} rejections, {result['elections']} leader changes. Meanwhile "
+                   f"{SMALL_CLIENTS} clients write 64 bytes every {PERIOD * 1000:g} ms to other databases: p99 "
+                   f"**{result['beside_p99_ms']:.0f} ms** ({result['alone_p99_ms']:.0f} ms undisturbed), maximum "
+                   f"{result['longest_ms']:.0f} ms, {result['errors']} errors.")

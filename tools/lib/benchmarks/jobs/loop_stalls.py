@@ -1,24 +1,27 @@
 """How long the server is busy at a time while the own commands are used at scale, and when nothing is due."""
-import pathlib
 import resource
 import time
+from collections.abc import Callable, Iterator, Sequence
 
 import harness
 
+from ..formatting import section, table
+from ..options import Options
+from ..processes import cpu_seconds
+from ..rounds import Result, progress
 
-def processor_seconds(pid):
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / 100
+ROW = "scale"
+ROWS = (ROW,)
 
 
-def longest_turn(client):
+def longest_turn(client: harness.RawClient) -> Result:
     """In milliseconds of processor time, and how many turns took more than 5, since the server was started."""
     info = dict(line.split(":", 1) for line in client.run("INFO", "stats").decode().splitlines() if ":" in line)
     return {"longest_ms": int(info["martlet_longest_turn_cpu_usec"]) / 1000,
             "over_5ms": int(info["martlet_turns_over_5ms_cpu"])}
 
 
-def pipeline(client, count, request, size=500):
+def pipeline(client: harness.RawClient, count: int, request: Callable[[int], Sequence[object]], size: int = 500) -> int:
     """Sends `request(number)` for each number, so many at once; returns how many replies were errors."""
     errors = 0
     for start in range(0, count, size):
@@ -28,13 +31,13 @@ def pipeline(client, count, request, size=500):
     return errors
 
 
-def delayed_entries(client, port, pid, count):
+def delayed_entries(client: harness.RawClient, port: int, pid: int, count: int) -> Result:
     """Entries that are due in an hour; then as many that are due at once."""
     assert not pipeline(client, count, lambda number: (
         "XADD", "later", "DELAY", 3_600_000 + number // 100, "*", "number", number))
-    begin = processor_seconds(pid)
+    begin = cpu_seconds([pid])
     time.sleep(5)
-    idle = (processor_seconds(pid) - begin) / 5
+    idle = (cpu_seconds([pid]) - begin) / 5
     at = int(time.time() * 1000) + 15_000
     assert not pipeline(client, count // 10, lambda number: ("XADD", "soon", "AT", at, "*", "number", number))
     while client.run("XLEN", "soon") != b":%d\r\n" % (count // 10):
@@ -42,7 +45,7 @@ def delayed_entries(client, port, pid, count):
     return {"idle_cpu": idle} | longest_turn(client)
 
 
-def rate_limits(client, port, pid, count):
+def rate_limits(client: harness.RawClient, port: int, pid: int, count: int) -> Result:
     """Keys that each allow some requests, and end by themselves."""
     for _ in range(3):
         assert not pipeline(client, count, lambda number: (
@@ -52,7 +55,7 @@ def rate_limits(client, port, pid, count):
     return longest_turn(client)
 
 
-def lock_waiters(client, port, pid, count):
+def lock_waiters(client: harness.RawClient, port: int, pid: int, count: int) -> Result:
     """Clients that all wait for one lock, some of which get it in turn."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -62,7 +65,8 @@ def lock_waiters(client, port, pid, count):
         for number in range(count):
             clients.append(harness.RawClient("127.0.0.1", port, 60))
             clients[-1].send("LOCK.ACQUIRE", "db", number, "PX", 600_000, "BLOCK", 0)
-        owner, times = "first", []
+        owner: str | int = "first"
+        times = []
         for number in range(min(count, 2000)):
             begin = time.perf_counter()
             client.send("LOCK.RELEASE", "db", owner)
@@ -76,7 +80,7 @@ def lock_waiters(client, port, pid, count):
             other.close()
 
 
-def work_queue(client, port, pid, count):
+def work_queue(client: harness.RawClient, port: int, pid: int, count: int) -> Result:
     """A queue with one job of each user at a time, most of them of one user."""
     assert client.run("STREAM.SET", "jobs", "KEEP", "UNACKED", "GROUP", "g", "PERKEY", "user", 1) == b"+OK\r\n"
     assert not pipeline(client, count, lambda number: (
@@ -99,6 +103,24 @@ SCENARIOS = {"1,000,000 delayed entries": (delayed_entries, 1_000_000),
              "a work queue of 100,000 jobs": (work_queue, 100_000)}
 
 
-def measure(port, pid, scenario, count):
+def measure(port: int, pid: int, scenario: Callable[[harness.RawClient, int, int, int], Result], count: int) -> Result:
     with harness.RawClient("127.0.0.1", port, 60) as client:
         return scenario(client, port, pid, count)
+
+
+def run(options: Options) -> Iterator[Result]:
+    progress(f"== {ROW}: how long a loop is busy at a time")
+    found = {}
+    for name, (scenario, count) in SCENARIOS.items():
+        with harness.cluster(1, ("durability=periodic", "limits.max-clients=12000")) as cluster:
+            node = cluster.nodes[0]
+            found[name] = measure(
+                node["cluster_port"], node["pid"], scenario, count // (50 if options.quick else 1))
+        progress(f"   {name}: {found[name]}")
+    yield {"row": ROW, "scenarios": found}
+
+
+def markdown(result: Result) -> list[str]:
+    lines = section("Event-loop stalls", "CPU time of event-loop iterations while each data set is built and used:")
+    return lines + table(["Data set", "Longest, ms", "Count over 5 ms"], 1, [
+        (name, f"{found['longest_ms']:.1f}", str(found["over_5ms"])) for name, found in result["scenarios"].items()])

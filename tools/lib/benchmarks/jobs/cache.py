@@ -3,17 +3,20 @@ import concurrent.futures
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import accounting
 import cache_loads
 import harness
 from pipelines import Connection, leader_of, wait_served
 
-# What is measured, as it is kept in benchmarks.json.
-Figures = dict[str, Any]
-# Runs `martlet bench` with these words, and answers its report.
-Generator = Callable[..., Figures]
+from ..formatting import table
+from ..load_generator import martlet_bench
+from ..options import Options
+from ..rounds import Result, progress
+
+ROW = "cache"
+ROWS = (ROW,)
 
 
 class Scale(NamedTuple):
@@ -42,10 +45,6 @@ PERIODIC = "durability=periodic"
 WRITE_CLIENTS, WRITE_BYTES = 50, 1000
 # The limit while writes are timed, for each second that they take.
 WRITE_LIMIT_A_SECOND = 16_000_000
-
-
-def say(text: str) -> None:
-    print(f"   {text}", flush=True)
 
 
 def set_limit(client: Connection, byte_count: int, policy: str) -> None:
@@ -89,21 +88,21 @@ def hit_percents(clients: Sequence[Connection], workload: cache_loads.Workload, 
     return [100 * count / (end - start) for count in hits]
 
 
-def hit_ratios(workload: cache_loads.Workload, scale: Scale) -> list[Figures]:
+def hit_ratios(workload: cache_loads.Workload, scale: Scale) -> list[Result]:
     """A row for each policy."""
     limit = workload.data_byte_count // 10
-    rows: dict[str, Figures] = {policy: {"workload": workload.name, "policy": policy, "limit": limit} for policy in (LRU, LFU)}
+    rows: dict[str, Result] = {policy: {"workload": workload.name, "policy": policy, "limit": limit} for policy in (LRU, LFU)}
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(limited(side, limit, policy)) for policy, side in SIDES]
         hit_percents(clients, workload, 0, scale.warm_up_count)
         percents = hit_percents(clients, workload, scale.warm_up_count, len(workload.requests))
         for (policy, side), client, percent in zip(SIDES, clients, percents, strict=True):
             rows[policy][side] = {"percent": percent, "keys": client.integer("DBSIZE")}
-            say(f"{workload.name}, {policy}, {side}: {percent:.1f} % hits, {rows[policy][side]['keys']:,} keys")
+            progress(f"   {workload.name}, {policy}, {side}: {percent:.1f} % hits, {rows[policy][side]['keys']:,} keys")
     return list(rows.values())
 
 
-def failovers(scale: Scale) -> list[Figures]:
+def failovers(scale: Scale) -> list[Result]:
     """Hit ratios around the death of a leader, beside those of a node that gets the same requests and lives."""
     warm_count = scale.warm_up_count + scale.request_count
     workload = cache_loads.zipf(scale.key_count, warm_count + scale.key_count)
@@ -133,26 +132,26 @@ def failovers(scale: Scale) -> list[Figures]:
     rows = [{"side": side, "keys": count, "before": before[index], "after": after[index], "later": later[index]}
             for index, side in enumerate((*sides, ONE))]
     for row in rows:
-        say(f"failover, {row['side']}: {row['before']:.1f} % before, {row['after']:.1f} % after, {row['later']:.1f} % later")
+        progress(f"   failover, {row['side']}: {row['before']:.1f} % before, {row['after']:.1f} % after, {row['later']:.1f} % later")
     return rows
 
 
-def writes(side: str, durability: str, scale: Scale, generator: Generator) -> Figures:
+def writes(side: str, durability: str, scale: Scale) -> Result:
     """How long SETs of new keys take, with full memory and without a limit."""
-    row: Figures = {"side": f"{side}, {durability}"}
+    row: Result = {"side": f"{side}, {durability}"}
     for name, limit in (("full", int(scale.write_seconds * WRITE_LIMIT_A_SECOND)), ("unlimited", 0)):
         with martlet(side, [f"durability={durability}"]) as nodes, contextlib.ExitStack() as stack:
             clients = [stack.enter_context(Connection(node["cluster_port"])) for node in nodes.nodes]
             set_limit(clients[0], limit, LFU)
             load = ["--cluster", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--command", "set", "--no-fill",
                     "--keys", 1_000_000, "--size", WRITE_BYTES, "--clients", WRITE_CLIENTS, "--pipeline", 1, "--warmup", 0]
-            generator(*load, "--requests", int(1.1 * scale.write_seconds * WRITE_LIMIT_A_SECOND / WRITE_BYTES))
+            martlet_bench(*load, "--requests", int(1.1 * scale.write_seconds * WRITE_LIMIT_A_SECOND / WRITE_BYTES))
             before = sum(client.info("evicted_keys") for client in clients)
-            found = generator(*load, "--seconds", scale.write_seconds, "--seed", 2)["median"]
+            found = martlet_bench(*load, "--seconds", scale.write_seconds, "--seed", 2)["median"]
             evicted = sum(client.info("evicted_keys") for client in clients) - before
         assert bool(evicted) == bool(limit), f"{evicted} keys were evicted with maxmemory {limit}"
         row[name] = {"throughput": found["throughput"], "p99_ms": found["p99_us"] / 1000, "longest_ms": found["max_us"] / 1000}
-        say(f"writes, {row['side']}, {name}: p99 {row[name]['p99_ms']:.1f} ms, slowest {row[name]['longest_ms']:.1f} ms")
+        progress(f"   writes, {row['side']}, {name}: p99 {row[name]['p99_ms']:.1f} ms, slowest {row[name]['longest_ms']:.1f} ms")
     return row
 
 
@@ -168,7 +167,7 @@ def longest_wait_ms(client: Connection, is_over: Callable[[int], bool]) -> float
     raise AssertionError("the large value is not freed within a minute")
 
 
-def large_value(scale: Scale) -> Figures:
+def large_value(scale: Scale) -> Result:
     """What another client notices when a large hash is evicted and freed."""
     value = b"v" * 1000
     # No snapshot is taken meanwhile: it would keep the value.
@@ -183,15 +182,15 @@ def large_value(scale: Scale) -> Figures:
         seconds = time.monotonic() - begin
         assert client.reply() == b"OK" and client.info("evicted_keys") == 1
         calm = longest_wait_ms(other, lambda _: time.monotonic() > begin + 2 * seconds)
-    say(f"a hash of {used / 1e6:,.0f} MB goes in {seconds:.2f} s: longest wait {longest:.1f} ms, afterwards {calm:.1f} ms")
+    progress(f"   a hash of {used / 1e6:,.0f} MB goes in {seconds:.2f} s: longest wait {longest:.1f} ms, afterwards {calm:.1f} ms")
     return {"bytes": used, "fields": scale.field_count, "seconds": seconds, "longest_ms": longest, "calm_ms": calm}
 
 
-def counted_memory(scale: Scale) -> list[Figures]:
-    def row(case: accounting.Case) -> Figures:
+def counted_memory(scale: Scale) -> list[Result]:
+    def row(case: accounting.Case) -> Result:
         count = scale.large_count if case.is_large else scale.small_count
         used, resident = accounting.growth(case, count)
-        say(f"{count:,} {case.name}: used_memory grows by {used / 1e6:.1f} MB, the process by {resident / 1e6:.1f} MB")
+        progress(f"   {count:,} {case.name}: used_memory grows by {used / 1e6:.1f} MB, the process by {resident / 1e6:.1f} MB")
         return {"keys": f"{count:,} {case.name}", "used": used, "resident": resident}
 
     # Nothing is timed, so several nodes run at once.
@@ -199,37 +198,36 @@ def counted_memory(scale: Scale) -> list[Figures]:
         return list(pool.map(row, [case for case in accounting.CASES if scale.large_count or not case.is_large]))
 
 
-def measure(scale: Scale, generator: Generator) -> Figures:
+def measure(scale: Scale) -> Result:
     request_count = scale.warm_up_count + scale.request_count
     return {"scale": scale._asdict(),
             "accounting": counted_memory(scale),
             "hits": [row for make in WORKLOADS[:scale.workload_count] for row in hit_ratios(make(scale.key_count, request_count), scale)],
             "failovers": failovers(scale),
-            "writes": [writes(ONE, "periodic", scale, generator), writes(THREE, "sync", scale, generator)],
+            "writes": [writes(ONE, "periodic", scale), writes(THREE, "sync", scale)],
             "large_value": large_value(scale)}
+
+
+def run(options: Options) -> Iterator[Result]:
+    progress(f"== {ROW}: counted memory, hit ratios beside redis-server, and times while keys are evicted")
+    yield {"row": ROW} | measure(QUICK if options.quick else FULL)
 
 
 # ---- the report
 
 
-def table(heads: Sequence[str], text_count: int, rows: Sequence[Sequence[str]]) -> list[str]:
-    """The first `text_count` columns are text, the others numbers."""
-    rule = ["---"] * text_count + ["--:"] * (len(heads) - text_count)
-    return ["", *("| " + " | ".join(row) + " |" for row in (heads, rule, *rows))]
-
-
-def gain(row: Figures) -> float:
+def gain(row: Result) -> float:
     return row[ONE]["percent"] - row[REDIS]["percent"]
 
 
-def error_percent(row: Figures) -> float:
+def error_percent(row: Result) -> float:
     return 100 * (row["used"] / max(row["resident"], 1) - 1)
 
 
-def hits_section(found: Figures) -> list[str]:
+def hits_section(found: Result) -> list[str]:
     scale = Scale(**found["scale"])
 
-    def cell(row: Figures, side: str) -> str:
+    def cell(row: Result, side: str) -> str:
         return f"{row[side]['percent']:.1f} ({row[side]['keys']:,})" if side in row else ""
 
     return [
@@ -248,7 +246,7 @@ def hits_section(found: Figures) -> list[str]:
              f"**{gain(row):+.1f}**", cell(row, THREE), cell(row, SHARDED)) for row in found["hits"]])]
 
 
-def markdown(found: Figures) -> list[str]:
+def markdown(found: Result) -> list[str]:
     """The section of benchmarks.md."""
     large, count = found["large_value"], found["failovers"][0]["keys"]
     seconds = found["scale"]["write_seconds"]
