@@ -35,7 +35,11 @@ enum ListCommands {
         guard place.isPresent else { return reply.null() }
         let elements = keyspace.elements(at: place)
         let positions = try IndexRange(request[2], request[2]).positions(among: elements.count)
-        if positions.isEmpty { reply.null() } else { reply.each(of: elements, at: positions) }
+        if positions.isEmpty {
+            reply.null()
+        } else {
+            try context.write(elements, at: positions, to: &reply)
+        }
     }
 
     static let lset: WriteBody = { keyspace, request, context, reply throws(CommandError) in

@@ -57,8 +57,9 @@ enum PopCommands {
             let positions = end.take(1, of: keyspace.elements(at: place).positions)
             reply.array(type == .list ? 2 : 3)
             reply.bulk(request[index])
-            reply.each(
-                of: keyspace.elements(at: place), at: positions, type == .list ? .without : .flat)
+            try context.write(
+                keyspace.elements(at: place), at: positions, type == .list ? .without : .flat,
+                to: &reply)
             if context.fault == .servedElementStays, context.waiter != nil { return }
             keyspace.removeElements(at: positions, at: &place)
         }

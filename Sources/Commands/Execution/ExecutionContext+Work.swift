@@ -63,6 +63,18 @@ extension ExecutionContext {
         return byteLimit
     }
 
+    /// Copying a larger value would stall the event loop for over 0.1 s. Smaller ones are faster without the detour through the log.
+    private static var inlineValueByteLimit: Int { 64 << 20 }
+
+    /// Announces and writes one value.
+    @inline(__always)
+    mutating func write(_ value: Span<UInt8>, to reply: inout ReplyWriter) throws(CommandError) {
+        if value.count > Self.inlineValueByteLimit, !reply.isDiscarding {
+            try willWork(value.count)
+        }
+        reply.bulk(value)
+    }
+
     /// Suspends the command if its reply has outgrown the event loop.
     @inline(__always)
     mutating func didReply(_ reply: inout ReplyWriter, restoring byteLimit: Int)
@@ -83,7 +95,12 @@ extension ExecutionContext {
     ) throws(CommandError) {
         // One element is like a string that `GET` reads.
         guard positions.count > 1 else {
-            return reply.each(of: elements, at: positions, from: end, layout)
+            let limit = reply.byteLimit
+            if inlineWork < Self.inlineValueByteLimit {
+                reply.byteLimit = min(limit, reply.buffer.count &+ Self.inlineValueByteLimit)
+            }
+            reply.each(of: elements, at: positions, from: end, layout)
+            return try didReply(&reply, restoring: limit)
         }
         let limit = try willReply(&reply, work: positions.count &* layout.work)
         reply.each(of: elements, at: positions, from: end, layout)

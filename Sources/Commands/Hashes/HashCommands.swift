@@ -7,7 +7,11 @@ enum HashCommands {
 
     static let hget: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateHash(of: request, in: keyspace)
-        answer(request[2], place, keyspace, &context, &reply)
+        if place.isPresent, let value = context.field(request[2], at: place, in: keyspace) {
+            try context.write(value, to: &reply)
+        } else {
+            reply.null()
+        }
     }
 
     static let hmget: ReadBody = { keyspace, request, context, reply throws(CommandError) in

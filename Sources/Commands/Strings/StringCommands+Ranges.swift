@@ -10,7 +10,8 @@ extension StringCommands {
         let place = try context.locate(request[1], of: .string, in: keyspace)
         guard place.isPresent else { return reply.bulk(Span()) }
         let value = keyspace.string(at: place)
-        reply.bulk(value.extracting(range(from: start, through: end, of: value.count)))
+        try context.write(
+            value.extracting(range(from: start, through: end, of: value.count)), to: &reply)
     }
 
     /// Where the bytes are from `start` to `end`, both counted from the string's end when negative;

@@ -16,10 +16,14 @@ extension StringCommands {
         let given = try options.deadline(request, command: "set", now: context.now)
         var place = context.locate(request[1], in: keyspace)
         guard try options.allows(request, place, keyspace, &context) else {
-            if options.answersOld { old(place, keyspace, &reply) } else { reply.null() }
+            if options.answersOld {
+                try old(place, keyspace, &context, &reply)
+            } else {
+                reply.null()
+            }
             return
         }
-        if options.answersOld { old(place, keyspace, &reply) } else { reply.ok() }
+        if options.answersOld { try old(place, keyspace, &context, &reply) } else { reply.ok() }
         let kept = options.keepsDeadline && place.isPresent ? place.deadline : Keyspace.noDeadline
         store(
             2, of: request, at: &place, in: &keyspace, deadline: given ?? kept, now: context.now)
@@ -31,7 +35,7 @@ extension StringCommands {
         if options.condition == .none, !options.answersOld { return false }
         let place = context.locate(request[1], in: keyspace)
         if try options.allows(request, place, keyspace, &context) { return false }
-        if options.answersOld { old(place, keyspace, &reply) } else { reply.null() }
+        if options.answersOld { try old(place, keyspace, &context, &reply) } else { reply.null() }
         return true
     }
 
@@ -49,9 +53,11 @@ extension StringCommands {
     }
 
     private static func old(
-        _ place: borrowing Place, _ keyspace: borrowing Keyspace, _ reply: inout ReplyWriter
-    ) {
-        if place.isPresent { reply.bulk(keyspace.string(at: place)) } else { reply.null() }
+        _ place: borrowing Place, _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext,
+        _ reply: inout ReplyWriter
+    ) throws(CommandError) {
+        guard place.isPresent else { return reply.null() }
+        try context.write(keyspace.string(at: place), to: &reply)
     }
 
     // MARK: Short forms
@@ -91,7 +97,7 @@ extension StringCommands {
 
     static let getset: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         var place = try context.locate(request[1], of: .string, in: keyspace)
-        old(place, keyspace, &reply)
+        try old(place, keyspace, &context, &reply)
         keyspace.setString(request[2], of: request[1], at: &place, deadline: Keyspace.noDeadline)
     }
 
@@ -99,7 +105,7 @@ extension StringCommands {
 
     static let getdel: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         var place = try context.locate(request[1], of: .string, in: keyspace)
-        old(place, keyspace, &reply)
+        try old(place, keyspace, &context, &reply)
         keyspace.remove(&place)
     }
 
@@ -115,7 +121,7 @@ extension StringCommands {
         var place = try context.locate(request[1], of: .string, in: keyspace)
         guard place.isPresent else { return reply.null() }
         let deadline = try options.deadline(request, command: "getex", now: context.now)
-        old(place, keyspace, &reply)
+        try old(place, keyspace, &context, &reply)
         if let deadline, deadline <= context.now {
             keyspace.remove(&place)
         } else if let deadline {
@@ -134,7 +140,7 @@ extension StringCommands {
             }
             if options.persists, place.deadline != Keyspace.noDeadline { return false }
         }
-        old(place, keyspace, &reply)
+        try old(place, keyspace, &context, &reply)
         return true
     }
 }

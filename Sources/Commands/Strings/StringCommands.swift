@@ -10,7 +10,8 @@ enum StringCommands {
 
     static let get: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locate(request[1], of: .string, in: keyspace)
-        if place.isPresent { reply.bulk(keyspace.string(at: place)) } else { reply.null() }
+        guard place.isPresent else { return reply.null() }
+        try context.write(keyspace.string(at: place), to: &reply)
     }
 
     static let mget: ReadBody = { keyspace, request, context, reply throws(CommandError) in
