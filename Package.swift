@@ -28,8 +28,8 @@ let common =
 
 let internalImports = SwiftSetting.enableUpcomingFeature("InternalImportsByDefault")
 let strict = common + [internalImports]
-/// For targets that no request passes through: less inlining builds faster.
-let cold = base + [internalImports, .unsafeFlags(["-Osize"], .when(configuration: .release))]
+/// For targets that no request passes through. Their code generation can use all cores.
+let cold = base + [internalImports]
 
 /// A target of the pure core (docs/internals/architecture.md): no I/O, clock, thread or global randomness.
 func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
