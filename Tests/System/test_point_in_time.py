@@ -236,7 +236,7 @@ def test_missing_shards_and_foreign_directories_are_refused(past, tmp_path):
     ("plain_port", ["FLUSHDB"], "FLUSHDB of database 0"),
     ("plain_port", ["MULTI", "SET inside 1", "FLUSHDB", "EXEC"], "FLUSHDB of database 0"),
     ("plain_port", ["MULTI", "FLUSHALL", "DISCARD", "MULTI", "FLUSHALL", "EXEC"], "FLUSHALL"),
-    ("plain_port", ["MULTI", "SET inside " + "x" * 600_000, "FLUSHDB", "EXEC"], "FLUSHDB of database 0"),
+    ("plain_port", ["MULTI", "SET padding " + "x" * 600_000, "FLUSHDB", "EXEC"], "FLUSHDB of database 0"),
     ("plain_port", ["EVAL redis.call('FLUSHDB') 0"], "FLUSHDB of database 0 in a script"),
     ("cluster_port", ["FLUSHALL"], "FLUSHALL"),
 ])
@@ -280,7 +280,8 @@ def test_retention_starts_late_and_gives_way_to_age_and_disk_space(restored, lim
         assert periods(data(nodes))[0][0] > moment
         assert strings(restored(data(nodes), "--to", "latest")) == {"key": "late"}
         assert ("journal.retention is not met" in log(nodes, 1)) == (RETAINED[0] in limit)
-        assert ("retention_dropped_bytes_total 0" in harness.admin(nodes.nodes[0], "/metrics")[1]) == (RETAINED[0] not in limit)
+        [dropped] = re.findall(rb"(?m)^martlet_retention_dropped_bytes_total\S* (\d+)", harness.admin(nodes.nodes[0], "/metrics")[1])
+        assert (int(dropped) > 0) == (RETAINED[0] in limit)
 
 
 def keys_in_recovery(nodes, number, *option):
