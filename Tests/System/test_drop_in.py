@@ -223,3 +223,11 @@ def test_reply_limit(nodes, tmp_path, limit):
             subprocess.run(["redis-cli", "-p", str(port), "--rdb", tmp_path / "dump.rdb"], check=True, capture_output=True, timeout=120)
         finally:
             ask_all(client, "CONFIG SET client-output-buffer-limit 'normal 0 0 0'; DEL large")
+
+
+def test_a_message_follows_those_of_a_script_whose_write_was_seen(nodes, port):
+    with Client(port) as subscriber, Client(port) as worker, Client(follower_port(nodes)) as producer:
+        subscriber.subscribe("order")
+        worker.send_raw(b"BLPOP ready 0\r\nPUBLISH order second\r\n")
+        producer.ask("EVAL", "redis.call('PUBLISH', 'order', 'first') redis.call('RPUSH', 'ready', 1) for i = 1, 1e7 do end", 0)
+        assert [subscriber.next()[2] for _ in range(2)] == ["first", "second"]

@@ -50,6 +50,9 @@ struct Announcements {
 
     var hasUnsent: Bool { !unsent.isEmpty || !doubts.isEmpty || !endedTerms.isEmpty }
 
+    /// Whether messages of committed requests have yet to leave.
+    var hasBacklog: Bool { !unsent.isEmpty }
+
     var isIdle: Bool { !hasUnsent && lines.values.allSatisfy { $0.requests.isEmpty } }
 
     /// The shards whose replies wait behind an announcement that takes several turns.

@@ -103,6 +103,12 @@ extension LoopCore {
         let index = requester.session
         let location = KeyLocation(sharded: ownerSlot(of: request[1], command.kind, from: index))
         let isOwn = requester.sequence == nil
+        // The client may have seen the writes of a script whose messages are still here.
+        if announcements.hasBacklog, isOwn || services.connections[index].isRemote,
+            !services.connections[index].carriesSubrequests
+        {
+            return .wait(.turn)
+        }
         if isOwn, location.slot == ChannelOwners.hubSlot,
             services.channelOwners.isHubPaused(now: now.boot)
         {
