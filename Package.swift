@@ -122,17 +122,63 @@ let package = Package(
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
                 "Telemetry", "NodeProtocol", "Journal",
             ], swiftSettings: cold),
+        inlinedCore(
+            "ShardState",
+            [
+                "Primitives", "Commands", "Consensus", "Journal", "Keyspace", "Lua", "NodeProtocol",
+                "RESP", "Telemetry", "Topology", deque, containers,
+            ]),
+        inlinedCore(
+            "Sessions",
+            [
+                "Primitives", "Commands", "Consensus", "Gossip", "Journal", "Keyspace", "Lua",
+                "NodeProtocol", "RESP", "ShardState", "Telemetry", "Topology", deque, heap,
+                containers,
+            ]),
+        inlinedCore(
+            "CatchUp",
+            [
+                "Primitives", "Consensus", "Journal", "Keyspace", "NodeProtocol", "Sessions",
+                "ShardState", "Topology", deque,
+            ]),
+        inlinedCore(
+            "Replication",
+            [
+                "Primitives", "CatchUp", "Commands", "Consensus", "Gossip", "Journal", "Keyspace",
+                "Lua", "NodeProtocol", "RESP", "Sessions", "ShardState", "Telemetry", "Topology",
+                deque, heap,
+            ]),
+        inlinedCore(
+            "Forwarding",
+            [
+                "Primitives", "Commands", "Consensus", "Keyspace", "NodeProtocol", "RESP",
+                "Sessions", "ShardState", "Topology",
+            ]),
+        inlinedCore(
+            "PubSub",
+            [
+                "Primitives", "Commands", "Keyspace", "NodeProtocol", "RESP", "Sessions",
+                "ShardState", "Telemetry", "Topology", deque,
+            ]),
+        inlinedCore(
+            "ScatterGather",
+            [
+                "Primitives", "Commands", "Keyspace", "NodeProtocol", "RESP", "Sessions",
+                "ShardState", "Telemetry", "Topology",
+            ]),
         core(
             "Node",
             [
-                "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
-                "Journal", "Lua", "Telemetry", "NodeProtocol", deque, heap, containers,
+                "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Topology",
+                "Journal", "Lua", "Telemetry", "NodeProtocol", "Forwarding", "PubSub",
+                "Replication", "ScatterGather", "Sessions", "ShardState",
             ]),
         core(
             "Simulation",
             [
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
-                "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry",
+                "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry", "Replication",
+                "Sessions", "ShardState",
             ]),
         .target(
             name: "EventLoop",
@@ -142,7 +188,8 @@ let package = Package(
             name: "Runtime",
             dependencies: [
                 "Primitives", "RESP", "Consensus", "Gossip", "Topology", "Journal", "Node",
-                "EventLoop", "CCrypto", "ControlPlane", "NodeProtocol", "Telemetry", deque,
+                "EventLoop", "CCrypto", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions",
+                "ShardState", deque,
             ],
             swiftSettings: strict),
         .target(
@@ -158,8 +205,8 @@ let package = Package(
         .target(
             name: "Backup",
             dependencies: [
-                "Primitives", "RESP", "Keyspace", "Commands", "Node", "EventLoop", "Client",
-                "Journal", "Topology",
+                "Primitives", "RESP", "Keyspace", "Commands", "EventLoop", "Client",
+                "Journal", "Topology", "Replication", "ShardState",
             ],
             swiftSettings: strict),
         .target(
@@ -169,17 +216,17 @@ let package = Package(
         .target(
             name: "Admin",
             dependencies: [
-                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Node", "ControlPlane",
-                "Telemetry",
+                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "ControlPlane",
+                "Telemetry", "Replication", "ShardState",
             ],
             // tools/console puts it into ConsolePage.swift: the program is one file.
             exclude: ["Console/console.html"], swiftSettings: cold),
         .executableTarget(
             name: "martlet",
             dependencies: [
-                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Node", "Consensus",
+                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Consensus",
                 "Topology", "Simulation", "Client", "Bench", "Backup", "Commands", "CVersion",
-                "Admin", "ControlPlane", "NodeProtocol", "Telemetry",
+                "Admin", "ControlPlane", "NodeProtocol", "Telemetry", "Replication", "Sessions",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -189,7 +236,7 @@ let package = Package(
             dependencies: [
                 "Primitives", "RESP", "HTTP", "Keyspace", "Commands", "Consensus", "Gossip",
                 "Topology", "Journal", "Node", "Runtime", "Client", "Lua", "EventLoop", "CCrypto",
-                "ControlPlane", "NodeProtocol",
+                "ControlPlane", "NodeProtocol", "Replication", "Sessions", "ShardState",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
         tests("FuzzTests", ["FuzzTargets", "Primitives"], exclude: ["Corpus"]),
@@ -210,7 +257,8 @@ let package = Package(
             "NodeTests",
             [
                 "Node", "Commands", "Keyspace", "RESP", "Consensus", "Gossip", "Journal",
-                "Topology", "Primitives", "ControlPlane", "NodeProtocol", "Telemetry",
+                "Topology", "Primitives", "ControlPlane", "NodeProtocol", "Telemetry", "CatchUp",
+                "Forwarding", "Replication", "ScatterGather", "Sessions", "ShardState",
             ]),
         tests("EventLoopTests", ["EventLoop", "Primitives"]),
         tests(

@@ -2,8 +2,8 @@ import Commands
 import EventLoop
 import Glibc
 package import Keyspace
-import Node
 package import Primitives
+import ShardState
 
 /// What a backup holds: the keys of each database by their types.
 package struct BackupSummary: Equatable, Sendable {

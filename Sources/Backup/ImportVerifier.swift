@@ -1,5 +1,6 @@
 import Keyspace
 import Primitives
+import ShardState
 
 /// Compares the keys of a file with those of a cluster in constant memory, by a partitioned hash join on their names.
 struct ImportVerifier {

@@ -1,6 +1,6 @@
-import Node
 import Primitives
 import RESP
+import ShardState
 
 /// Fetches a snapshot of a slot's shard that has every write which was acknowledged before.
 struct ShardCopier {

@@ -1,5 +1,5 @@
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 
 /// A node's listeners, all on loop 0. Confined to it.

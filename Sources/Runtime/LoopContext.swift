@@ -1,7 +1,7 @@
 import EventLoop
-import Node
 import NodeProtocol
 import Primitives
+import ShardState
 import Synchronization
 import Telemetry
 

@@ -1,5 +1,5 @@
 import EventLoop
-import Node
+import NodeProtocol
 import Primitives
 
 /// A client's connection. Confined to its loop.

@@ -3,6 +3,7 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import Sessions
 import Telemetry
 import Topology
 

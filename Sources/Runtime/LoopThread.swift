@@ -5,6 +5,7 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import ShardState
 import Topology
 
 /// The life of one loop's thread.

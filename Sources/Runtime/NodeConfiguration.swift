@@ -1,8 +1,8 @@
 package import Consensus
 package import ControlPlane
-package import Node
 package import NodeProtocol
 package import Primitives
+package import Sessions
 package import Topology
 
 /// All that a node is started with; nothing is read from anywhere else.

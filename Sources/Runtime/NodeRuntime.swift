@@ -1,8 +1,9 @@
 package import ControlPlane
 import EventLoop
-import Node
 package import NodeProtocol
 package import Primitives
+import Sessions
+import ShardState
 package import Telemetry
 
 /// A running node: its loops' threads, from start to end.

@@ -1,6 +1,6 @@
 import EventLoop
-import Node
 import Primitives
+import Sessions
 
 /// Answers one `SYNC`. It separates the client's socket from its session: an exporter thread reads snapshots through the session,
 /// and writes the file to the socket. Confined to its loop.

@@ -1,8 +1,8 @@
 import ControlPlane
 import EventLoop
-import Node
 import NodeProtocol
 import Primitives
+import Sessions
 import Telemetry
 import Topology
 

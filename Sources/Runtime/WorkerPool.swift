@@ -1,6 +1,6 @@
 import EventLoop
-import Node
 import NodeProtocol
+import Sessions
 import Synchronization
 
 /// The threads that run the long commands of all loops of a node. They are started when needed, and nothing waits for them when

@@ -1,9 +1,11 @@
 import Consensus
 import ControlPlane
-import Node
 import NodeProtocol
 import Primitives
+import Replication
 import Runtime
+import Sessions
+import ShardState
 
 /// Input: choices, cuts, then the stream, or the type and body of each of its frames.
 enum FrameFuzz {

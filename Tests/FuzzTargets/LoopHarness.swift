@@ -3,6 +3,7 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import Sessions
 import Topology
 
 /// A loop core of a node on a disk that never fails, as a shell would run it.

@@ -1,6 +1,8 @@
 import Testing
 
 @testable import Node
+@testable import Replication
+@testable import ShardState
 
 @Suite("The queue of shards with much to apply") struct BacklogQueueTests {
     private static func rank(_ entryCount: Int, isAskedFor: Bool = false) -> BacklogQueue.Rank {

@@ -1,6 +1,7 @@
 import Primitives
 import Testing
 
+@testable import CatchUp
 @testable import Node
 @testable import NodeProtocol
 

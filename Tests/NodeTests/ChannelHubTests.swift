@@ -3,6 +3,8 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import Sessions
+@testable import ShardState
 
 /// Node 0 leads the hub, and node 1 leads group 2, which has database 9 and the hash slot of `a`.
 @Suite("The channel hub") struct ChannelHubTests {

@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("CLIENT") struct ClientTests {
     private func founded(loops: Int = 1) throws -> LoopRig {
         let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() })

@@ -5,6 +5,9 @@ import Topology
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Replication
+@testable import Sessions
+@testable import ShardState
 @testable import Telemetry
 
 /// Several nodes, on a network without delay that loses what a test wants it to.

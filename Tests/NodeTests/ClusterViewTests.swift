@@ -3,6 +3,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import Sessions
 
 @Suite("What a loop knows of the cluster, alone") struct ClusterViewTests {
     private let group = GroupID(1)

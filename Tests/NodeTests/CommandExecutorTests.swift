@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import ShardState
 
 @Suite("Running commands, alone") struct CommandExecutorTests {
     private let location = KeyLocation(sharded: SlotID(key: [UInt8]("key".utf8).span))

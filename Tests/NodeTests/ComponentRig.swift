@@ -4,6 +4,8 @@ import RESP
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Sessions
+@testable import ShardState
 
 /// What the components of a loop are tested with: no cluster, no disk.
 enum ComponentRig {

@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import Sessions
 
 @Suite("Connections, alone") struct ConnectionsTests {
     @Test("replies leave in the order of the requests, whatever is answered first") func order() {

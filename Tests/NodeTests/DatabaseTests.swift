@@ -3,6 +3,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import ShardState
 
 @Suite("Databases of a shard") struct DatabaseTests {
     private static func machine() -> StateMachine {

@@ -4,6 +4,7 @@ import Testing
 import Topology
 
 @testable import NodeProtocol
+@testable import Sessions
 
 @Suite("File descriptors") struct DescriptorTests {
     private static let refusal = "-ERR max number of clients reached\r\n"

@@ -1,6 +1,8 @@
-@testable import Node
 import Primitives
 import Testing
+
+@testable import Node
+@testable import ShardState
 
 @Suite("Payloads of entries") struct EntryPayloadTests {
     @Test("an entry in memory has no room to spare") func entrySize() throws {

@@ -4,6 +4,8 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import Replication
+@testable import ShardState
 
 /// Three nodes whose memory is full, and a client of the first, which leads.
 private final class Cache {

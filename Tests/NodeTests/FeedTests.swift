@@ -4,6 +4,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import ShardState
 
 @Suite("Feeds, and the tables of what is listened to") struct FeedTests {
     private func word(from letters: String, upTo count: UInt64, _ generator: inout SeededGenerator)

@@ -1,7 +1,11 @@
 import Primitives
 import Testing
 
+@testable import Forwarding
 @testable import Node
+@testable import NodeProtocol
+@testable import Sessions
+@testable import ShardState
 
 @Suite("Forwarded requests") struct ForwardTests {
     private static let channel = ChannelKey(

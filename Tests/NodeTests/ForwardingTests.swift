@@ -2,8 +2,11 @@ import Primitives
 import RESP
 import Testing
 
+@testable import Forwarding
 @testable import Node
 @testable import NodeProtocol
+@testable import Sessions
+@testable import ShardState
 
 /// Both halves of forwarding: a standalone client's requests, and the channels over which they arrive.
 @Suite("Forwarding, alone") struct ForwardingTests {

@@ -2,6 +2,8 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import ScatterGather
+@testable import Sessions
 
 @Suite("Gathers, alone") struct GathersTests {
     private func ticket(_ services: inout LoopServices) -> ReplyTicket {

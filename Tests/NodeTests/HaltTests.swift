@@ -4,6 +4,7 @@ import Primitives
 import Testing
 
 @testable import NodeProtocol
+@testable import ShardState
 
 @Suite("A replica that died twice at one entry") struct HaltTests {
     /// A cluster with some keys in shard 1, and the entry that the crash marks will name: the last one.

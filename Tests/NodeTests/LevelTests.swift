@@ -5,6 +5,9 @@ import Topology
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Replication
+@testable import Sessions
+@testable import ShardState
 
 @Suite("Releases that differ") struct LevelTests {
     // MARK: The cluster's level

@@ -2,6 +2,7 @@ import Journal
 import Primitives
 import Testing
 
+@testable import CatchUp
 @testable import Node
 
 /// Replicas that rebuild their state from disk. Node 0 leads.

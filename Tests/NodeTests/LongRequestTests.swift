@@ -4,6 +4,7 @@ import Topology
 
 @testable import Node
 @testable import NodeProtocol
+@testable import ShardState
 
 @Suite("Long requests") struct LongRequestTests {
     private static let value = String(repeating: "0123456789", count: 200)

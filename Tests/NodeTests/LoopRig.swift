@@ -5,6 +5,7 @@ import Topology
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Sessions
 @testable import Telemetry
 
 /// A folder in memory.

@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("ONCE") struct OnceTests {
     private func founded() throws -> LoopRig {
         let rig = try LoopRig(folders: [MemoryFolder()])

@@ -1,6 +1,8 @@
 import Testing
 
 @testable import Node
+@testable import Sessions
+@testable import ShardState
 
 @Suite("Replies that are being written") struct OpenReplyTests {
     @Test("one that is begun and not ended ends the process") func forgotten() async {

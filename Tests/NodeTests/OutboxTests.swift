@@ -4,6 +4,8 @@ import Testing
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Sessions
+@testable import ShardState
 
 @Suite("What leaves a loop, alone") struct OutboxTests {
     private let other = NodeID(9)

@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 /// The requests of a pipeline are parsed ahead, some of them at a time; the results must be the same as
 /// without that.
 @Suite("Pipelines") struct PipelineTests {

@@ -5,6 +5,9 @@ import Testing
 
 @testable import Node
 @testable import NodeProtocol
+@testable import ScatterGather
+@testable import Sessions
+@testable import ShardState
 @testable import Telemetry
 
 @Suite("Query frames") struct QueryFrameTests {

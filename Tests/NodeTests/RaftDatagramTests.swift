@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import Sessions
 
 @Suite("Datagrams in place of a link") struct RaftDatagramTests {
     private static let node = NodeID(7)

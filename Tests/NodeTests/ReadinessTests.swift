@@ -3,6 +3,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import NodeProtocol
 
 /// What a node says while it can't know yet what it leads.
 @Suite("A node that has just started") struct ReadinessTests {

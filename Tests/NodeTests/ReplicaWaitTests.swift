@@ -2,6 +2,10 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
+@testable import Replication
+@testable import Sessions
+@testable import ShardState
 
 @Suite("WAIT") struct ReplicaWaitTests {
     private let connection = NodeConnection(

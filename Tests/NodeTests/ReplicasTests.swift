@@ -5,6 +5,9 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import Replication
+@testable import Sessions
+@testable import ShardState
 
 /// The replicas of a node alone, with a disk in memory.
 private struct ReplicasRig: ~Copyable {

@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import Sessions
 
 @Suite("Pending replies of a connection") struct ReplyQueueTests {
     @Test("leave in order, whatever comes first", arguments: 0..<10) func order(seed: Int) {

@@ -5,6 +5,8 @@ import Testing
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Sessions
+@testable import ShardState
 
 /// Node 0 leads and is lost. The clients are on node 1.
 @Suite("Exactly-once forwarding") struct SettlementTests {

@@ -3,6 +3,8 @@ import Primitives
 import RESP
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("Sharded streams") struct ShardedStreamTests {
     /// A node with two loops, on which clients use a stream in one piece and a sharded one side by side.
     private struct Pair {

@@ -2,6 +2,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import NodeProtocol
+
 @Suite("A single node's loops") struct SingleNodeTests {
     private func founded(loops: Int = 1, durability: Durability = .sync) throws -> LoopRig {
         let rig = try LoopRig(

@@ -4,6 +4,8 @@ import Synchronization
 import Testing
 import Topology
 
+@testable import NodeProtocol
+
 /// A stopwatch that goes on by as much as a test says, each time it is read.
 final class FakeStopwatch: Sendable {
     private let time = Atomic<UInt64>(1_000_000_000)

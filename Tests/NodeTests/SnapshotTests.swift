@@ -4,6 +4,7 @@ import Primitives
 import Testing
 
 @testable import NodeProtocol
+@testable import ShardState
 
 @Suite("Snapshots on a node's own disk") struct SnapshotTests {
     /// A node with some keys in group 1 and a snapshot of it half written.

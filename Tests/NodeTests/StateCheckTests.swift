@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import ShardState
 
 @Suite("Comparing the states of replicas") struct StateCheckTests {
     private static func rig() throws -> ClusterRig {

@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import ShardState
 
 @Suite("Growth that is unknown at admission") struct UnknownGrowthTests {
     private static let script = """

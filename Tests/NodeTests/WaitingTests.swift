@@ -3,6 +3,7 @@ import Primitives
 import Testing
 
 @testable import Node
+@testable import NodeProtocol
 
 /// Requests that wait until they can be served. Node 0 leads at first.
 @Suite("Requests that wait") struct WaitingTests {

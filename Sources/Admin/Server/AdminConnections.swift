@@ -1,7 +1,6 @@
 import EventLoop
 import Glibc
 import HTTP
-import Node
 import Primitives
 import Runtime
 import Settings

@@ -1,5 +1,6 @@
 package import ControlPlane
 import Primitives
+import Replication
 package import Telemetry
 
 extension StatusReport {

@@ -1,7 +1,7 @@
 import EventLoop
 import Journal
-import Node
 import Primitives
+import ShardState
 import Topology
 
 /// The history that some data directories of one cluster hold together.

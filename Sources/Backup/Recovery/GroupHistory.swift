@@ -1,6 +1,6 @@
 import EventLoop
 import Journal
-import Node
+import ShardState
 import Primitives
 
 /// The states of one group that can be rebuilt, and from what. All times are wall time.

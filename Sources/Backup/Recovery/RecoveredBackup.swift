@@ -1,7 +1,7 @@
 import EventLoop
 import Glibc
-import Node
 import Primitives
+import Replication
 import Topology
 
 /// Writes the backup that a ``RecoveryPlan`` describes. One shard at a time is in memory.

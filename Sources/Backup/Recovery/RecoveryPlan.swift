@@ -1,5 +1,5 @@
-import Node
 package import Primitives
+import ShardState
 
 /// The last entry of each group that a recovery applies.
 package struct RecoveryPlan {

@@ -1,6 +1,9 @@
 import Commands
+package import NodeProtocol
 package import Primitives
 import RESP
+package import Sessions
+import ShardState
 
 /// Clients that come and go, and what they are sent.
 extension LoopCore {

@@ -3,6 +3,9 @@ package import Consensus
 import Keyspace
 package import Primitives
 import RESP
+import Replication
+import Sessions
+package import ShardState
 package import Telemetry
 
 /// A look at a hosted group, for the simulator's checkers and for reports.
@@ -179,33 +182,6 @@ extension LoopCore {
             services.statistics.longProcessorTurns += 1
         }
     }
-}
-
-/// An entry that a replica applied, as the simulator's checkers compare it.
-package struct AppliedEntry: Equatable, Sendable {
-    package var group: GroupID
-    package var index: LogIndex
-    /// A hash of the whole entry.
-    package var hash: UInt64
-
-    init(_ entry: LogEntry, of group: GroupID) {
-        self.group = group
-        index = entry.index
-        let words = [
-            entry.term.rawValue, entry.index.rawValue, UInt64(entry.kind.rawValue),
-            UInt64(bitPattern: entry.stamp), UInt64(crc32c(entry.payload.span)),
-        ]
-        hash = words.reduce(0) { SplitMix64.mix($0 ^ $1) }
-    }
-}
-
-/// A key that an eviction has named, as the simulator's checkers see it.
-package struct AppliedEviction: Equatable, Sendable {
-    /// The index since which the leader wants it to be unchanged.
-    package var chosenAt: UInt64
-    /// The low bits of the index of its last write.
-    package var changedAt: UInt32
-    package var isRemoved: Bool
 }
 
 /// `DEBUG`: plants faults, to test how the node handles them. Refused unless the settings allow it.

@@ -1,7 +1,10 @@
 import Consensus
+import Forwarding
 package import NodeProtocol
 package import Primitives
 import RESP
+package import Sessions
+import ShardState
 import Topology
 
 /// What comes from other nodes, and from the other cores of this node.

@@ -2,6 +2,9 @@ import Commands
 import Keyspace
 import Primitives
 import RESP
+import ScatterGather
+import Sessions
+import ShardState
 
 /// Commands that all loops, or several shards, do a part of (``Gathers``).
 extension LoopCore {

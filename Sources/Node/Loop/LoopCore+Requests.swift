@@ -1,7 +1,11 @@
-package import Primitives
 import Commands
 import Keyspace
+package import NodeProtocol
+package import Primitives
 import RESP
+import Replication
+import Sessions
+import ShardState
 
 /// A request that came alone, and waits in its session's input for the end of the turn.
 struct Arrival: Sendable {

@@ -1,7 +1,10 @@
 import Commands
+import Forwarding
 import Keyspace
 import Primitives
 import RESP
+import Sessions
+import ShardState
 
 /// Where a request is done: here, on another loop of this node, or on another node.
 extension LoopCore {

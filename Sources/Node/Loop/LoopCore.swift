@@ -1,8 +1,14 @@
 import Consensus
+import Forwarding
 package import Journal
 import Lua
 package import NodeProtocol
 package import Primitives
+import PubSub
+import Replication
+import ScatterGather
+package import Sessions
+package import ShardState
 
 /// What a loop does: it talks to clients, hosts the replicas pinned to it, and keeps their journal.
 ///
@@ -272,12 +278,4 @@ package struct LoopCore: ~Copyable {
     package var hasStopped: Bool {
         replicas.isJournalEnded && replicas.requestsUnderWay.isEmpty
     }
-}
-
-/// Why a loop can't start from what its folder holds.
-package enum LoopStartFailure: Error, Equatable, Sendable {
-    case unreadableSnapshot(GroupID, String)
-    /// A later version of Martlet wrote the file.
-    case newerSnapshot(GroupID, String)
-    case outOfMemory(operation: String)
 }

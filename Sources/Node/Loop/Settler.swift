@@ -1,6 +1,10 @@
 import Consensus
+import Forwarding
 import Keyspace
 import Primitives
+import Replication
+import Sessions
+import ShardState
 
 /// The leader's side of a settlement: it answers each ``SettleQuery`` once nothing more of its attempt can take effect.
 ///

@@ -2,6 +2,9 @@ import Commands
 import Keyspace
 import NodeProtocol
 import Primitives
+import Replication
+import Sessions
+import ShardState
 import Telemetry
 import Topology
 
@@ -43,23 +46,4 @@ struct LoopAdministration: Sendable {
         /// The reply; `nil`: `OK`.
         var count: Int?
     }
-}
-
-/// The parameters that a loop uses, besides those in ``LoopSettings``.
-struct LoopParameters: Equatable, Sendable {
-    /// Seconds; 0: a client may be idle for ever.
-    var idleSeconds = 0
-    var keepAliveSeconds = 300
-    /// Negative: nothing is slow.
-    var slowMicroseconds = 10_000
-    var slowLogCount = 128
-    var accessLogCount = 128
-    /// 0: nothing is noted.
-    var latencyMilliseconds = 0
-    var tracksLatency = true
-    var compactLimits = CompactLimits()
-    var scriptWorkLimit = ScriptTerms.usualWorkLimit
-    /// `busy-reply-threshold`.
-    var busyMilliseconds = 5000
-    var streamNodeSize = StreamNodeSize.standard
 }

@@ -1,6 +1,8 @@
 import Commands
 import Primitives
 import RESP
+import Sessions
+import ShardState
 
 /// `CLIENT` and its subcommands. Listing, closing and pausing clients concerns the whole node: every loop
 /// does its part. On the standalone port, some also concern other nodes (``PeerQuery``).

@@ -3,6 +3,9 @@ import Keyspace
 package import NodeProtocol
 package import Primitives
 import RESP
+import Replication
+import Sessions
+import ShardState
 import Topology
 
 /// `CONFIG` (redis.io/commands/config-set): parameters hold for the whole cluster and are kept in the

@@ -4,6 +4,8 @@ import Keyspace
 import NodeProtocol
 import Primitives
 import RESP
+import Sessions
+import ShardState
 
 extension LoopCore {
     /// Runs a command that concerns the connection, the node, or all of the node's shards; `row` is its own in the

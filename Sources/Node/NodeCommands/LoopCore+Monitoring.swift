@@ -3,6 +3,9 @@ import Consensus
 import NodeProtocol
 import Primitives
 import RESP
+import ScatterGather
+import Sessions
+import ShardState
 package import Telemetry
 
 /// `SLOWLOG`, `LATENCY`, `MEMORY` and `LOLWUT`: what was measured on this node, or on all nodes.
@@ -340,14 +343,6 @@ extension LoopCore {
         guard let number, let count = fsyncWaits.end(number) else { return }
         finish(gathers.finishPart(number, .count(count), using: &services))
     }
-}
-
-/// What is asked of the samples of all loops.
-package enum LatencyQuestion: Sendable {
-    case latest
-    case history(String)
-    case graph(String, seconds: Int64)
-    case doctor(seconds: Int64)
 }
 
 extension LoopCore {

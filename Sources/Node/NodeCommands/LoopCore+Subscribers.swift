@@ -1,35 +1,23 @@
 import Commands
 import Keyspace
 import Primitives
+import PubSub
 import RESP
+import ScatterGather
+import Sessions
+import ShardState
 
 /// Pub/sub, `CLIENT TRACKING` and `MONITOR`: where their requests go, and how ``Subscribers`` and the audiences of shards
 /// reach each other.
 extension LoopCore {
     // MARK: Requests
 
-    /// Does a request while clients are paused, or some listen, or some users may not do everything. Otherwise none of this costs anything.
-    @inline(never)
-    mutating func screen(
+    /// Dispatches an admitted request on a loop that may have subscribers, tracking clients or monitors.
+    mutating func dispatchAmongListeners(
         _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
         slot hint: SlotID?, row: inout Int, now: Moment
     ) -> Disposition {
         let (index, found) = (requester.session, row)
-        if services.connections[index].hasSocket, awaitsUsers(now: now) {
-            return .wait(.leader(.directory))
-        }
-        if let rights = services.connections[index].rights,
-            !services.connections[index].transaction.isExecuting,
-            let error = refusal(of: request, row: found, by: rights, index, now: now)
-        {
-            return services.refuse(requester, error)
-        }
-        if services.connections.pause.kind != nil,
-            !services.connections[index].transaction.isExecuting,
-            let pause = pause(holding: request, row: found, kind, from: index, now: now)
-        {
-            return .wait(.pause(pause))
-        }
         if let message = services.executor.table.heard[found].message,
             services.connections[index].hasSocket,
             let owner = subscribers.ownerToAwait(

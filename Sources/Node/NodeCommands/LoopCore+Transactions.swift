@@ -2,6 +2,9 @@ import Commands
 import Keyspace
 import Primitives
 import RESP
+import ScatterGather
+import Sessions
+import ShardState
 
 /// `MULTI`, `EXEC` and what belongs to them. The client's node keeps what is queued; `EXEC` sends it to the keys' shard
 /// as one request (``TransactionRequest``).

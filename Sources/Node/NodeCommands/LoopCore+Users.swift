@@ -2,11 +2,41 @@ import Commands
 import NodeProtocol
 import Primitives
 import RESP
+import Sessions
+import ShardState
 import Telemetry
 import Topology
 
 /// Who a connection is, what it may do, and `ACL`. Rights are checked once, on the client's node (docs/decisions/0055).
 extension LoopCore {
+    // MARK: Admission
+
+    /// Does a request while clients are paused, or some listen, or some users may not do everything. Otherwise none of this costs anything.
+    @inline(never)
+    mutating func screen(
+        _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
+        slot hint: SlotID?, row: inout Int, now: Moment
+    ) -> Disposition {
+        let (index, found) = (requester.session, row)
+        if services.connections[index].hasSocket, awaitsUsers(now: now) {
+            return .wait(.leader(.directory))
+        }
+        if let rights = services.connections[index].rights,
+            !services.connections[index].transaction.isExecuting,
+            let error = refusal(of: request, row: found, by: rights, index, now: now)
+        {
+            return services.refuse(requester, error)
+        }
+        if services.connections.pause.kind != nil,
+            !services.connections[index].transaction.isExecuting,
+            let pause = pause(holding: request, row: found, kind, from: index, now: now)
+        {
+            return .wait(.pause(pause))
+        }
+        return dispatchAmongListeners(
+            request, kind, for: requester, slot: hint, row: &row, now: now)
+    }
+
     // MARK: Logging in
 
     /// Makes a connection `default`, which is let in if that needs no password.

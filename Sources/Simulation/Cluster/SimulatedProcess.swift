@@ -3,6 +3,7 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import Sessions
 import Topology
 
 /// A running node: its cores, and what its shell would keep for them.

@@ -3,6 +3,8 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import Replication
+import Sessions
 import Topology
 
 /// Who leads a group, by the latest report.

@@ -1,4 +1,4 @@
-import Node
+import NodeProtocol
 import Primitives
 
 extension World: WorkloadHost {

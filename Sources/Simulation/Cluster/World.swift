@@ -3,6 +3,7 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import Sessions
 import Topology
 
 /// A whole cluster in virtual time: machines, network, clients, what goes wrong, and the checkers.

@@ -1,6 +1,6 @@
-import Node
 import NodeProtocol
 import Primitives
+import Sessions
 import Topology
 
 /// What happens in the world at some time. The large ones are kept elsewhere: events are copied often.

@@ -1,4 +1,4 @@
-import Node
+import NodeProtocol
 
 /// A client of ``MessageWorkload``, and its present connection.
 final class MessageClient {

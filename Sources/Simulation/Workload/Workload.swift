@@ -1,4 +1,4 @@
-package import Node
+package import NodeProtocol
 package import Primitives
 import RESP
 

@@ -3,6 +3,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Primitives
+import Replication
 
 /// `martlet cluster recover`: the cluster goes on without servers that are lost for good.
 struct ClusterRecoverCommand: ParsableCommand {

@@ -1,10 +1,10 @@
 import Admin
 import Backup
 import Commands
-import Node
 import NodeProtocol
 import Primitives
 import Runtime
+import Sessions
 
 /// Runs the exporter for a client's `SYNC`.
 enum SyncExport {

@@ -1,0 +1,222 @@
+import Commands
+import Primitives
+import Sessions
+import ShardState
+
+/// Requests that were sent and get no reply.
+extension Forwarding {
+    /// A request that was lost so often is given up: it may be what crashes its leaders.
+    static var lossLimit: Int { 3 }
+
+    /// Gives up requests that were sent and whose answers take too long, and sends keepalives for the others.
+    package mutating func failOverdue(now: Moment, using services: inout LoopServices) {
+        // It looks at every client.
+        guard
+            now.boot.milliseconds(since: lastOverdueCheckAt) >= 100
+                || seenLeaderChanges != services.cluster.leaders.changeCount
+        else { return }
+        (lastOverdueCheckAt, seenLeaderChanges) = (now.boot, services.cluster.leaders.changeCount)
+        if !hasEndedUnpinned, services.cluster.directory.level >= ApplyLevel.failover {
+            endUnpinnedAttempts()
+        }
+        var leaders: [NodeID] = []
+        for session in services.connections.indices
+        where services.connections[session].isStandaloneClient
+            && services.connections[session].isOpen
+            && !services.connections[session].hasNoPendingReplies
+        {
+            clients[session].requests.forget(
+                before: services.connections[session].replies.head)
+            for channel in clients[session].channels.indices {
+                guard case .node(let node) = clients[session].channels[channel].target else {
+                    continue
+                }
+                if !leaders.contains(node) { leaders.append(node) }
+                if needsSettlement(channel, of: session, now: now, services) {
+                    beginSettlement(channel, of: session, isLinkLost: false, now: now, services)
+                }
+                guard isOverdue(channel, of: session, now: now, services),
+                    !services.stalls.isRecovering(now: now.boot)
+                else { continue }
+                cancelWait(in: channel, of: session, using: &services)
+                giveUp(channel, of: session, now: now, using: &services)
+            }
+        }
+        for node in leaders where services.cluster.knows(ApplyLevel.keepalives, node) {
+            services.outbox.sendKeepalive(to: node)
+        }
+    }
+
+    /// Connections from before an upgrade get pinned attempts too.
+    private mutating func endUnpinnedAttempts() {
+        hasEndedUnpinned = true
+        for session in clients.indices {
+            for channel in clients[session].channels.indices
+            where clients[session].channels[channel].pin == nil {
+                if case .node = clients[session].channels[channel].target {
+                    clients[session].channels[channel].isOver = true
+                }
+            }
+        }
+    }
+
+    /// Whether a pinned attempt gets no replies although its term is over, or its leader has reconnected.
+    private func needsSettlement(
+        _ channel: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
+    ) -> Bool {
+        let state = clients[session].channels[channel]
+        guard let pin = state.pin, state.settlement == nil,
+            let sentAt = firstOpen(in: channel, of: session, services)?.sentAt
+        else { return false }
+        let leader = services.cluster.leaders[state.group]
+        return
+            (leader.map { $0.term > pin.term && $0.leader != nil } ?? false
+            || sentAt <= state.relinkedAt)
+            && now.boot.milliseconds(since: max(sentAt, state.lastReplyAt))
+                >= settleAfterMilliseconds
+    }
+
+    /// A node has the requests for a shard, and a long command delays their replies.
+    mutating func noteBusy(_ group: GroupID, at node: NodeID, now: Moment) {
+        for session in clients.indices {
+            guard let channel = clients[session].channel(to: group),
+                clients[session].channels[channel].target == .node(node)
+                    || clients[session].channels[channel].settlement != nil
+            else { continue }
+            clients[session].channels[channel].lastReplyAt = now.boot
+        }
+    }
+
+    /// A node has reconnected. It has cancelled the waits of this loop's clients, and what it said of them may be lost.
+    package mutating func doubtWaits(at node: NodeID, now: Moment) {
+        for session in clients.indices {
+            for channel in clients[session].channels.indices
+            where clients[session].channels[channel].target == .node(node) {
+                clients[session].channels[channel].relinkedAt = now.boot
+            }
+            guard let last = clients[session].requests.indices.last,
+                clients[session].requests[last].waits,
+                let channel = clients[session].channel(to: clients[session].requests[last].group),
+                clients[session].channels[channel].target == .node(node)
+            else { continue }
+            clients[session].channels[channel].doubtedSince = now.boot
+        }
+    }
+
+    private mutating func isOverdue(
+        _ channel: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
+    ) -> Bool {
+        let group = clients[session].channels[channel].group
+        guard case .node(let node) = clients[session].channels[channel].target else {
+            return false
+        }
+        let isDeposed = services.cluster.leaders[group]?.leader.map { $0 != node } ?? false
+        let deposedSince =
+            isDeposed ? clients[session].channels[channel].deposedSince ?? now.boot : nil
+        clients[session].channels[channel].deposedSince = deposedSince
+        if let settlement = clients[session].channels[channel].settlement, !settlement.isDecided {
+            let lastSign = max(settlement.startedAt, clients[session].channels[channel].lastReplyAt)
+            return now.boot.milliseconds(since: lastSign) >= services.settings.unknownMilliseconds
+        }
+        for record in clients[session].requests.indices
+        where clients[session].requests[record].group == group
+            && isUnanswered(record, of: session, services)
+        {
+            guard case .sent(_, let since) = clients[session].requests[record].state else {
+                continue
+            }
+            // One that waits to be served may take as long as it likes, but not with a leader of the past.
+            let doubtedSince = deposedSince ?? clients[session].channels[channel].doubtedSince
+            guard let since = clients[session].requests[record].waits ? doubtedSince : since
+            else { continue }
+            // A long reply to an earlier request may take its time.
+            let lastSign = max(since, clients[session].channels[channel].lastReplyAt)
+            let silence = now.boot.milliseconds(since: lastSign)
+            let patience =
+                clients[session].requests[record].byteCount / slowLinkBytesPerMillisecond
+            let limit =
+                doubtedSince != nil ? deposedMilliseconds : services.settings.unknownMilliseconds
+            guard silence >= limit + patience else { return false }
+            // A leader that takes long over a large reply may have lost its place by that alone. What it has taken away is
+            // nowhere but in this reply.
+            return silence >= services.settings.unknownMilliseconds + patience
+                || clients[session].requests[record].waits
+                || !services.executor.handsOut(
+                    clients[session].requests.request(clients[session].requests[record]))
+        }
+        return false
+    }
+
+    /// The link to a node is lost: what it had and did not answer may or may not be done.
+    package mutating func linkLost(to node: NodeID, now: Moment, using services: inout LoopServices)
+    {
+        for session in services.connections.indices
+        where services.connections[session].isStandaloneClient
+            && services.connections[session].isOpen
+        {
+            for channel in clients[session].channels.indices
+            where clients[session].channels[channel].target == .node(node) {
+                if clients[session].channels[channel].pin == nil
+                    || clients[session].channels[channel].settlement?.isDecided == true
+                    || services.settings.fault == .unknownForwardSentAgain
+                    || services.settings.fault == .lostReadSentAgain
+                {
+                    giveUp(channel, of: session, now: now, using: &services)
+                } else {
+                    beginSettlement(channel, of: session, isLinkLost: true, now: now, services)
+                }
+            }
+        }
+    }
+
+    /// Ends a channel's attempt without a verdict. The fate of its writes is unknown, but for one that waited to be served: the next
+    /// leader may know that it wasn't. Its reads are sent again, but not those
+    /// before a write, answered or not, or before an answered read: they could see a state that is too new.
+    /// Nor is a read sent again that was lost with several leaders: it may be what crashed them.
+    mutating func giveUp(
+        _ channel: Int, of session: SessionIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let fault = services.settings.fault
+        let group = clients[session].channels[channel].group
+        let attempt = clients[session].channels[channel].attempt
+        clients[session].channels[channel].isOver = true
+        clients[session].channels[channel].settlement?.end()
+        var open: [Int] = []
+        var lastBarrier = -1
+        for record in clients[session].requests.indices
+        where clients[session].requests[record].group == group {
+            let isUnanswered = isUnanswered(record, of: session, services)
+            if clients[session].requests[record].isWrite || !isUnanswered,
+                fault != .lostReadSentAgain
+            {
+                lastBarrier = record
+            }
+            guard case .sent(let number, _) = clients[session].requests[record].state,
+                number.attempt == attempt, isUnanswered
+            else { continue }
+            open.append(record)
+        }
+        for record in open {
+            let isWrite = clients[session].requests[record].isWrite
+            clients[session].requests.noteLoss(at: record)
+            let isLostTooOften = clients[session].requests[record].lossCount >= Self.lossLimit
+            guard !clients[session].requests[record].waits,
+                isWrite || record < lastBarrier || isLostTooOften,
+                fault != .unknownForwardSentAgain
+            else {
+                setRefused(record, of: session, now: now, using: &services)
+                continue
+            }
+            let error: CommandError =
+                isWrite ? .unknownFate : isLostTooOften ? .lostTooOften : .lostRead
+            fail(record, of: session, error, using: &services)
+        }
+    }
+}
+
+/// A leader that hands over has answered or refused its requests by then, so they need no settlement.
+private let settleAfterMilliseconds = 250
+/// A link that takes a request more slowly than this counts as broken: 2 MiB a second.
+private let slowLinkBytesPerMillisecond = 2 << 10
+/// How long the answer of a leader may take once another one is known.
+private let deposedMilliseconds = 1000

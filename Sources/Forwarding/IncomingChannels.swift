@@ -1,0 +1,439 @@
+import Consensus
+import NodeProtocol
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// A request that came over a channel.
+package struct ForwardedRequest: Sendable {
+    package var number: UInt32
+    package var target: KeyLocation
+    package var version: RESPVersion
+    package var occasion: ForwardOccasion
+    /// See ``Session/touchesKeys``.
+    package var touchesKeys = true
+    package var tracking: AttemptTracking?
+    /// Only while it is kept.
+    package var bytes: [UInt8] = []
+
+    package init(
+        number: UInt32, target: KeyLocation, version: RESPVersion, occasion: ForwardOccasion,
+        touchesKeys: Bool = true, tracking: AttemptTracking? = nil, bytes: [UInt8] = []
+    ) {
+        self.number = number
+        self.target = target
+        self.version = version
+        self.occasion = occasion
+        self.touchesKeys = touchesKeys
+        self.tracking = tracking
+        self.bytes = bytes
+    }
+}
+
+/// What standalone clients of other loops and nodes ask of the shards that this loop leads.
+///
+/// All requests of an attempt are done in one term of the shard's leader: so if some are lost, they are
+/// always the last ones. A request is done or refused here, never forwarded again. Each channel has a
+/// session, which carries its requests.
+package struct IncomingChannels: ~Copyable {
+    struct Channel {
+        var address: ChannelAddress
+        /// The number of the next request that may come.
+        var next: UInt32 = 0
+        /// Requests from this number on are refused.
+        var refusedFrom: UInt32?
+        /// The term in which the attempt's requests are done; `nil` until the first.
+        var term: Term?
+        var lastUsedAt: Instant
+        /// Requests not yet used.
+        var requests: [ForwardedRequest] = []
+        /// Whether the client has closed its connection: what it had sent before is still done.
+        var isAbandoned = false
+        /// The parts of the next one that have come, if it is long.
+        var nextParts = RequestInParts()
+
+        mutating func takeAtOnce(_ number: ForwardNumber, now: Instant) -> Bool {
+            guard number.attempt == address.attempt, number.number == next, refusedFrom == nil,
+                requests.isEmpty, !isAbandoned
+            else { return false }
+            (next, lastUsedAt) = (next + 1, now)
+            return true
+        }
+
+        /// See ``IncomingChannels/mayDo(_:in:term:)``.
+        mutating func mayDo(in group: GroupID, term present: Term) -> Bool {
+            guard address.key.group == group else { return false }
+            term = term ?? present
+            return term == present
+        }
+
+        mutating func takeRequests() -> [ForwardedRequest] {
+            var taken: [ForwardedRequest] = []
+            swap(&taken, &requests)
+            return taken
+        }
+    }
+
+    private let addressOnly = AddressOnly()
+    /// By session; `nil` for a session that is no channel.
+    private var channels = TypedArray<SessionIndex, Channel?>()
+    /// Who forwards requests to this loop.
+    private var origins = SortedMap<ForwardOrigin.Key, ForwardOrigin>()
+    private var lastSweepAt = Instant.zero
+    private var lastTickAt = Instant.zero
+    private var lastBusyReportAt = Instant.zero
+
+    package init() {}
+
+    // MARK: Requests
+
+    /// Takes note of a frame from a loop, and drops the channels of an earlier process of its node.
+    package mutating func hear(
+        from origin: ForwardOrigin.Key, incarnation: UInt64, using services: inout LoopServices
+    ) {
+        if let position = origins.index(of: origin) {
+            origins[valueAt: position].noteHeard()
+            guard origins[valueAt: position].incarnation != incarnation else { return }
+            services.outbox.dropReplies(to: origin)
+            for session in origins[valueAt: position].allSessions {
+                close(session, using: &services)
+            }
+        }
+        origins[origin] = ForwardOrigin(incarnation: incarnation)
+    }
+
+    /// Takes a part of a channel's next request.
+    package mutating func receive(
+        part: Span<UInt8>, of key: ChannelKey, from origin: ForwardOrigin.Key, now: Moment,
+        using services: inout LoopServices
+    ) {
+        let session = session(key, attempt: 0, of: origin, now: now, using: &services)
+        channels[session]?.lastUsedAt = now.boot
+        channels[session]?.nextParts.take(part)
+    }
+
+    /// Takes note of a request that needn't be kept, since it is the next one of a channel that has nothing else to do.
+    ///
+    /// - Returns: `false`, and nothing is noted, for any other.
+    package mutating func takeAtOnce(_ number: ForwardNumber, in session: SessionIndex, now: Moment)
+        -> Bool
+    {
+        channels[session]?.takeAtOnce(number, now: now.boot) ?? false
+    }
+
+    /// Takes a request into its channel's queue, or refuses it. One without bytes has come in parts.
+    ///
+    /// - Returns: `false` for one of an attempt that is over.
+    package mutating func receive(
+        _ request: ForwardedRequest, attempt: UInt32, in session: SessionIndex, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        guard let present = channels[session]?.address.attempt, attempt >= present,
+            var channel = channels[session].take()
+        else { return false }
+        channel.lastUsedAt = now.boot
+        if attempt > channel.address.attempt {
+            // Requests of the attempt before that were not begun are dropped, and one that waits to be served: they
+            // were given up or refused.
+            if services.settings.fault != .waiterOutlivesSettle {
+                services.connections.cancelWait(
+                    of: session, before: ForwardNumber(attempt: attempt, number: 0).sequence)
+            }
+            channel.requests = []
+            channel.next = 0
+            channel.refusedFrom = nil
+            channel.term = nil
+            channel.address.attempt = attempt
+            services.connections[session].begin(attempt)
+        }
+        let number = request.number
+        var request = request
+        if request.bytes.isEmpty { request.bytes = channel.nextParts.takeWhole() }
+        if channel.refusedFrom == nil, number == channel.next, !request.bytes.isEmpty {
+            channel.next += 1
+            channel.requests.append(request)
+            channels[session] = channel
+        } else {
+            channels[session] = channel
+            if number < channel.refusedFrom ?? .max {
+                refuse(
+                    session,
+                    from: ForwardNumber(attempt: attempt, number: min(number, channel.next)),
+                    using: &services)
+            }
+        }
+        return true
+    }
+
+    /// Queues a shadow read behind the requests so far. It has no number of its own.
+    ///
+    /// - Returns: `false` if its original was not accepted.
+    package mutating func receive(
+        shadow: ForwardedRequest, attempt: UInt32, in session: SessionIndex
+    )
+        -> Bool
+    {
+        guard channels[session]?.address.attempt == attempt, channels[session]?.refusedFrom == nil,
+            shadow.number < channels[session]?.next ?? 0
+        else { return false }
+        channels[session]?.requests.append(shadow)
+        return true
+    }
+
+    /// Begins a pinned attempt.
+    ///
+    /// - Returns: `false` if it may have been settled already.
+    package mutating func begin(
+        _ pin: AttemptPin, in session: SessionIndex, using services: inout LoopServices
+    ) -> Bool {
+        guard let origin = channels[session]?.address.origin,
+            pin.attempt > origins[origin]?.lastSettled ?? .max
+        else { return false }
+        if services.settings.fault != .attemptNotPinned { channels[session]?.term = pin.term }
+        services.connections[session].pinnedAttempt = pin.attempt
+        return true
+    }
+
+    /// Lets no more requests of an attempt reach the log.
+    package mutating func fence(
+        _ attempt: UInt64, of key: ChannelKey, from origin: ForwardOrigin.Key, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard let position = origins.index(of: origin), services.settings.fault != .attemptNotFenced
+        else { return }
+        origins[valueAt: position].lastSettled = max(
+            origins[valueAt: position].lastSettled, attempt)
+        guard let session = session(key, of: origin),
+            services.connections[session].pinnedAttempt == attempt
+        else { return }
+        channels[session]?.refusedFrom = 0
+        channels[session]?.requests = []
+        if services.settings.fault != .waiterOutlivesSettle {
+            cancelWait(of: session, now: now, using: &services)
+        }
+    }
+
+    /// The loops of other nodes that can be told something about a shard now.
+    package func linkedOrigins(for group: GroupID, _ services: borrowing LoopServices)
+        -> [ChannelAddress]
+    {
+        let key = ChannelKey(connection: ConnectionID(index: 0, generation: 0), group: group)
+        var addresses: [ChannelAddress] = []
+        for (origin, state) in origins
+        where services.outbox.bulkLinks[origin.node] != nil
+            && services.cluster.knows(ApplyLevel.failover, origin.node)
+        {
+            addresses.append(
+                ChannelAddress(key: key, origin: origin, incarnation: state.incarnation, attempt: 0)
+            )
+        }
+        return addresses
+    }
+
+    /// The session of a channel, made when it has none.
+    package mutating func session(
+        _ key: ChannelKey, attempt: UInt32, of origin: ForwardOrigin.Key, now: Moment,
+        using services: inout LoopServices
+    ) -> SessionIndex {
+        for session in origins[origin]?.sessions(of: key.connection) ?? [] {
+            guard let known = channels[session]?.address.key else { continue }
+            if known == key { return session }
+            if known.connection != key.connection { abandon(session, using: &services) }
+        }
+        let address = ChannelAddress(
+            key: key, origin: origin, incarnation: origins[origin]?.incarnation ?? 0,
+            attempt: attempt)
+        let session = services.connections.open(.channel(address), now: now)
+        channels.extend(through: session, with: nil)
+        channels[session] = Channel(address: address, lastUsedAt: now.boot)
+        if let position = origins.index(of: origin) {
+            origins[valueAt: position].add(session, of: key.connection)
+        }
+        return session
+    }
+
+    /// Hands out the requests of a channel that are not done; those that must wait are given back by
+    /// ``putBack(_:to:)``.
+    package mutating func takeRequests(of session: SessionIndex) -> [ForwardedRequest] {
+        channels[session]?.takeRequests() ?? []
+    }
+
+    package mutating func putBack(
+        _ requests: [ForwardedRequest], to session: SessionIndex, using services: inout LoopServices
+    ) {
+        channels[session]?.requests = requests
+        if channels[session]?.isAbandoned ?? false { abandon(session, using: &services) }
+    }
+
+    /// The number of a request that is to be done now; `nil` when it has been refused meanwhile.
+    package func number(of request: ForwardedRequest, _ session: SessionIndex) -> ForwardNumber? {
+        guard let attempt = channels[session]?.address.attempt,
+            request.number < channels[session]?.refusedFrom ?? .max
+        else { return nil }
+        return ForwardNumber(attempt: attempt, number: request.number)
+    }
+
+    /// Whether a request of the channel may be done by the leader of `group` in `term`.
+    package mutating func mayDo(_ session: SessionIndex, in group: GroupID, term: Term) -> Bool {
+        channels[session]?.mayDo(in: group, term: term) ?? false
+    }
+
+    /// Refuses all of the channel's present attempt from `number` on.
+    package mutating func refuse(
+        _ session: SessionIndex, from number: ForwardNumber, using services: inout LoopServices
+    ) {
+        guard let channel = channels[session], number.attempt == channel.address.attempt,
+            number.number < channel.refusedFrom ?? .max
+        else { return }
+        services.statistics.channelRefusals += 1
+        channels[session]?.refusedFrom = number.number
+        channels[session]?.requests.removeAll { $0.number >= number.number }
+        services.outbox.sendRefusal(from: number, to: channel.address)
+    }
+
+    /// The session of a channel.
+    package func session(_ key: ChannelKey, of origin: ForwardOrigin.Key) -> SessionIndex? {
+        (origins[origin]?.sessions(of: key.connection) ?? []).first {
+            channels[$0]?.address.key == key
+        }
+    }
+
+    /// Keeps the clients' nodes from giving up on shards that are busy with long commands. Called with each tick.
+    package mutating func report(
+        busy groups: [GroupID], now: Moment, using services: inout LoopServices
+    ) {
+        guard !groups.isEmpty,
+            now.boot.milliseconds(since: lastBusyReportAt) >= busyReportMilliseconds
+        else { return }
+        lastBusyReportAt = now.boot
+        var told: [ChannelAddress] = []
+        for session in channels.indices {
+            guard let address = channels[session]?.address, groups.contains(address.key.group)
+            else { continue }
+            channels[session]?.lastUsedAt = now.boot
+            guard address.origin.node != services.settings.nodeID,
+                services.cluster.knows(ApplyLevel.longCommands, address.origin.node),
+                !told.contains(where: {
+                    $0.origin == address.origin && $0.key.group == address.key.group
+                })
+            else { continue }
+            told.append(address)
+            services.outbox.sendBusy(to: address)
+        }
+    }
+
+    // MARK: Ends
+
+    /// Cancels a blocking request that the channel has received. Unless it is served first, the client's node gets a refusal.
+    package mutating func cancelWait(
+        of session: SessionIndex, now: Moment, using services: inout LoopServices
+    ) {
+        // The channel must outlive the wait, to carry the refusal.
+        if services.connections[session].waitingPlace != nil {
+            channels[session]?.lastUsedAt = now.boot
+        }
+        guard let channel = channels[session] else { return }
+        let next = ForwardNumber(attempt: channel.address.attempt, number: channel.next)
+        services.connections.cancelWait(of: session, before: next.sequence)
+    }
+
+    /// The same for all clients of a loop, oldest wait first: they block again in that order.
+    package mutating func cancelWaits(
+        of origin: ForwardOrigin.Key, now: Moment, using services: inout LoopServices
+    ) {
+        let waits = (origins[origin]?.allSessions ?? []).map { session in
+            (number: services.connections[session].waitingPlace?.number ?? .max, session: session)
+        }
+        for wait in waits.sorted(by: { $0.number < $1.number }) {
+            cancelWait(of: wait.session, now: now, using: &services)
+        }
+    }
+
+    /// The link to a node is lost, so an element given to one of its clients might never arrive.
+    package mutating func linkLost(to node: NodeID, now: Moment, using services: inout LoopServices)
+    {
+        for origin in origins.keys where origin.node == node {
+            cancelWaits(of: origin, now: now, using: &services)
+        }
+    }
+
+    /// Cancels the waits of nodes that send no keepalives: they hang or are cut off. Called with each tick.
+    package mutating func cancelWaitsOfSilentNodes(now: Moment, using services: inout LoopServices)
+    {
+        // A stall of this loop is not the others' silence.
+        let elapsed = min(now.boot.milliseconds(since: lastTickAt), longestTickMilliseconds)
+        lastTickAt = now.boot
+        let limit = max(services.settings.raft.electionMilliseconds, shortestSilenceMilliseconds)
+        for (position, origin) in origins.keys.enumerated() {
+            guard origins[valueAt: position].addSilence(milliseconds: elapsed, limit: limit),
+                origin.node != services.settings.nodeID,
+                services.cluster.knows(ApplyLevel.keepalives, origin.node),
+                services.settings.fault != .hungNodeServed
+            else { continue }
+            cancelWaits(of: origin, now: now, using: &services)
+        }
+    }
+
+    /// The client's connection is gone.
+    package mutating func close(
+        _ connection: ConnectionID, of origin: ForwardOrigin.Key, using services: inout LoopServices
+    ) {
+        for session in origins[origin]?.sessions(of: connection) ?? []
+        where channels[session]?.address.key.connection == connection {
+            abandon(session, using: &services)
+        }
+    }
+
+    /// Closes a channel whose client is gone, once its requests are done. One that waits to be served never will be.
+    private mutating func abandon(_ session: SessionIndex, using services: inout LoopServices) {
+        if channels[session]?.requests.isEmpty ?? true
+            || services.connections[session].waitingPlace != nil
+        {
+            close(session, using: &services)
+        } else {
+            channels[session]?.isAbandoned = true
+            services.connections.cancelWait(of: session, before: .max)
+        }
+    }
+
+    private mutating func close(_ session: SessionIndex, using services: inout LoopServices) {
+        guard let address = channels[session]?.address else { return }
+        services.outbox.dropLongReplies(to: address)
+        if let position = origins.index(of: address.origin) {
+            origins[valueAt: position].remove(session, of: address.key.connection)
+        }
+        channels[session] = nil
+        services.connections.remove(session)
+    }
+
+    /// Closes the channels of a departed proxy.
+    package mutating func forget(_ proxy: NodeID, using services: inout LoopServices) {
+        for (key, origin) in origins where key.node == proxy {
+            for session in origin.allSessions { close(session, using: &services) }
+            origins[key] = nil
+        }
+    }
+
+    /// Closes channels that were not used for a while: none of their requests is open any more. If a client
+    /// goes on with one later, its next request is refused, and sent again in a new attempt.
+    package mutating func closeIdle(now: Moment, using services: inout LoopServices) {
+        guard now.boot.milliseconds(since: lastSweepAt) >= idleMilliseconds / 4 else { return }
+        lastSweepAt = now.boot
+        for session in channels.indices {
+            if channels[session]?.isAbandoned ?? false { abandon(session, using: &services) }
+            guard let channel = channels[session], channel.requests.isEmpty,
+                services.connections[session].waitingPlace == nil,
+                now.boot.milliseconds(since: channel.lastUsedAt) >= idleMilliseconds
+            else { continue }
+            close(session, using: &services)
+        }
+    }
+}
+
+/// How long a channel stays without being used; much longer than a request may take.
+private let idleMilliseconds = 60_000
+/// Five keepalives: one retransmission by TCP must not cost a client its place in the queue.
+private let shortestSilenceMilliseconds = 500
+private let longestTickMilliseconds = 100
+private let busyReportMilliseconds = 200

@@ -1,0 +1,75 @@
+import Primitives
+import Sessions
+import ShardState
+
+/// What a standalone client asks of one shard.
+package struct OutgoingChannel {
+    package let group: GroupID
+    package private(set) var target: ForwardTarget
+    /// See ``ForwardFrame``.
+    package private(set) var attempt: UInt32 = 0
+    /// The number of the attempt's next request.
+    private var next: UInt32 = 0
+    /// Whether another loop or node was sent a write.
+    var hasWrittenElsewhere = false
+    /// Since when another node than ``target`` is known to lead.
+    var deposedSince: Instant?
+    /// Since when the end of a blocked request may have been lost with a link of the leader.
+    var doubtedSince: Instant?
+    /// Whether the attempt is over: what is not answered must be sent in another one.
+    package var isOver = false
+    /// A target that has refused is not tried again before then.
+    var retryAt = Instant.zero
+    /// Whether it will only refuse because the node is to ask others, of which it has told.
+    var goesOnAtOnce = false
+    /// When the last reply came that has overtaken none, a part of a long one, or word that the shard is busy.
+    var lastReplyAt = Instant.zero
+    /// The chunks of a reply that have come.
+    var partialReply: [UInt8] = []
+    /// Set with the first request to another node, from ``ApplyLevel/failover`` on.
+    package var pin: AttemptPin?
+    var settlement: Settlement?
+    /// When the leader last reconnected. Replies to earlier requests may have been lost with its link.
+    var relinkedAt = Instant.zero
+    /// Only in a pinned attempt.
+    var readsSinceWrite = ReadRun()
+
+    /// Consecutive reads, which become shadow reads if a write follows before they are answered.
+    struct ReadRun {
+        private(set) var firstSequence: UInt64 = 0
+        private var count = 0
+        private var byteCount = 0
+
+        var isEmpty: Bool { count == 0 }
+
+        /// Whether it is cheaper to wait for their replies than to execute them on all replicas.
+        func isLong(byteLimit: Int) -> Bool { count > 128 || byteCount > byteLimit }
+
+        mutating func add(sequence: UInt64, byteCount: Int) {
+            if isEmpty { firstSequence = sequence }
+            count &+= 1
+            self.byteCount &+= byteCount
+        }
+    }
+
+    package init(group: GroupID, target: ForwardTarget) {
+        self.group = group
+        self.target = target
+    }
+
+    package mutating func begin(to target: ForwardTarget) {
+        self.target = target
+        attempt += 1
+        next = 0
+        isOver = false
+        deposedSince = nil
+        (pin, settlement, readsSinceWrite) = (nil, nil, ReadRun())
+        partialReply = []
+    }
+
+    mutating func nextNumber() -> ForwardNumber {
+        doubtedSince = nil
+        next += 1
+        return ForwardNumber(attempt: attempt, number: next - 1)
+    }
+}

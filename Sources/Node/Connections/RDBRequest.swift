@@ -1,8 +1,0 @@
-/// The file that a client has asked for with `SYNC`.
-package struct RDBRequest: Sendable {
-    package let isFunctionsOnly: Bool
-    /// The version that the cluster reports.
-    package let redisVersion: String
-    /// The client's user and address, for the log.
-    package let client: String
-}

@@ -1,0 +1,153 @@
+import Commands
+import Primitives
+import Sessions
+import ShardState
+
+/// A loop's ends of its feeds: one for each shard that its clients listen to (``FeedChunk``).
+///
+/// A feed goes on at the next leader only if the last one has told its term to the end, and the next one can tell its own
+/// from the beginning. Everything else is a *gap*.
+package struct Feeds {
+    package struct Feed {
+        /// Where it is open; `nil` while it isn't.
+        package fileprivate(set) var target: ForwardTarget?
+        package var end: FeedEnd
+        /// Whether the leader has answered.
+        package var isStarted = false
+        /// The term from which on the feed must be told, after one has ended.
+        var nextTerm: Term?
+        /// Up to which ``Feeds/lastNumber`` the leader has all that the loop wants, and up to which it is asked for that.
+        var syncedNumber: UInt64 = 0
+        fileprivate var askedNumber: UInt64 = 0
+        /// The last change that precedes the next message. Unlike ``syncedNumber``, it outlasts a gap, and a child inherits it.
+        package var position: UInt64 = 0
+        /// See ``FeedRecord/Kind/confirmable``.
+        var confirmableNumber = UInt64.max
+        fileprivate var needsSync = false
+        var heardAt: Instant
+        fileprivate var beatAt = Instant.zero
+        fileprivate var retryAt = Instant.zero
+        /// By when it must have ended, since ``target`` leads no more, or can't be reached.
+        var lastChance: Instant?
+        /// When it was last seen to be of use.
+        var neededAt: Instant
+        /// How many topics concern this shard alone.
+        var topicCount = 0
+        /// Since when the feed of a child waits for the end of what its parent has to tell of its slots.
+        var heldSince: Instant?
+    }
+
+    private var feeds = SortedMap<GroupID, Feed>()
+    private var lastAttempt: UInt32 = 0
+    /// Changes of subscriptions are numbered.
+    private(set) var lastNumber: UInt64 = 0
+    /// Whether ``takeChunks()`` has something.
+    package private(set) var hasUnsent = false
+    private var lastChunks: [(target: ForwardTarget, chunk: FeedChunk)] = []
+
+    package var groups: [GroupID] { feeds.keys }
+    package var isEmpty: Bool { feeds.isEmpty }
+
+    func has(_ group: GroupID) -> Bool { feeds.index(of: group) != nil }
+
+    /// The feed, which must be there.
+    package subscript(group: GroupID) -> Feed {
+        _read { yield feeds[valueAt: feeds.position(of: group).index] }
+        _modify { yield &feeds[valueAt: feeds.position(of: group).index] }
+    }
+
+    /// Makes sure that there is a feed; it is opened once its leader is known.
+    package mutating func need(_ group: GroupID, now: Instant) {
+        if !has(group) {
+            feeds[group] = Feed(end: FeedEnd(group: group, attempt: 0), heardAt: now, neededAt: now)
+        }
+        self[group].neededAt = now
+    }
+
+    /// Tells the leader something, if the feed is open. When it is opened, all is told that holds then.
+    mutating func tell(
+        _ group: GroupID, _ kind: FeedRecord.Kind, detail: UInt8 = 0, number: UInt64 = 0,
+        name: [UInt8] = []
+    ) {
+        guard has(group), self[group].target != nil else { return }
+        self[group].end.add(kind, detail: detail, number: number, name: name)
+        hasUnsent = true
+    }
+
+    /// Has the leaders answer once all is in force that they were told.
+    ///
+    /// - Returns: The number that their ``Feed/syncedNumber`` will reach.
+    package mutating func sync(_ groups: [GroupID]) -> UInt64 {
+        lastNumber += 1
+        for group in groups { self[group].needsSync = true }
+        hasUnsent = true
+        return lastNumber
+    }
+
+    // MARK: Opening and closing
+
+    func mayOpen(_ group: GroupID, now: Instant) -> Bool {
+        self[group].target == nil && now >= self[group].retryAt && self[group].heldSince == nil
+    }
+
+    /// Opens the feed at a leader, with the topics that concern it and how many clients listen to each.
+    package mutating func open(
+        _ group: GroupID, at target: ForwardTarget,
+        topics: [(kind: TopicKind, name: [UInt8], count: Int)], isLate: Bool, now: Instant
+    ) {
+        lastAttempt &+= 1
+        self[group].target = target
+        self[group].end = FeedEnd(group: group, attempt: lastAttempt)
+        self[group].needsSync = true
+        self[group].beatAt = now
+        if self[group].nextTerm == nil { self[group].heardAt = now }
+        for (kind, name, count) in topics {
+            tell(group, .want, detail: kind.rawValue, number: UInt64(count), name: name)
+        }
+        tell(group, .start, detail: isLate ? 1 : 0, number: self[group].nextTerm?.rawValue ?? 0)
+    }
+
+    /// Closes the feed, to be opened again. `isRefused` if the leader knows of it no more.
+    package mutating func close(_ group: GroupID, isRefused: Bool, now: Instant) {
+        if !isRefused {
+            tell(group, .leave)
+            if let target = self[group].target, let chunk = self[group].end.takeChunk() {
+                lastChunks.append((target, chunk))
+            }
+        }
+        self[group].target = nil
+        self[group].isStarted = false
+        self[group].lastChance = nil
+        self[group].confirmableNumber = .max
+        self[group].retryAt = now.advanced(milliseconds: FeedTimes.retry)
+    }
+
+    package mutating func remove(_ group: GroupID, now: Instant) {
+        close(group, isRefused: false, now: now)
+        feeds[group] = nil
+    }
+
+    /// Gives a sign of life when it is due.
+    mutating func beat(_ group: GroupID, now: Instant) {
+        guard now.milliseconds(since: self[group].beatAt) >= FeedTimes.beat else { return }
+        self[group].beatAt = now
+        tell(group, .sync, number: self[group].askedNumber)
+    }
+
+    /// Hands out what the leaders are to be sent.
+    package mutating func takeChunks() -> [(target: ForwardTarget, chunk: FeedChunk)] {
+        var chunks: [(target: ForwardTarget, chunk: FeedChunk)] = []
+        swap(&chunks, &lastChunks)
+        for index in 0..<feeds.count {
+            guard let target = feeds[valueAt: index].target else { continue }
+            if feeds[valueAt: index].needsSync {
+                feeds[valueAt: index].needsSync = false
+                feeds[valueAt: index].askedNumber = lastNumber
+                feeds[valueAt: index].end.add(.sync, number: lastNumber)
+            }
+            if let chunk = feeds[valueAt: index].end.takeChunk() { chunks.append((target, chunk)) }
+        }
+        hasUnsent = false
+        return chunks
+    }
+}

@@ -1,0 +1,264 @@
+import Commands
+import Consensus
+import Primitives
+import Sessions
+import ShardState
+
+extension Replicas {
+    /// Applies what is committed, as far as one turn may go, and serves the reads that waited for it.
+    ///
+    /// Shards with little to apply share the turn evenly. One that is not finished within its share waits in
+    /// ``backlog`` from then on, where shards are applied one after the other. When the turn ends before all
+    /// had their share, the next one begins where it ended.
+    package mutating func applyCommitted(now: Moment, using services: inout LoopServices) {
+        serveUnservedReads(now: now, using: &services)
+        var budget = services.settings.applyBatchCommandCount
+        var (waitingCount, hasRoundReads) = (backlog.isEmpty ? 0 : 1, false)
+        if mayHaveToApply {
+            var isBehind = false
+            for index in shards.indices {
+                if !shards[index].roundReads.isEmpty { hasRoundReads = true }
+                guard shards[index].appliedIndex < shards[index].raft.commitIndex else { continue }
+                isBehind = true
+                if mayApplyNext(of: index), !shards[index].isInBacklog { waitingCount &+= 1 }
+            }
+            mayHaveToApply = isBehind || hasRoundReads
+        }
+        let first = firstToApply < shards.endIndex ? firstToApply.rawValue : 0
+        firstToApply = ShardIndex(0)
+        guard waitingCount > 0 || hasRoundReads else {
+            hasApplyBacklog = hasReadsToServe
+            return
+        }
+        for step in 0..<shards.count {
+            let index = ShardIndex(
+                first + step < shards.count ? first + step : first + step - shards.count)
+            guard mayApply(index), !shards[index].isInBacklog else { continue }
+            if budget > 0 {
+                budget -= apply(
+                    index, budget: max(1, budget / max(1, waitingCount)), now: now, using: &services
+                )
+                if mayApply(index) {
+                    shards[index].isInBacklog = true
+                    backlog.add(index)
+                }
+            } else if firstToApply == ShardIndex(0) {
+                firstToApply = index
+            }
+            waitingCount -= 1
+        }
+        applyBacklog(budget: budget, now: now, using: &services)
+        hasApplyBacklog = hasReadsToServe
+        mayHaveToApply = false
+        for index in shards.indices where !shards[index].isRetired {
+            if shards[index].appliedIndex < shards[index].raft.commitIndex {
+                mayHaveToApply = true
+                if mayApplyNext(of: index) { hasApplyBacklog = true }
+            }
+            if !shards[index].roundReads.isEmpty {
+                mayHaveToApply = true
+                serveConfirmedReads(of: index, now: now, using: &services)
+            }
+        }
+    }
+
+    private var hasReadsToServe: Bool {
+        @inline(__always) get {
+            unservedReads.contains { $0.pausedUntil == 0 && shards[$0.shard].loan == nil }
+        }
+    }
+
+    private mutating func applyBacklog(budget: Int, now: Moment, using services: inout LoopServices)
+    {
+        var budget = budget
+        while budget > 0 {
+            guard let chosen = backlog.current ?? chooseFromBacklog(using: &services) else {
+                return
+            }
+            let cost = apply(chosen, budget: budget, now: now, using: &services)
+            budget -= cost
+            if mayApply(chosen) {
+                backlog.spend(
+                    cost, limit: exclusiveTurnCount * services.settings.applyBatchCommandCount)
+            } else {
+                shards[chosen].isInBacklog = false
+                backlog.remove(chosen)
+            }
+        }
+    }
+
+    private mutating func chooseFromBacklog(using services: inout LoopServices) -> ShardIndex? {
+        let ranks = backlog.shards.map { index in
+            BacklogQueue.Rank(
+                isAskedFor: isAskedFor(index, using: &services),
+                entryCount: shards[index].raft.commitIndex - shards[index].appliedIndex)
+        }
+        return backlog.choose(by: ranks)
+    }
+
+    /// Whether clients wait for what the shard has yet to apply.
+    private func isAskedFor(_ index: ShardIndex, using services: inout LoopServices) -> Bool {
+        if !shards[index].roundReads.isEmpty || shards[index].oldestProposed != nil { return true }
+        if partlyApplied.contains(where: { $0.shard == index && $0.batch != nil }) { return true }
+        return services.connections.isAwaited(shards[index].group)
+    }
+
+    @inline(__always)
+    private func mayApply(_ index: ShardIndex) -> Bool {
+        shards[index].appliedIndex < shards[index].raft.commitIndex && mayApplyNext(of: index)
+    }
+
+    private func mayApplyNext(of index: ShardIndex) -> Bool {
+        !shards[index].isRetired && shards[index].machine?.isReady == true && !hasFailed
+            && (!shards[index].isResting || isPartlyApplied(index))
+            && shards[index].appliedIndex.next != shards[index].haltIndex
+            && shards[index].appliedIndex.next != shards[index].raft.unloadedIndexes.lowerBound
+            && (shards[index].appliedIndex.next != shards[index].splitIndex || maySplit(index))
+    }
+
+    /// Applies entries of one shard until they have cost `budget`.
+    ///
+    /// - Returns: What they cost: 1 for each, and what ``runCommands(of:budget:now:using:)`` says.
+    private mutating func apply(
+        _ index: ShardIndex, budget: Int, now: Moment, using services: inout LoopServices
+    ) -> Int {
+        var cost = 0
+        while cost < budget, mayApply(index) {
+            let next = shards[index].appliedIndex.next
+            guard let entry = shards[index].entry(at: next) else {
+                preconditionFailure(
+                    "group \(shards[index].group) has committed entry \(next) and lost it")
+            }
+            if let unknown = Self.unknownPart(
+                of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel),
+                services.settings.fault != .laterEntriesSkipped
+            {
+                halt(index, before: entry, unknown, using: &services)
+                break
+            }
+            cost += 1 + apply(entry, to: index, budget: budget - cost, now: now, using: &services)
+        }
+        return cost
+    }
+
+    /// Applies one entry, or as much of it as `budget` allows: the next turn goes on with it.
+    ///
+    /// - Returns: What its commands have cost.
+    package mutating func apply(
+        _ entry: LogEntry, to index: ShardIndex, budget: Int, now: Moment,
+        using services: inout LoopServices
+    ) -> Int {
+        applyMark.begin(shards[index].group, shards[index].replica, entry.index)
+        defer { applyMark.end() }
+        var applying =
+            if let position = partlyApplied.firstIndex(where: { $0.shard == index }) {
+                partlyApplied.remove(at: position)
+            } else {
+                begin(entry, of: index, now: now, using: &services)
+            }
+        var cost = 0
+        switch entry.kind {
+        case _
+        where services.settings.fault == .laterEntriesSkipped
+            && Self.unknownPart(
+                of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel)
+                != nil:
+            applying.number = applying.commandCount
+        // The first entry of a term.
+        case .noop:
+            dropWaiters(of: index, now: now, using: &services)
+            beginTerm(of: entry, on: index, now: now, using: &services)
+            shards[index].ownedMachine.requestInParts = RequestInParts()
+            shards[index].ownedMachine.subscriberCounts = SubscriberCounts()
+            shards[index].local.memory.beginTerm(
+                stamp: entry.stamp,
+                isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)
+        case .configuration:
+            var reader = ByteReader(entry.payload.array)
+            if let configuration = try? Configuration(reading: &reader) {
+                shards[index].appliedConfiguration = configuration
+            }
+            // The home core waits until a configuration is committed.
+            shards[index].hasNews = true
+        case .command where shards[index].kind == .directory:
+            applyToDirectory(entry, index)
+        case .command where entry.index == shards[index].splitIndex:
+            guard applySplit(entry, to: index, budget: budget, now: now, using: &services) else {
+                partlyApplied.append(applying)
+                return budget
+            }
+        case .command:
+            cost = runCommands(of: &applying, budget: budget, now: now, using: &services)
+            if applying.context.report.isSuspended {
+                partlyApplied.append(applying)
+                lend(index, now: now, using: &services)
+                return cost
+            }
+            if let unknown = applying.unknown {
+                if var batch = applying.batch.take() {
+                    batch.operations.removeFirst(applying.operation)
+                    giveUp(on: batch, of: index, using: &services)
+                }
+                halt(index, before: entry, unknown, using: &services)
+            }
+            guard applying.isDone else {
+                partlyApplied.append(applying)
+                return cost
+            }
+        }
+        shards[index].appliedIndex = entry.index
+        shards[index].appliedTerm = entry.term
+        if services.settings.tracksHistory {
+            noteApplied(entry, of: shards[index].group)
+        }
+        if var batch = applying.batch.take() {
+            // A later batch has failed first if this leader was deposed in between.
+            shards[index].resolvedOperation = max(
+                shards[index].resolvedOperation, batch.lastOperation)
+            shards[index].resolvedIndex = entry.index
+            if batch.hasEstimate {
+                memory.reservations.noteApplied()
+                if memory.reservations.isCountDue { memory.hasNews = true }
+            }
+            keepForReuse(&batch.operations)
+        }
+        if entry.kind == .command, shards[index].kind == .directory {
+            publishDirectory(shards[index].ownedMachine.directory, using: &services)
+            checkDirectoryState(of: index, at: entry.index, using: &services)
+        }
+        services.statistics.entriesApplied += 1
+        if changedShards.last != index { changedShards.append(index) }
+        services.statistics.commandsApplied += applying.commandCount
+        return cost
+    }
+
+    private mutating func begin(
+        _ entry: LogEntry, of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) -> PartlyAppliedEntry {
+        settleLostBatches(of: index, before: entry, now: now, using: &services)
+        var batch: Batch?
+        if let oldest = shards[index].oldestProposed, oldest.isEntry(entry) {
+            let duration = now.boot.nanoseconds(since: oldest.proposedAt)
+            commitLatency.add(nanoseconds: duration)
+            services.executor.note(.commit, nanoseconds: duration)
+            batch = shards[index].popProposed()
+        }
+        // A read between two of its commands must not use an earlier time than they did.
+        shards[index].appliedStamp = max(shards[index].appliedStamp, entry.stamp)
+        // Looked up once: the shard would be copied otherwise.
+        let machine = shards[index].ownedMachine
+        var applying = PartlyAppliedEntry(
+            entry, of: index, kind: machine.kind, batch: consume batch)
+        applying.context.fault = services.executor.fault
+        applying.context.level = machine.raiseLevel(to: applying.context.level)
+        if applying.context.level >= ApplyLevel.longCommands {
+            applying.context.inlineWork = services.settings.inlineWork
+        } else {
+            applying.context.scriptTerms = ScriptTerms().supported(at: applying.context.level)
+        }
+        return applying
+    }
+}
+
+/// For how many turns one shard of the backlog is applied alone before another may be chosen.
+private let exclusiveTurnCount = 8

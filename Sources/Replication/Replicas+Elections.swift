@@ -1,0 +1,19 @@
+import Consensus
+import Primitives
+import Sessions
+
+extension Replicas {
+    /// Prepares early elections in the groups that `node` leads, because it refuses connections.
+    package mutating func suspect(_ node: NodeID, now: Moment, using services: inout LoopServices) {
+        var count = 0
+        for index in shards.indices where !shards[index].isRetired {
+            if shards[index].raft.suspect(node, now: now) { count += 1 }
+        }
+        guard count > 0 else { return }
+        let name = services.cluster.directory.nodes[node]?.addresses.name ?? ""
+        services.outbox.log(
+            .info,
+            "node \(node.label(named: name)) refuses connections: early election for \(count) of its shards"
+        )
+    }
+}

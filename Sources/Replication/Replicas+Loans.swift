@@ -1,0 +1,177 @@
+import Commands
+import Consensus
+import Keyspace
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// The two ends of a ``Loan``. It begins only while an entry is applied, which stays among ``partlyApplied`` meanwhile.
+extension Replicas {
+    /// Hands the request that was just suspended to a worker thread, with its shard's state.
+    @inline(never)
+    mutating func lend(_ index: ShardIndex, now: Moment, using services: inout LoopServices) {
+        guard var request = services.suspended.take() else {
+            preconditionFailure("no request is suspended")
+        }
+        request.isTraced = services.executor.scriptTrace.isOn
+        loanCount += 1
+        lastLentAt = now.boot
+        shards[index].local.pacing.noteLent(now: now.boot)
+        let loan = Loan(
+            number: loanCount, kind: request.kind, database: request.context.database,
+            summary: shards[index].summary, since: now.boot)
+        let entry = CrashMark(
+            group: shards[index].group, replica: shards[index].replica,
+            index: shards[index].appliedIndex.next)
+        let machine = shards[index].lend(loan)
+        scriptHeadroom.invalidate()
+        services.outbox.add(
+            .work(WorkerJob(number: loanCount, shard: index, entry: entry, request, on: machine)))
+    }
+
+    /// Takes the state back, and concludes the request as if it had run here.
+    package mutating func finish(_ job: WorkerJob, now: Moment, using services: inout LoopServices)
+    {
+        guard let machine = job.machine.take(), var outcome = job.outcome.take() else {
+            preconditionFailure("job \(job.number) has not run")
+        }
+        let (index, local) = (job.shard, shards[job.shard].local)
+        guard shards[index].loan?.number == job.number,
+            let position = partlyApplied.firstIndex(where: { $0.shard == index })
+        else { return discard(machine, of: job, using: &services) }
+        let growth = machine.memoryByteCount - shards[index].summary.memoryByteCount
+        shards[index].endLoan(with: machine)
+        shards[index].isResting = local.pacing.noteReturn(now: now.boot)
+        (mayHaveToApply, lastLentAt, machine.compactLimits) = (true, now.boot, compactLimits)
+        services.executor.add(outcome.records)
+        if outcome.records.abortWarning != nil { services.statistics.abortedScripts += 1 }
+        if let warning = outcome.records.abortWarning, now.boot >= local.nextAbortWarningAt {
+            local.nextAbortWarningAt = now.boot.advanced(milliseconds: 1000)
+            services.outbox.log(.warning, warning)
+        }
+
+        var context = job.request.context
+        machine.heldNotifications.release(
+            to: &local.audience, in: context.database, work: &services.executor.workInTurn)
+        // The last blocked read may have ended meanwhile.
+        if !machine.hasWaiters { machine.forgetChanges(in: context.database) }
+        applyMark.begin(job.entry.group, job.entry.replica, job.entry.index)
+        conclude(job.request, &outcome, on: index, &context, now: now, using: &services)
+        applyMark.end()
+        if !job.request.isRead {
+            local.replayWork += outcome.work
+            partlyApplied[position].context = context
+        }
+        partlyApplied[position].context.report.isSuspended = false
+        serveConfirmedReads(of: index, now: now, using: &services)
+        // The writes that have waited must not be admitted by the former counts.
+        if growth > 1 << 20 { watchMemory(now: now, using: &services) }
+        scriptHeadroom.invalidate()
+        shareScriptHeadroom(now: now, using: &services)
+    }
+
+    private mutating func conclude(
+        _ suspended: SuspendedRequest, _ outcome: inout WorkerJob.Outcome, on index: ShardIndex,
+        _ context: inout ExecutionContext,
+        now: Moment, using services: inout LoopServices
+    ) {
+        var frame = RequestFrame()
+        _ = services.executor.parseKept(suspended.bytes.span, into: &frame)
+        let request = Request(bytes: suspended.bytes.span, frame: frame)
+        let (row, ticket) = (suspended.row, suspended.ticket)
+        let location = KeyLocation(slot: context.slot ?? SlotID(0), database: context.database)
+        if let wait = context.report.wait {
+            return suspended.isRead
+                ? beginWait(
+                    wait, request, row: row, at: location, on: index, isRead: true, for: ticket,
+                    now: now, using: &services)
+                : beginWait(
+                    of: request, row: row, at: location, on: index, context, for: ticket,
+                    tag: suspended.tag, now: now,
+                    using: &services)
+        }
+        if suspended.tag.isSet {
+            shards[index].local.receipts.add(
+                outcome.reply.span, for: suspended.tag, at: LogIndex(context.index))
+        }
+        let reply = services.connections.beginReply(ticket, byteCount: outcome.reply.count)
+        services.relay(&outcome, of: suspended, request, to: reply.recipient)
+        guard !suspended.isRead, services.settings.fault != .workerWakesNobody else {
+            return services.endReply(reply)
+        }
+        endWrite(
+            request, row: row, reply, for: ticket, tag: suspended.tag, in: location.database,
+            on: index,
+            shards[index].ownedMachine, context: &context,
+            now: now, using: &services)
+    }
+
+    /// Gives a shard an empty state instead of one that is lent, since it is about to be replaced or dropped.
+    mutating func abandonLoan(of index: ShardIndex, using services: inout LoopServices) {
+        guard let loan = shards[index].loan else { return }
+        let empty = StateMachine(kind: .shard)
+        (empty.compactLimits, empty.changeCount) = (compactLimits, loan.summary.changeCount)
+        shards[index].endLoan(with: empty)
+        services.outbox.add(.interrupt(job: loan.number))
+    }
+
+    /// The state of an abandoned loan has come back.
+    private mutating func discard(
+        _ machine: StateMachine, of job: WorkerJob, using services: inout LoopServices
+    ) {
+        if let ticket = job.request.ticket {
+            services.fail(ticket, (job.request.isRead ? CommandError.lostRead : .unknownFate).text)
+        }
+        forgetWaiters(of: job.shard, in: machine, using: &services)
+        shards[job.shard].machine?.bury(machine)
+    }
+
+    /// Called at the end of each tick.
+    ///
+    /// - Returns: The shards whose clients wait for a worker.
+    package mutating func paceLoans(
+        busyMilliseconds: Int, now: Moment, using services: inout LoopServices
+    )
+        -> [GroupID]
+    {
+        services.statistics.busyShards = 0
+        var busy: [GroupID] = []
+        for index in shards.indices where !shards[index].local.pacing.isIdle {
+            busy.append(shards[index].group)
+            if let loan = shards[index].loan {
+                services.statistics.busyShards += 1
+                if shards[index].isLeader,
+                    let warning = loan.takeBusyWarning(
+                        afterMilliseconds: busyMilliseconds, now: now.boot)
+                {
+                    services.outbox.log(.warning, warning)
+                }
+                lastLentAt = now.boot
+                shards[index].local.pacing.noteLent(now: now.boot)
+            } else if !isPartlyApplied(index) {
+                let hasWork =
+                    hasBackgroundWork(of: index) || shards[index].ownedMachine.isSnapshotUnderWay
+                if shards[index].local.pacing.noteTick(hasBackgroundWork: hasWork, now: now.boot) {
+                    shards[index].isResting = false
+                }
+            }
+        }
+        return busy
+    }
+
+    package func isLent(_ slot: SlotID) -> Bool {
+        shard(of: slot).map { shards[$0].loan != nil } ?? false
+    }
+
+    /// Whether a request may be unanswered only because a worker has held up the shard's log.
+    package func wasRecentlyLent(
+        _ index: ShardIndex, now: Moment, _ services: borrowing LoopServices
+    )
+        -> Bool
+    {
+        guard let then = shards[index].local.pacing.lastLentAt else { return false }
+        return shards[index].loan != nil
+            || now.boot.milliseconds(since: then) < services.settings.unknownMilliseconds
+    }
+}

@@ -1,0 +1,268 @@
+import Keyspace
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// Prefetches keys: it asks memory for them before they are needed. That takes three steps, each of which
+/// needs what the one before has brought: the slot's table, the key's bucket in it, and the entry. Only the
+/// last step makes a look-up faster; the others are there so that no step has to wait.
+extension Replicas {
+    /// Parses the first requests in `bytes`, finds their commands and slots, and prefetches their keys, so that serving them
+    /// need not wait for each in turn. It assumes that the first argument is the key, as it nearly always is.
+    ///
+    /// The key of a write that only the log can answer is prefetched when that is applied: else it would be out of the
+    /// processor's reach again by then.
+    ///
+    /// - Returns: Whether there is such a write.
+    package func prefetchKeys(
+        of bytes: Span<UInt8>, by parser: RequestParser, database: DatabaseID,
+        into ahead: inout RequestsAhead<RequestHints>, using services: borrowing LoopServices
+    ) -> Bool {
+        var keys = KeysAhead()
+        var used = 0
+        var (isQueued, hasOnlyLogged) = (false, false)
+        var recent = RecentCommands()
+        ahead.removeAll()
+        while !ahead.isFull, used < bytes.count {
+            let rest = bytes.extracting(droppingFirst: used)
+            let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
+            var hints = RequestHints()
+            let outline: Outline
+            if parsed.isKept {
+                let request = ahead.request(parsed, in: rest)
+                outline = Outline(request)
+                let facts = recent.facts
+                (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
+                if facts.isOnlyLogged { hasOnlyLogged = true }
+            } else {
+                outline = Outline(of: rest, by: parser)
+                if outline.byteCount == 0 { break }
+            }
+            used &+= outline.byteCount
+            if let key = outline.key {
+                let name = rest.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+                let slot = database.slot ?? SlotID(key: name)
+                // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
+                if database.isSharded { hints.slot = slot }
+                if !isQueued, !hints.isOnlyLogged {
+                    keys.append(
+                        prefetchTable(of: name, at: KeyLocation(slot: slot, database: database)))
+                }
+            } else {
+                // It may be `MULTI`. What that queues is looked up much later.
+                isQueued = true
+            }
+            ahead.append(parsed, hints)
+        }
+        keys.prefetch()
+        return hasOnlyLogged
+    }
+
+    /// Prefetches the first keys of the next subrequests in a frame, and returns how many it has covered.
+    @inline(never)
+    package func prefetchSubrequests(in body: Span<UInt8>, after reader: ForwardReader) -> Int {
+        var (reader, count) = (reader, 0)
+        var keys = KeysAhead()
+        let parser = RequestParser(limits: .unlimited)
+        while count < 16,
+            case .request(_, _, let location, _, .subrequest, _, _, let range)? = try? reader.next()
+        {
+            count += 1
+            let bytes = body.extracting(range)
+            guard let key = Outline(of: bytes, by: parser).key else { continue }
+            let name = bytes.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+            keys.append(prefetchTable(of: name, at: location))
+        }
+        keys.prefetch()
+        return count
+    }
+
+    /// Prefetches the key of a write that came outside a pipeline, long before it is applied.
+    @inline(__always)
+    mutating func prefetchKey(
+        of request: borrowing Request, at location: KeyLocation, _ services: borrowing LoopServices
+    ) {
+        guard !services.connections.areKeysPrefetched, request.count > 1 else { return }
+        awaitKey(request[1], at: location)
+    }
+
+    /// Prefetches the key of a request that came outside a pipeline. The next steps are taken when another
+    /// such request comes, or the turn ends.
+    package mutating func awaitKey(_ name: Span<UInt8>, at location: KeyLocation) {
+        prefetchAwaitedKeys()
+        awaitedTable = KeyHint(location: location, hash: prefetchTable(of: name, at: location).hash)
+    }
+
+    /// Takes the next step for keys of requests that came one by one.
+    mutating func prefetchAwaitedKeys() {
+        if let key = awaitedBucket, let shard = readyShard(of: key.location.slot) {
+            shards[shard].ownedMachine.prefetchEntry(of: key)
+        }
+        if let key = awaitedTable, let shard = readyShard(of: key.location.slot) {
+            shards[shard].ownedMachine.prefetchBucket(of: key)
+        }
+        awaitedBucket = awaitedTable
+        awaitedTable = nil
+    }
+
+    /// Parses the next commands of an entry, and prefetches their keys. It ends before one of an unknown kind.
+    ///
+    /// - Parameters:
+    ///   - payload: The entry's.
+    ///   - offset: Where the commands begin.
+    ///   - count: How many there are.
+    ///   - machine: The state that they are for.
+    ///   - ahead: Gets them.
+    ///   - table: The loop's.
+    @inline(never)
+    func prefetchCommands(
+        of payload: Span<UInt8>, from offset: Int, count: Int, on machine: StateMachine,
+        into ahead: inout RequestsAhead<CommandAhead>, by table: borrowing DispatchTable
+    ) {
+        var keys = KeysAhead()
+        var recent = RecentCommands()
+        var (offset, left, hasStreams) = (offset, count, false)
+        let parser = RequestParser(limits: .unlimited)
+        ahead.removeAll()
+        while left > 0, !ahead.isFull,
+            let command = try? EntryPayload.command(of: payload, at: &offset)
+        {
+            left &-= 1
+            let bytes = payload.extracting(command.request)
+            var (parsed, next) = (ParsedRequest.none, CommandAhead(command: command))
+            if command.kind == .request, count == 1 {
+                parsed = ahead.parse(bytes, by: parser)
+            } else if command.kind == .request {
+                parsed = recent.parse(bytes, into: &ahead, by: parser, table)
+                let key: Argument?
+                if parsed.isKept {
+                    let request = ahead.request(parsed, in: bytes)
+                    let facts = recent.facts
+                    if facts.isPlainWrite { next.plainRow = facts.row }
+                    key =
+                        facts.hasPlainKey
+                        ? request.arguments[1]
+                        : Self.keyToPrefetch(of: request, hasStreams: &hasStreams)
+                } else {
+                    key = Self.keyToPrefetch(of: bytes, by: parser, hasStreams: &hasStreams)
+                }
+                if let key {
+                    let name = bytes.extracting(
+                        Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+                    keys.append(machine.prefetchTable(of: name, at: command.location))
+                }
+            }
+            ahead.append(parsed, next)
+        }
+        keys.prefetch()
+        if hasStreams { keys.prefetchStreams() }
+    }
+
+    /// The first argument, but for `XREADGROUP GROUP group consumer … STREAMS key id` and for `EVALSHA script 1 key`.
+    @inline(__always)
+    private static func keyToPrefetch(of request: borrowing Request, hasStreams: inout Bool)
+        -> Argument?
+    {
+        guard request.count > 1, request[0].count > 1 else { return nil }
+        switch request[0][0] | 0x20 {
+        case UInt8(ascii: "x"):
+            hasStreams = true
+            let isReader =
+                request.count > 6 && request[1].count == 5
+                && request[1].equalsIgnoringCase(text: "group")
+            return request.arguments[isReader ? request.count - 2 : 1]
+        case UInt8(ascii: "e") where request[0][1] | 0x20 == UInt8(ascii: "v"):
+            return request.count > 3 ? request.arguments[3] : nil
+        default: return request.arguments[1]
+        }
+    }
+
+    @inline(never)
+    private static func keyToPrefetch(
+        of bytes: Span<UInt8>, by parser: RequestParser, hasStreams: inout Bool
+    ) -> Argument? {
+        var frame = RequestFrame()
+        guard case .complete? = try? parser.parse(bytes, into: &frame) else { return nil }
+        return keyToPrefetch(of: Request(bytes: bytes, frame: frame), hasStreams: &hasStreams)
+    }
+
+    @inline(__always)
+    private func prefetchTable(of name: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
+        guard let shard = readyShard(of: location.slot) else { return KeyAhead() }
+        return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
+    }
+
+    @inline(__always)
+    private func readyShard(of slot: SlotID) -> ShardIndex? {
+        guard let shard = shard(of: slot), shards[shard].machine?.isReady == true else {
+            return nil
+        }
+        return shard
+    }
+}
+
+/// A command of an entry that is about to be run.
+struct CommandAhead {
+    var command = EntryPayload.Command(location: .none, kind: .request, request: 0..<0)
+    /// Its row, if it is known to be a ``DispatchTable/Row/isPlainWrite``; else -1.
+    var plainRow: Int16 = -1
+}
+
+/// How long a request is, and where its first argument.
+private struct Outline {
+    /// 0 when the bytes are no whole request.
+    var byteCount = 0
+    var key: Argument?
+
+    @inline(__always)
+    init(_ request: borrowing Request) {
+        byteCount = request.bytes.count
+        if request.count > 1 { key = request.arguments[1] }
+    }
+
+    @inline(never)
+    init(of bytes: Span<UInt8>, by parser: RequestParser) {
+        var frame = RequestFrame()
+        guard case .complete(let byteCount)? = try? parser.parse(bytes, into: &frame) else {
+            return
+        }
+        self = Outline(Request(bytes: bytes.extracting(0..<byteCount), frame: frame))
+    }
+}
+
+/// As many keys as are worth prefetching together.
+private struct KeysAhead: ~Copyable {
+    private let addressOnly = OwnedAddressOnly()
+    private var keys = InlineArray<16, KeyAhead>(repeating: KeyAhead())
+    private var count = 0
+
+    @inline(__always)
+    mutating func append(_ key: KeyAhead) {
+        keys[count] = key
+        count &+= 1
+    }
+
+    /// Takes the steps behind the first.
+    func prefetch() {
+        guard count > 0 else { return }
+        var entries = InlineArray<16, EntryAhead>(repeating: EntryAhead())
+        var buckets = InlineArray<16, BucketAhead>(repeating: BucketAhead())
+        for index in 0..<count { buckets[index] = keys[index].prefetchBucket() }
+        for index in 0..<count { entries[index] = keys[index].prefetchEntry(in: buckets[index]) }
+        for index in 0..<count { entries[index].prefetchEnd() }
+    }
+
+    /// Takes the steps that streams need besides.
+    func prefetchStreams() {
+        var (step, hasMore) = (0, true)
+        while hasMore {
+            hasMore = false
+            // Often a client does several things with one stream.
+            for index in 0..<count where index == 0 || keys[index].hash != keys[index - 1].hash {
+                if keys[index].prefetchStream(step: step) { hasMore = true }
+            }
+            step += 1
+        }
+    }
+}

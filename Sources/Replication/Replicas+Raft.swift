@@ -1,0 +1,500 @@
+import CatchUp
+import Commands
+import Consensus
+import Gossip
+import Journal
+import Keyspace
+import NodeProtocol
+import Primitives
+import RESP
+import Sessions
+import ShardState
+import Topology
+
+extension Replicas {
+    // MARK: Hosting
+
+    /// Hosts a replica that the journal holds.
+    package mutating func host(
+        _ recovered: RecoveredGroup, disk: some JournalDisk, now: Moment,
+        using services: inout LoopServices
+    ) throws(LoopStartFailure) {
+        if let quarantine = recovered.quarantine {
+            return recover(
+                retired: recovered.group, recovered.replica, quarantine, using: &services)
+        }
+        let machine = StateMachine(kind: recovered.group == .directory ? .directory : .shard)
+        var stored: StoredSnapshot?
+        let parent = recovered.snapshot.flatMap { self.parent(of: recovered.group, bornAt: $0) }
+        if let snapshot = recovered.snapshot, let parent {
+            // Its file may be missing, and the parent makes the same state again.
+            shards[parent].raft.recall(committedThrough: snapshot.index)
+        } else if let snapshot = recovered.snapshot {
+            let file = JournalFile.snapshot(recovered.group, snapshot.index)
+            var directoryBytes: [UInt8] = []
+            do {
+                stored = try SnapshotFile.verify(
+                    snapshot, of: recovered.group, on: disk,
+                    chunkByteCount: services.settings.snapshotChunkByteCount)
+                if machine.kind == .directory { directoryBytes = try disk.read(file) }
+            } catch let refusal as LoopStartFailure {
+                throw refusal
+            } catch {
+                let damage = error as? DecodingFailure
+                let quarantine = Quarantine(
+                    file: file, offset: damage?.offset ?? 0,
+                    what: damage.map { "no readable \($0.what)" } ?? "\(error)")
+                journal.append(.quarantined(recovered.group, quarantine))
+                return recover(
+                    retired: recovered.group, recovered.replica, quarantine, using: &services)
+            }
+            if machine.kind == .directory {
+                let reader = SnapshotFileReader(
+                    kind: .directory, index: snapshot.index, hashSecret: 0)
+                // A file that is undamaged, and still can't be read, is kept as it is: the node doesn't start.
+                do throws(DecodingFailure) {
+                    try reader.read(directoryBytes[...])
+                } catch {
+                    throw .unreadableSnapshot(recovered.group, "\(file.name): \(error)")
+                }
+                machine.install(reader)
+            } else if let stored {
+                machine.awaitSnapshot()
+                snapshots.loader.add(stored, of: recovered.group)
+            }
+        }
+        let isAmnesiac = recovered.isAmnesiac && services.settings.fault != .periodicWithoutAmnesia
+        let raft = RaftGroup(
+            group: recovered.group, replica: recovered.replica,
+            recovered: RaftGroup.Recovered(
+                hardState: recovered.hardState, snapshot: recovered.snapshot,
+                initialConfiguration: recovered.initialConfiguration, entries: recovered.entries,
+                unloadedCount: recovered.deferred.indexes.upperBound
+                    - recovered.deferred.indexes.lowerBound, clock: recovered.clock,
+                isAmnesiac: isAmnesiac || services.mayBeStale),
+            settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
+            now: now)
+        let stamp =
+            services.settings.fault == .snapshotWithoutClock ? 0 : recovered.snapshot?.stamp ?? 0
+        add(
+            Shard(
+                group: recovered.group, replica: recovered.replica, raft: raft, machine: machine,
+                appliedIndex: recovered.snapshot?.index ?? .zero,
+                appliedTerm: recovered.snapshot?.term ?? .zero, appliedStamp: stamp,
+                appliedConfiguration: recovered.snapshot?.configuration
+                    ?? recovered.initialConfiguration), now: now)
+        let last = shards.lastIndex
+        shards[last].countHeldBytes()
+        logLoader.add(recovered.deferred, of: last)
+        shards[last].storedSnapshot = stored
+        shards[last].recoveredIndex = raft.lastIndex
+        (shards[last].parent, shards[last].slotsSince) = (parent, shards[last].appliedIndex)
+        findSplit(after: shards[last].appliedIndex, of: last)
+        if recovered.group == .directory {
+            reportFormerPeers(machine.directory, recovered.entries, using: &services)
+        }
+    }
+
+    /// Tells the home core the addresses of all nodes in the directory, and of those that recovered entries
+    /// may add to it; and the loops, where these entries change users.
+    private mutating func reportFormerPeers(
+        _ state: DirectoryState, _ entries: [LogEntry], using services: inout LoopServices
+    ) {
+        var addresses = SortedMap<NodeID, Address>()
+        let users = state.users
+        var state = state
+        func note(_ state: DirectoryState) {
+            for (node, record) in state.nodes { addresses[node] = record.addresses.peer }
+        }
+        note(state)
+        for entry in entries where entry.kind == .command {
+            _ = state.apply(entry.payload.array)
+            note(state)
+        }
+        services.outbox.post(.formerPeers(addresses.values), to: .home)
+        services.outbox.post(.formerDirectory(state), to: .home)
+        for loop in 0..<services.settings.loopCount where state.users != users {
+            services.outbox.post(.formerDirectory(state), to: .loop(loop))
+        }
+    }
+
+    private mutating func add(_ shard: consuming Shard, now: Moment) {
+        shardIndexes[shard.group] = shards.endIndex
+        shard.local.attach(shard.ownedMachine)
+        shard.local.receipts.reset(floor: shard.appliedIndex)
+        shards.append(shard)
+        shards[shards.lastIndex].stateCheckAt = now.boot
+    }
+
+    /// Hosts a replica that did not exist here before.
+    package mutating func host(
+        new group: GroupID, replica: ReplicaID, configuration: Configuration, now: Moment,
+        using services: inout LoopServices
+    ) {
+        precondition(shardIndexes[group] == nil, "group \(group) is hosted twice")
+        journal.append(.groupCreated(group, replica, configuration))
+        let raft = RaftGroup(
+            group: group, replica: replica,
+            recovered: RaftGroup.Recovered(
+                hardState: HardState(), snapshot: nil, initialConfiguration: configuration,
+                entries: [], clock: nil, isAmnesiac: services.mayBeStale),
+            settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
+            now: now)
+        add(
+            Shard(
+                group: group, replica: replica, raft: raft,
+                machine: StateMachine(kind: group == .directory ? .directory : .shard),
+                appliedIndex: .zero, appliedTerm: .zero, appliedStamp: 0,
+                appliedConfiguration: configuration), now: now)
+    }
+
+    package mutating func hostDirectory(
+        replica: ReplicaID, configuration: Configuration, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard shardIndexes[.directory] == nil, retired[.directory] == nil else { return }
+        hostWanted(
+            .directory, replica: replica, configuration: configuration, now: now, using: &services)
+    }
+
+    // MARK: Following the directory
+
+    /// Sends the present state of the directory to the home core and to all loops; no older one, while a
+    /// replica that was copied again goes through its log.
+    func publishDirectory(_ state: DirectoryState, using services: inout LoopServices) {
+        guard state.replaces(services.cluster.directory, on: services.settings.nodeID) else {
+            return
+        }
+        services.outbox.post(.directory(state), to: .home)
+        for loop in 0..<services.settings.loopCount {
+            services.outbox.post(.directory(state), to: .loop(loop))
+        }
+    }
+
+    /// The same for the state that the journal held when the node started.
+    ///
+    /// - Returns: `false` when this loop doesn't host the directory.
+    package func publishRecoveredDirectory(using services: inout LoopServices) -> Bool {
+        guard let index = shardIndexes[.directory] else { return false }
+        publishDirectory(shards[index].ownedMachine.directory, using: &services)
+        return true
+    }
+
+    mutating func applyToDirectory(_ entry: LogEntry, _ index: ShardIndex) {
+        _ = shards[index].ownedMachine.directory.apply(entry.payload.array)
+    }
+
+    /// Hosts the replicas that the directory wants here.
+    package mutating func followDirectory(now: Moment, using services: inout LoopServices) {
+        let (state, node) = (services.cluster.directory, services.settings.nodeID)
+        awaitsChildren = false
+        for (group, record) in state.shards {
+            guard let replica = record.replica(on: node) else { continue }
+            let isFirst = group.isChild && record.founders.contains { $0.replica == replica }
+            host(
+                group, replica, record.initialConfiguration,
+                comingFrom: isFirst
+                    ? state.slots(of: group).first.map { SlotID($0.lowerBound) } : nil,
+                now: now, using: &services)
+        }
+        for split in state.splits.values {
+            guard let replica = split.replica(on: node) else { continue }
+            host(
+                split.child, replica, Configuration(voters: []), comingFrom: split.firstSlot,
+                now: now, using: &services)
+            // After a start no event tells that the child is there.
+            if let index = shardIndexes[split.child] {
+                services.cluster.learnLeader(nil, of: split.child, term: shards[index].raft.term)
+            }
+        }
+        for index in shards.indices
+        where !shards[index].isReady && !shards[index].isRetired && !awaitsParent(index) {
+            makeReady(index, state, fault: services.settings.fault)
+        }
+        indexSlots(by: services.cluster)
+        for group in state.shards.keys where goesByHints(of: group, services.cluster) {
+            services.cluster.useHint(of: group)
+        }
+    }
+
+    /// Hosts a replica if it is this loop's, unless a split at `slot` is still to make it.
+    private mutating func host(
+        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration,
+        comingFrom slot: SlotID?, now: Moment, using services: inout LoopServices
+    ) {
+        guard services.cluster.loop(of: group) == services.settings.loopIndex else { return }
+        if let slot, retired[group] == nil, isStillWithParent(group, firstSlot: slot) {
+            awaitsChildren = true
+        } else {
+            hostWanted(
+                group, replica: replica, configuration: configuration, now: now, using: &services)
+        }
+    }
+
+    /// Takes over the parameters for new hashes.
+    package mutating func adopt(_ limits: CompactLimits) {
+        compactLimits = limits
+        for shard in shards.indices where shards[shard].machine?.compactLimits != limits {
+            shards[shard].machine?.compactLimits = limits
+        }
+    }
+
+    /// A founded shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
+    mutating func makeReady(_ index: ShardIndex, _ state: DirectoryState, fault: NodeFault?) {
+        let group = shards[index].group
+        guard let record = state.shards[group.family] else { return }
+        let first =
+            fault == .childFromDirectory ? state.slots(of: group) : state.foundingSlots(of: group)
+        let slots = ServedSlots(
+            ranges: first.map {
+                ServedSlots.Range(
+                    first: SlotID($0.lowerBound), last: SlotID($0.upperBound),
+                    epoch: record.createdEpoch)
+            })
+        shards[index].ownedMachine.compactLimits = compactLimits
+        shards[index].ownedMachine.makeReady(hashSecret: state.hashSecret, slots: slots)
+    }
+
+    // MARK: Requests of the home core
+
+    package mutating func propose(
+        _ command: DirectoryCommand, now: Moment, using services: inout LoopServices
+    ) {
+        guard let index = shardIndexes[.directory] else { return }
+        _ = shards[index].raft.propose(SharedBytes(command.encode()), now: now, into: &raftEffects)
+        handleRaftEffects(of: index, now: now, using: &services)
+    }
+
+    package mutating func transfer(
+        _ group: GroupID, to node: NodeID, now: Moment, using services: inout LoopServices
+    ) {
+        guard let index = shardIndexes[group], shards[index].isLeader,
+            let member = shards[index].raft.configuration.voters.first(where: { $0.node == node }),
+            !shards[index].raft.progress.contains(where: {
+                $0.member == member && $0.hindrance == .halted
+            })
+        else { return }
+        _ = shards[index].raft.transferLeadership(
+            to: member.replica, now: now, into: &raftEffects)
+        handleRaftEffects(of: index, now: now, using: &services)
+    }
+
+    package mutating func goOn(
+        without lost: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID], now: Moment
+    ) {
+        for index in shards.indices
+        where !shards[index].isRetired && !outdated.contains(shards[index].group) {
+            let replicas = unusable.filter { $0.group == shards[index].group }.map(\.replica)
+            shards[index].raft.goOn(without: lost, unusable: replicas, now: now)
+        }
+    }
+
+    package mutating func changeDirectoryMembers(
+        voters: [Member], learners: [Member], now: Moment, using services: inout LoopServices
+    ) {
+        guard let index = shardIndexes[.directory] else { return }
+        _ = shards[index].raft.proposeConfiguration(
+            voters: voters, learners: learners, now: now, into: &raftEffects)
+        handleRaftEffects(of: index, now: now, using: &services)
+    }
+
+    // MARK: Batches
+
+    /// Turns the shard's open batch into an entry.
+    mutating func closeBatch(of index: ShardIndex, now: Moment, using services: inout LoopServices)
+    {
+        if shards[index].longRequest != nil { addPart(to: index, using: &services) }
+        guard shards[index].open.commandCount > 0 || !shards[index].open.operations.isEmpty,
+            !shards[index].raft.isTransferring
+        else { return }
+        if shards[index].payload.isEmpty { beginPayload(of: index, using: &services) }
+        let payload = shards[index].endPayload()
+        let entryIndex = shards[index].raft.propose(payload, now: now, into: &raftEffects)
+        if entryIndex == nil, shards[index].isLeader { return }
+        let batch = shards[index].takeOpen()
+        if let spare = spareOperations.popLast() { shards[index].open.operations = spare }
+        guard let entryIndex else {
+            return failProposal(batch, of: index, now: now, using: &services)
+        }
+        shards[index].proposedByteCount += batch.byteCount
+        shards[index].proposed.append(
+            ProposedBatch(
+                proposal: Proposal(
+                    index: entryIndex, term: shards[index].raft.term, proposedAt: now.boot),
+                batch: consume batch))
+        handleRaftEffects(of: index, now: now, using: &services)
+    }
+
+    /// Keeps the memory of a batch's operations, which are decided, for another batch.
+    mutating func keepForReuse(_ operations: inout [PendingOperation]) {
+        guard spareOperations.count < shards.count, operations.capacity <= spareOperationCount
+        else { return }
+        var spare: [PendingOperation] = []
+        swap(&spare, &operations)
+        spare.removeAll(keepingCapacity: true)
+        spareOperations.append(spare)
+    }
+
+    /// Proposes the removal of keys whose deadline has passed, where there are any.
+    mutating func proposeExpiry(now: Moment, using services: inout LoopServices) {
+        guard now.boot.milliseconds(since: lastExpiryAt) >= 100 else { return }
+        lastExpiryAt = now.boot
+        for index in shards.indices where shards[index].isLeader && shards[index].isReady {
+            guard shards[index].kind == .shard, !shards[index].raft.lacksRoom(now: now),
+                shards[index].raft.hasCommittedOwnTerm, !shards[index].isExpiring,
+                !shards[index].isHalted, !shards[index].holdsWrites,
+                let deadline = shards[index].machine?.earliestDeadlineBound,
+                deadline <= shards[index].stamp(now: now)
+            else { continue }
+            let full = fullDatabases(of: index, now: now).encode()
+            appendCommand(full.span, at: .none, kind: .expire, to: index, using: &services)
+            shards[index].open.isExpiring = true
+        }
+    }
+
+    /// Raises the apply level of shards to the cluster's, which every node knows. An entry does it, so all replicas begin with
+    /// it at the same place of their logs.
+    mutating func raiseLevels(now: Moment, using services: inout LoopServices) {
+        let level = min(services.cluster.directory.level, services.settings.applyLevel)
+        for index in shards.indices
+        where shards[index].level < level && shards[index].isLeader {
+            guard shards[index].kind == .shard, shards[index].isReady,
+                shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
+                !shards[index].isHalted, !shards[index].isExpiring
+            else { continue }
+            // What the entry does besides is right at any time.
+            appendCommand(Span<UInt8>(), at: .none, kind: .expire, to: index, using: &services)
+            EntryPayload.raise(to: level, &shards[index].payload)
+            shards[index].open.isExpiring = true
+        }
+    }
+
+    // MARK: Effects of Raft
+
+    /// Carries out what the group at `index` has asked for since the last call.
+    mutating func handleRaftEffects(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        mayHaveToApply = true
+        guard !raftEffects.isEmpty else { return }
+        shards[index].viewTurn = 0
+        var batch: [RaftEffect] = []
+        swap(&batch, &raftEffects)
+        // Taken out one by one, they are not copied.
+        batch.reverse()
+        while let effect = batch.popLast() { handle(effect, of: index, now: now, using: &services) }
+        if shards[index].mustCountHeldBytes {
+            shards[index].mustCountHeldBytes = false
+            shards[index].countHeldBytes()
+        }
+        if raftEffects.isEmpty { swap(&batch, &raftEffects) }
+    }
+
+    private mutating func handle(
+        _ effect: RaftEffect, of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let group = shards[index].group
+        switch effect {
+        case .persistHardState(let state): record(.hardState(group, state), index)
+        case .persistEntries(let entries):
+            for entry in entries {
+                shards[index].heldByteCount += entry.byteCount
+                record(.entry(group, entry), index)
+                if group != .directory {
+                    if EntryPayload.split(by: entry) != nil {
+                        noteSplit(at: entry.index, of: index)
+                    }
+                } else if entry.kind == .command,
+                    (try? DirectoryCommand(decoding: entry.payload.array))?.changesReplicas == true
+                {
+                    journal.syncOpenBatch()
+                }
+            }
+        case .persistTruncation(let after):
+            waits.shardChanged()
+            services.statistics.truncations += 1
+            shards[index].mustCountHeldBytes = true
+            if shards[index].splitIndex > after { shards[index].splitIndex = .zero }
+            record(.truncation(group, after: after), index)
+        case .persistSnapshot(let metadata):
+            shards[index].mustCountHeldBytes = true
+            record(.snapshot(group, metadata), index)
+        case .persistCaughtUp: record(.caughtUp(group), index)
+        case .send(let message):
+            services.outbox.send(message)
+        case .committed: break
+        case .becameLeader(let term):
+            services.statistics.elections += 1
+            services.outbox.log(.debug, "leads group \(group) in term \(term)")
+        case .leaderChanged(let term, let leader):
+            leadershipChanged(of: index, term: term, leader: leader, now: now, using: &services)
+        case .readsConfirmed(let round):
+            serveRoundReads(of: index, through: round, now: now, using: &services)
+        case .readsDropped: dropRoundReads(of: index, now: now, using: &services)
+        case .needsSnapshot(let member):
+            startTransfer(of: index, to: member, now: now, using: &services)
+        case .needsEntries(let member, let first) where first >= shards[index].raft.firstIndex:
+            logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
+            if !isStopping, let read = logLoader.read(index, from: first, for: member.replica) {
+                request(read, .payloads, using: &services)
+            }
+        case .needsEntries(let member, let first):
+            let last = max(first, shards[index].raft.firstIndex.previous)
+            logReader.add(
+                LogReader.Need(group: group, follower: member.replica, indexes: first...last))
+            beginLogReads(using: &services)
+        case .contradicted(let sender, let text):
+            services.outbox.post(.contradiction(sender.node, text), to: .home)
+        case .overruled(let sender, let text):
+            // With `sync`, one of the two runs on an old copy of its data.
+            guard services.settings.durability == .periodic else {
+                return services.outbox.post(.contradiction(sender.node, text), to: .home)
+            }
+            quarantine(
+                group, reason: "\(text): a majority lost it in a power cut", now: now,
+                using: &services)
+        case .configurationChanged:
+            shards[index].hasNews = true
+            waits.shardChanged()
+        }
+    }
+
+    private mutating func record(_ record: JournalRecord, _ index: ShardIndex) {
+        journal.append(record)
+        shards[index].hasRecordsToFlush = true
+    }
+
+    mutating func leadershipChanged(
+        of index: ShardIndex, term: Term, leader: Member?, now: Moment,
+        using services: inout LoopServices
+    ) {
+        shards[index].hasNews = true
+        waits.shardChanged()
+        let group = shards[index].group
+        if !services.cluster.learnLeader(leader?.node, of: group, term: term), leader == nil,
+            !goesByHints(of: group, services.cluster)
+                || services.cluster.leaders[group]?.leader == services.settings.nodeID
+        {
+            services.cluster.forgetLeader(of: group, term: term)
+        }
+        if goesByHints(of: group, services.cluster) { services.cluster.useHint(of: group) }
+        guard !shards[index].isLeader else { return }
+        if !shards[index].open.isEmpty {
+            services.statistics.leadershipsLost += 1
+            let batch = shards[index].takeOpen()
+            failProposal(batch, of: index, now: now, using: &services)
+        }
+        failLongRequest(of: index, now: now, using: &services)
+        if services.settings.fault == .notDoneForCommitted {
+            while shards[index].oldestProposed != nil {
+                let batch = shards[index].popProposed()
+                failProposal(batch, of: index, now: now, using: &services)
+            }
+        }
+        dropRoundReads(of: index, now: now, using: &services)
+        answerFailedProposals(of: index, now: now, using: &services)
+    }
+}
+
+/// Memory for more operations is not kept.
+private let spareOperationCount = 4096

@@ -1,0 +1,365 @@
+import Commands
+import Consensus
+import Keyspace
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// Reads are answered from applied state: at once under the leader's lease, else after a round of heartbeats, or behind
+/// the session's last write.
+extension Replicas {
+    // MARK: Hot path
+
+    /// Answers a read from applied state, or keeps it until it may be answered. Otherwise as
+    /// ``write(_:_:at:on:for:now:using:)``.
+    package mutating func read(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        let group = shards[shard].group
+        let view = shards[shard].view
+        if view.isPaused, isSplitting(shard) { return nil }
+        if view.hasLongRequest,
+            mustWaitForLongRequest(requester.session, isLong: false, on: shard)
+        {
+            return .wait(.longRequest(group))
+        }
+        if isBehindOwnWrite(requester.session, shard, services) {
+            guard
+                hasRoom(shard, for: request.bytes.count, limit: services.settings.proposalByteCount)
+            else {
+                return .wait(.backlog(group))
+            }
+            readAfterWrite(
+                request.bytes, at: location, on: shard, for: requester,
+                hasLease: now.boot < view.readableUntil, using: &services)
+            return .accepted
+        }
+        if now.boot < view.readableUntil {
+            // An earlier read of the session must not see a newer state than this one.
+            if services.connections[requester.session].roundReadCount > 0 {
+                return .wait(.round(group))
+            }
+            if let disposition = serve(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+            {
+                services.statistics.leaseReads += 1
+                return disposition
+            }
+            return readAfterEntry(
+                request.bytes, at: location, on: shard, for: requester, using: &services)
+        }
+        return readAfterRound(
+            request.bytes, at: location, on: shard, for: requester, now: now, using: &services)
+    }
+
+    /// Keeps a read that has met a deadline until an entry has decided about that. A long read takes this way too: a worker thread
+    /// gets the state only at a position in the log.
+    @inline(never)
+    package mutating func readAfterEntry(
+        _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> Disposition {
+        if shards[shard].view.lacksRoom, !journal.hasRoomForEntries {
+            return refuseForRoom(requester, using: &services)
+        }
+        guard
+            hasRoom(shard, for: request.count, limit: services.settings.proposalByteCount)
+        else {
+            return .wait(.backlog(shards[shard].group))
+        }
+        services.statistics.tickReads += 1
+        readAfterWrite(
+            request, at: location, on: shard, for: requester, hasLease: true,
+            using: &services)
+        return .accepted
+    }
+
+    /// Keeps a read for which there is no lease until a round of heartbeats has confirmed the leader.
+    @inline(never)
+    private mutating func readAfterRound(
+        _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        switch shards[shard].raft.requestRead(now: now, into: &raftEffects) {
+        case .now:
+            handleRaftEffects(of: shard, now: now, using: &services)
+            shards[shard].viewTurn = 0
+            return .wait(.leader(shards[shard].group))
+        case .afterRound(let round):
+            services.statistics.roundReads += 1
+            services.connections[requester.session].roundReadCount += 1
+            shards[shard].roundReads.append(
+                RoundRead(
+                    round: round, ticket: services.connections.reserveReply(for: requester),
+                    location: location, request: [UInt8](copying: request)))
+            handleRaftEffects(of: shard, now: now, using: &services)
+            return .accepted
+        case .notReady, .notLeader: return nil
+        }
+    }
+
+    /// Serves a read from applied state.
+    ///
+    /// - Returns: `nil` when the read met a deadline later than the last applied stamp, or is long: nothing is
+    ///   written then, and the read must follow an entry.
+    @inline(__always)
+    private mutating func serve(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        var context = services.executor.readContext(
+            at: location, index: shards[shard].appliedIndex,
+            appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+        if shards[shard].view.lacksRoom { context.inlineWork = inlineWorkWithoutLog }
+        let reply = services.connections.beginReply(to: requester)
+        if answer(
+            request, row, on: shard, &context, reply, for: requester.session, using: &services)
+        {
+            return .executed
+        }
+        guard let wait = context.report.wait else { return nil }
+        beginWait(
+            wait, request, row: row, at: location, on: shard, isRead: true,
+            for: services.connections.reserveReply(for: requester), now: now, using: &services)
+        return .accepted
+    }
+
+    /// Binds a read to the position behind the session's last write, or to the next entry.
+    ///
+    /// Before the read came, a later leader may have committed that write's entry, and more entries after it.
+    /// So only under the lease is that position new enough for the read. The next entry always is, if it is
+    /// committed: it is proposed after the read came.
+    @inline(never)
+    private mutating func readAfterWrite(
+        _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, hasLease: Bool, using services: inout LoopServices
+    ) {
+        services.statistics.boundReads += 1
+        let operation = PendingOperation(
+            ticket: services.connections.reserveReply(for: requester), location: location)
+        let last = services.connections[requester.session].lastWrite(to: shard)
+        if hasLease, last > shards[shard].resolvedOperation {
+            if let part = partlyApplied.firstIndex(where: { $0.holds(last, of: shard) }) {
+                partlyApplied[part].batch?.addRead(request, operation)
+                return
+            }
+            if let batch = shards[shard].proposedIndex(holding: last) {
+                shards[shard].proposed[batch].batch.addRead(request, operation)
+                shards[shard].proposedByteCount += request.count
+                return
+            }
+        }
+        let number = shards[shard].appendRead(request, operation)
+        // The session's next requests must not be answered from an older state.
+        services.connections[requester.session].noteWrite(number, to: shard)
+    }
+
+    /// Runs a read, and answers it if its reply is final.
+    ///
+    /// - Parameters:
+    ///   - request: The request.
+    ///   - row: Its command's.
+    ///   - shard: The shard.
+    ///   - context: What the read may know.
+    ///   - reply: Where the reply goes.
+    ///   - session: Who asked; `nil` when the connection is gone.
+    ///   - isBound: Whether the read has a place in the log, so that the entry's stamp decides about all deadlines.
+    ///   - isFollowed: Whether another call is timed right behind this one; `nil` when the caller counts this one.
+    ///   - services: The loop's.
+    /// - Returns: Whether it is answered. If not, it must wait as the context says, or for an entry that decides about
+    ///   a deadline.
+    @inline(__always)
+    private mutating func answer(
+        _ request: borrowing Request, _ row: Int, on shard: ShardIndex,
+        _ context: inout ExecutionContext, _ reply: consuming OpenReply, for session: SessionIndex?,
+        isBound: Bool = false, isFollowed: Bool? = nil, using services: inout LoopServices
+    ) -> Bool {
+        context.mayWait = true
+        let errorCount = services.connections.writer.errorCount
+        shards[shard].withMachine { services.read(row, request, on: $0, &context, for: session) }
+        guard context.report.wait == nil, !context.report.isSuspended,
+            isBound || !context.report.sawUncertainDeadline
+        else {
+            if !isBound { services.executor.dropContinuation() }
+            services.connections.cancelReply(reply)
+            return false
+        }
+        if let number = context.waiter { endWaitOfRead(number, on: shard, using: &services) }
+        services.countLookups(context)
+        if let isFollowed {
+            services.countCall(
+                row, request.bytes, of: session,
+                hasFailed: services.connections.writer.errorCount != errorCount,
+                isFollowed: isFollowed)
+        }
+        services.connections.endReplyInPlace(reply, into: &services.outbox)
+        return true
+    }
+
+    /// The same for a read that was kept. It begins to wait if it must, or goes on waiting.
+    package mutating func answer(
+        kept bytes: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        _ context: inout ExecutionContext, for ticket: ReplyTicket, isBound: Bool = false,
+        isFollowed: Bool = false, now: Moment, using services: inout LoopServices
+    ) -> Bool {
+        guard shards[shard].slots.serves(location.slot) else {
+            // One that waits is sent elsewhere at the end of the split.
+            guard context.waiter == nil else { return false }
+            if isBound {
+                services.fail(ticket, slotHasLeft(location.slot))
+            } else {
+                failRequest(ticket, slot: location.slot, of: shard, now: now, using: &services)
+            }
+            return true
+        }
+        var frame = RequestFrame()
+        guard let row = services.executor.parseKept(bytes, into: &frame),
+            case .read = services.executor.table.rows[row].kind(onOneShard: true)
+        else { preconditionFailure("a read that was kept can't be read") }
+        let reply = services.connections.beginReply(ticket)
+        services.executor.calls.begin()
+        let isAnswered = answer(
+            Request(bytes: bytes, frame: frame), row, on: shard, &context, reply,
+            for: services.connections.session(ticket.session), isBound: isBound,
+            isFollowed: isFollowed, using: &services)
+        if isBound, context.report.isSuspended {
+            services.suspend(row, bytes, isRead: true, context, for: ticket)
+        } else if let wait = context.report.wait, context.waiter == nil {
+            beginWait(
+                wait, Request(bytes: bytes, frame: frame), row: row, at: location, on: shard,
+                isRead: true, for: ticket, now: now, using: &services)
+        }
+        return isAnswered
+    }
+
+    /// Runs a read that is bound to a position in the log, and answers it; its request is in `bytes`.
+    ///
+    /// - Returns: Whether it is suspended.
+    mutating func runBound(
+        _ read: PendingOperation, _ bytes: [UInt8], on shard: ShardIndex,
+        context: ExecutionContext, present: Int64, isLast: Bool, isFollowed: Bool, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        var context = context
+        services.executor.prepare(&context, forReadAt: read.location, isLast: isLast)
+        context.present = max(context.now, present)
+        _ = answer(
+            kept: bytes.span.extracting(read.read), at: read.location, on: shard, &context,
+            for: read.ticket, isBound: true, isFollowed: isFollowed, now: now, using: &services)
+        return context.report.isSuspended
+    }
+
+    /// Runs a shadow read for its receipt. One that would need a worker thread leaves none.
+    func runShadow(
+        _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag, on shard: ShardIndex,
+        context: ExecutionContext, using services: inout LoopServices
+    ) {
+        let machine = shards[shard].ownedMachine
+        var frame = RequestFrame()
+        var context = context
+        guard machine.slots.serves(location.slot),
+            let row = services.executor.parseKept(bytes, into: &frame),
+            case .read = services.executor.table.rows[row].kind(onOneShard: true),
+            services.executor.table.rows[row].acceptsCount(frame.count),
+            // Only the leader knows the subscribers.
+            services.executor.table.heard[row].message == nil
+        else { return }
+        let request = Request(bytes: bytes, frame: frame)
+        guard shardedStream(in: request, row, at: location, on: shard, using: services) == nil
+        else { return }
+        services.executor.prepare(&context, forReadAt: location, isLast: false)
+        (context.mayWait, context.inlineWork) = (false, max(context.inlineWork, leastShadowWork))
+        let reply = services.connections.beginReply(nil, tag: tag)
+        services.executor.isForReceiptOnly = true
+        services.read(row, request, on: machine, &context, for: nil)
+        services.executor.isForReceiptOnly = false
+        guard !context.report.isSuspended, !services.connections.writer.isTooLong else {
+            services.executor.dropContinuation()
+            return services.connections.cancelReply(reply)
+        }
+        shards[shard].keepReceipt(services.connections.writer, for: tag)
+        services.endReply(reply)
+    }
+
+    // MARK: Wait for a round
+
+    mutating func serveRoundReads(
+        of index: ShardIndex, through round: UInt64, now: Moment, using services: inout LoopServices
+    ) {
+        shards[index].confirmedRound = max(shards[index].confirmedRound, round)
+        serveConfirmedReads(of: index, now: now, using: &services)
+    }
+
+    /// Serves the reads whose round is confirmed, once all entries are applied that a leader must have
+    /// applied.
+    mutating func serveConfirmedReads(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        guard !shards[index].roundReads.isEmpty, shards[index].machine?.isReady == true,
+            shards[index].appliedIndex >= shards[index].raft.readFloor
+        else { return }
+        var reads: [RoundRead] = []
+        swap(&reads, &shards[index].roundReads)
+        var isFirst = true
+        for read in reads {
+            if read.round <= shards[index].confirmedRound, isFirst || !services.isTurnSpent {
+                isFirst = false
+                finish(read, of: index, now: now, using: &services)
+            } else {
+                shards[index].roundReads.append(read)
+            }
+        }
+    }
+
+    private mutating func finish(
+        _ read: RoundRead, of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        if let session = services.connections.session(read.ticket.session) {
+            services.connections.endRoundRead(of: session)
+            if isBehindOwnWrite(session, index, services) {
+                return postpone(read, on: index, using: &services)
+            }
+        }
+        var context = services.executor.readContext(
+            at: read.location, index: shards[index].appliedIndex,
+            appliedStamp: shards[index].appliedStamp, present: shards[index].stamp(now: now))
+        if view(of: index, now: now).lacksRoom { context.inlineWork = inlineWorkWithoutLog }
+        services.executor.calls.pause()
+        let isAnswered = answer(
+            kept: read.request.span, at: read.location, on: index, &context, for: read.ticket,
+            now: now, using: &services)
+        if !isAnswered, context.report.wait == nil { postpone(read, on: index, using: &services) }
+    }
+
+    /// Makes a read wait for the next entry.
+    private mutating func postpone(
+        _ read: RoundRead, on index: ShardIndex, using services: inout LoopServices
+    ) {
+        let number = shards[index].appendRead(
+            read.request.span, PendingOperation(ticket: read.ticket, location: read.location))
+        if let session = services.connections.session(read.ticket.session) {
+            services.connections[session].noteWrite(number, to: index)
+        }
+    }
+
+    mutating func dropRoundReads(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        var reads: [RoundRead] = []
+        swap(&reads, &shards[index].roundReads)
+        for read in reads {
+            if let session = services.connections.session(read.ticket.session) {
+                services.connections.endRoundRead(of: session)
+            }
+            failRequest(
+                read.ticket, slot: read.location.slot, of: index, now: now, using: &services)
+        }
+    }
+}
+
+/// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
+private var inlineWorkWithoutLog: Int { 1 << 30 }
+/// What a shadow read may cost even where other requests go to a worker thread sooner.
+private var leastShadowWork: Int { 1 << 20 }

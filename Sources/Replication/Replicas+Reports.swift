@@ -1,0 +1,185 @@
+import Commands
+import Consensus
+import NodeProtocol
+import Primitives
+import Sessions
+import ShardState
+import Telemetry
+
+/// What the replicas report: to the home core, and for `INFO` and the metrics.
+extension Replicas {
+    /// Tells the home which replicas must not be used, when that changes and once a second.
+    mutating func reportQuarantines(isFull: Bool, using services: inout LoopServices) {
+        let replicas = retired.compactMap { group, dead in
+            dead.quarantine.map {
+                QuarantinedReplica(group: group, replica: dead.replica, reason: $0)
+            }
+        }
+        guard haveQuarantinesChanged || isFull && !replicas.isEmpty else { return }
+        haveQuarantinesChanged = false
+        services.outbox.post(.quarantines(replicas), to: .home)
+    }
+
+    /// Reports the groups that changed, and once a second all of them, to the home core; more often after the start, when
+    /// the home waits for them to catch up.
+    package mutating func reportStatus(now: Moment, using services: inout LoopServices) {
+        let isStart = now.boot.milliseconds(since: startedAt) < 10_000
+        let isFull = now.boot.milliseconds(since: lastStatusAt) >= (isStart ? 100 : 1000)
+        if isFull { lastStatusAt = now.boot }
+        var reports: [GroupStatus] = []
+        reportQuarantines(isFull: isFull, using: &services)
+        if isFull {
+            services.outbox.post(
+                .condition(
+                    diskMilliseconds: diskWatch.usualMilliseconds(now: now.boot),
+                    memory: memoryUse(now: now.boot, services.statistics)), to: .home)
+        }
+        for index in shards.indices
+        where (isFull || shards[index].hasNews) && !shards[index].isRetired {
+            shards[index].hasNews = false
+            reports.append(status(of: index, now: now))
+        }
+        guard !reports.isEmpty else { return }
+        services.outbox.post(.groupStatus(reports), to: .home)
+        for loop in 0..<services.settings.loopCount where loop != services.settings.loopIndex {
+            services.outbox.post(.groupStatus(reports), to: .loop(loop))
+        }
+    }
+
+    /// Where the log takes long to begin: tells the home core how far the replicas are, and what is wrong with the disk.
+    /// Otherwise the node would count as ready, by what other nodes say of its shards.
+    package mutating func reportClosedLog(now: Moment, using services: inout LoopServices) {
+        guard now.boot.milliseconds(since: startedAt) >= 500,
+            now.boot.milliseconds(since: lastStatusAt) >= 1000
+        else { return }
+        lastStatusAt = now.boot
+        let reports = shards.indices.filter { !shards[$0].isRetired }.map {
+            status(of: $0, now: now)
+        }
+        if !reports.isEmpty { services.outbox.post(.groupStatus(reports), to: .home) }
+    }
+
+    private func status(of index: ShardIndex, now: Moment) -> GroupStatus {
+        let state = shards[index].summary
+        var status = GroupStatus(
+            group: shards[index].group, replica: shards[index].replica,
+            term: shards[index].raft.term,
+            leader: shards[index].raft.leader, isLeader: shards[index].isLeader,
+            commitIndex: shards[index].raft.commitIndex, appliedIndex: shards[index].appliedIndex,
+            lastIndex: shards[index].raft.lastIndex, keyCount: state.keyCount,
+            level: state.level,
+            configuration: shards[index].raft.configuration,
+            isSettled: !shards[index].raft.isChangingConfiguration,
+            hindrance: shards[index].raft.hindrance,
+            followers: shards[index].isLeader
+                ? shards[index].raft.progress.map {
+                    FollowerStatus(
+                        member: $0.member, matchIndex: $0.match,
+                        lastHeardMilliseconds: now.boot.milliseconds(since: $0.lastHeard),
+                        hindrance: $0.hindrance)
+                } : [])
+        status.byteCount = state.memoryByteCount
+        status.halves = halves(of: index, byteCount: status.byteCount)
+        status.lastTerm = shards[index].raft.lastTerm
+        status.requestCount = state.requestCount
+        status.isBusy = shards[index].loan != nil
+        status.copiedPercent = copiedPercent(of: status)
+        status.snapshotProgress = snapshotProgress(of: index)
+        return status
+    }
+
+    private func snapshotProgress(of index: ShardIndex) -> CatchUpProgress? {
+        let group = shards[index].group
+        if let received = snapshots.receiver.progress(of: group) {
+            return CatchUpProgress(
+                .receivingSnapshot, done: received.doneByteCount, total: received.byteCount)
+        }
+        return snapshots.loader.progress(of: group).map {
+            CatchUpProgress(.loadingSnapshots, done: $0.doneByteCount, total: $0.byteCount)
+        }
+    }
+
+    /// A learner gets a snapshot, or else the whole log.
+    private func copiedPercent(of status: GroupStatus) -> Int {
+        guard let learner = status.configuration.learners.first else { return 0 }
+        if let sent = snapshots.sender.progress(of: status.group, to: learner) {
+            return 100 * sent.doneByteCount / max(1, sent.byteCount)
+        }
+        let match = status.followers.first { $0.member == learner }?.matchIndex ?? .zero
+        return Int(100 * Double(match.rawValue) / Double(max(1, status.lastIndex.rawValue)))
+    }
+
+    /// Adds what `INFO` and the metrics tell of the replicas and their disk.
+    package func add(to report: inout LoopReport) {
+        for shard in shards.indices where !shards[shard].isRetired {
+            let state = shards[shard].summary
+            report.hostedGroupCount += 1
+            report.keyspaceByteCount += state.keyspaceByteCount
+            report.memoryByteCount += state.memoryByteCount
+            let scripts = state.scripts
+            report.replicaKeyCount += state.keyCount
+            report.scriptByteCount += scripts.byteCount
+            report.entryByteCount += shards[shard].heldByteCount
+            report.noteScripts(
+                scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
+            if !shards[shard].isReady { report.isLoading = true }
+            if shards[shard].isHalted { report.haltedGroupCount += 1 }
+            report.queues.proposalByteCount +=
+                shards[shard].proposedByteCount + shards[shard].openByteCount
+            if shards[shard].isLeader { addLed(shard, state, to: &report) }
+        }
+        for shard in shards.indices {
+            let state = shards[shard].summary
+            for (database, byteCount) in state.databaseByteCounts.enumerated() {
+                report.databaseByteCounts[database] += byteCount
+            }
+            report.garbageCount += state.garbageCount
+            report.garbageByteCount += state.garbageByteCount
+            report.memoryByteCount += state.garbageByteCount
+        }
+        report.memoryLimit = memory.limit
+        report.obtainableByteCount = min(memory.obtainable, memory.limit)
+        report.queues.diskRequestCount = requestsUnderWay.count
+        report.commitLatency = commitLatency
+        report.diskLatency = diskLatency
+        report.segmentCount = journal.fileCount
+        report.hindrance = hindrance
+        report.reservedByteCount = snapshots.reserve.byteCount ?? 0
+        report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
+        report.takingSnapshotCount = snapshots.writer.group == nil ? 0 : 1
+        report.saves = saves.status
+        report.isSnapshotRefused = diskWatch.isSnapshotRefused
+        report.outgoingSnapshotCount = snapshots.sender.targets.count
+    }
+
+    /// The key counts of all loaded replicas, whether they lead or not.
+    package var keyspaceCounts: KeyspaceCounts {
+        var counts = KeyspaceCounts()
+        for shard in shards.indices
+        where shards[shard].kind == .shard && !shards[shard].isRetired && shards[shard].isReady {
+            let state = shards[shard].summary
+            let replica = KeyspaceCounts.Replica(
+                appliedIndex: shards[shard].appliedIndex, isLeader: shards[shard].isLeader,
+                databases: [state.sharded] + state.numberedDatabases)
+            counts.add(replica, of: shards[shard].group)
+        }
+        return counts
+    }
+
+    private func addLed(_ shard: ShardIndex, _ state: StateSummary, to report: inout LoopReport) {
+        report.changeCount += state.changeCount - shards[shard].local.savedChangeCount
+        let last = shards[shard].raft.lastIndex
+        for follower in shards[shard].raft.progress {
+            report.lags.append(
+                ReplicationLag(
+                    shard: shards[shard].group, node: follower.member.node,
+                    entryCount: UInt64(max(0, last - follower.match))))
+        }
+        guard shards[shard].kind == .shard else { return }
+        report.ledGroupCount += 1
+        report.sharded.add(state.sharded)
+        for (number, counts) in state.numberedDatabases.enumerated() {
+            report.numberedDatabases[number].add(counts)
+        }
+    }
+}

@@ -1,0 +1,461 @@
+import Commands
+import Consensus
+import DequeModule
+import Keyspace
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// Reads and writes of keys whose shard this loop leads.
+extension Replicas {
+    // MARK: Hot path
+
+    /// What routing needs to know of a group, worked out again when something has happened to it.
+    @inline(__always)
+    package mutating func view(of shard: ShardIndex, now: Moment) -> RaftView {
+        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        return shards[shard].view
+    }
+
+    /// Whether this node leads the shard, and no request has to be looked at for its keys.
+    @inline(__always)
+    package mutating func servesAnyKey(_ shard: ShardIndex, now: Moment) -> Bool {
+        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        return shards[shard].view.isLeader && !shards[shard].view.isHalted
+            && shards[shard].machine?.keyspace.shardedStreamCount == 0
+    }
+
+    @inline(never)
+    private mutating func makeView(of shard: ShardIndex, now: Moment) {
+        let standing = shards[shard].raft.standing(now: now)
+        let isSplitting = self.isSplitting(shard)
+        let isReadable =
+            shards[shard].machine?.isReady == true
+            && shards[shard].appliedIndex >= standing.readFloor
+            && !isSplitting
+        let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
+        let left = min(own, told - memory.rise)
+        shards[shard].view = RaftView(
+            isLeader: standing.isLeader, term: standing.term,
+            isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
+            lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
+            certainRoom: shards[shard].local.memory.hasQuota ? 0 : left,
+            hasLongRequest: shards[shard].longRequest != nil,
+            holdsWrites: shards[shard].holdsWrites,
+            level: shards[shard].level,
+            readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
+        shards[shard].viewTurn = turn
+    }
+
+    /// The first key of a client's request that is a sharded stream's, going by what is applied.
+    package func shardedStream(
+        in request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        using services: borrowing LoopServices
+    ) -> (keyIndex: Int, sharding: StreamSharding)? {
+        services.executor.shardedStream(
+            in: request, row: row, of: shards[shard].ownedMachine, in: location.database,
+            now: shards[shard].appliedStamp)
+    }
+
+    /// The short way of ``write(_:_:at:on:for:now:using:)``, for a small write that only the log can answer, and that nothing
+    /// delays. It isn't used for scripts or transactions.
+    ///
+    /// - Returns: Whether it is in the open batch; else nothing is done.
+    @inline(__always)
+    package mutating func takeAsItIs(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> Bool {
+        guard request.count < services.executor.table.rows[row].onlyLoggedCount,
+            hasCertainRoom(shard, for: request.bytes.count, services),
+            services.connections[requester.session].roundReadCount == 0
+        else { return false }
+        prefetchKey(of: request, at: location, services)
+        let operation = PendingOperation(
+            ticket: services.connections.reserveReply(for: requester), location: location,
+            row: Int16(truncatingIfNeeded: row))
+        take(request.bytes, as: operation, on: shard, using: &services)
+        return true
+    }
+
+    /// Whether nothing delays a write of so many bytes that makes no more than it brings.
+    @inline(__always)
+    package func hasCertainRoom(
+        _ shard: ShardIndex, for byteCount: Int, _ services: borrowing LoopServices
+    )
+        -> Bool
+    {
+        shards[shard].view.takesWrites
+            && byteCount
+                <= min(services.settings.limits.writeByteCount, services.settings.partByteCount)
+            && byteCount < shards[shard].view.certainRoom &- memory.awaitedGrowth
+            && hasRoom(shard, for: byteCount, limit: services.settings.proposalByteCount)
+            && fitsIntoBatch(shard, byteCount)
+    }
+
+    /// Adds such a write to the shard's open batch.
+    @inline(__always)
+    package mutating func take(
+        _ request: Span<UInt8>, as operation: PendingOperation, on shard: ShardIndex,
+        using services: inout LoopServices
+    ) {
+        append(request, at: operation.location, to: shard, operation, using: &services)
+        memory.awaitedGrowth &+= request.count
+    }
+
+    /// Takes a write into the shard's open batch, or answers it at once if it changes nothing.
+    ///
+    /// - Parameters:
+    ///   - request: The request; not kept beyond the call.
+    ///   - row: Its command's, in the ``DispatchTable``.
+    ///   - location: Where its keys are.
+    ///   - shard: The shard, which this node leads.
+    ///   - requester: Who asked.
+    ///   - now: The time.
+    ///   - services: The loop's.
+    /// - Returns: `nil` while no leader of the shard can do it.
+    @inline(never)
+    package mutating func write(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        if let error = services.sizeError(request, row: row) {
+            return services.refuse(requester, error)
+        }
+        let group = shards[shard].group
+        let view = shards[shard].view
+        if view.isPaused || shards[shard].loan != nil { return nil }
+        if shards[shard].holdsWrites { return .wait(.backlog(group)) }
+        // The cluster has the level already, and the shard is about to get it.
+        if view.level < ApplyLevel.newest,
+            view.level < services.executor.level(of: row, request)
+                || view.level < ApplyLevel.failover
+                    && services.connections[requester.session].pinnedAttempt != 0
+        {
+            return nil
+        }
+        let isLong =
+            isSentInParts(request.bytes.count, to: shard, using: services)
+            && services.executor.table.mayTravelInParts(request)
+        if view.hasLongRequest,
+            mustWaitForLongRequest(requester.session, isLong: isLong, on: shard)
+        {
+            return .wait(.longRequest(group))
+        }
+        // To weigh a write may take long, and one that waits is tried again in each turn.
+        if services.executor.table.rows[row].mayGrow, !view.lacksRoom,
+            !hasRoom(shard, for: 0, limit: services.settings.proposalByteCount)
+        {
+            return .wait(.backlog(group))
+        }
+        let estimate = services.executor.estimateGrowth(
+            row, request, on: shards[shard].ownedMachine, at: location,
+            appliedStamp: shards[shard].appliedStamp, present: view.present)
+        let growth = estimate.byteCount
+        guard
+            view.lacksRoom
+                || hasRoom(
+                    shard, for: (isLong ? 0 : request.bytes.count) + growth,
+                    limit: services.settings.proposalByteCount)
+                    && (isLong || fitsIntoBatch(shard, request.bytes.count))
+        else { return .wait(.backlog(group)) }
+        if services.connections[requester.session].roundReadCount > 0 {
+            return .wait(.round(group))
+        }
+        let mayDryRun =
+            request.count >= services.executor.table.rows[row].dryRunCount
+            && now.boot < view.readableUntil
+            && !isBehindOwnWrite(requester.session, shard, services)
+        if mayDryRun,
+            dryRun(request, row, at: location, on: shard, for: requester, using: &services)
+        {
+            services.statistics.dryRuns += 1
+            return .executed
+        }
+        if estimate.scriptByteCount > 0 || estimate.copyCount > 0, !view.lacksRoom,
+            mustAwaitReservations(
+                requester.session, in: location.database, of: shard, now: now, using: services)
+        {
+            return waitForMemory(requester, now: now, using: &services)
+        }
+        let byteCount = request.bytes.count + growth
+        var isMemoryFull = false
+        if byteCount >= view.certainRoom - memory.awaitedGrowth {
+            let error = services.executor.memoryError(row, request)
+            let room =
+                error == nil && !services.executor.table.rows[row].mayRunScript
+                ? Room.there
+                : room(
+                    for: byteCount, growth: growth, in: location.database, of: shard, now: now,
+                    using: services)
+            if room == .coming, !view.lacksRoom {
+                return waitForMemory(requester, now: now, using: &services)
+            }
+            isMemoryFull = room != .there
+            if room == .lacking || room == .overQuota, let error {
+                // It may be done already. Then its replies are kept, and can be looked up soon.
+                if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
+                guard room == .lacking else {
+                    return refuseForQuota(request, row, requester, using: &services)
+                }
+                services.statistics.memoryRefusals += 1
+                return services.refuse(requester, error)
+            }
+        }
+        if view.lacksRoom { return refuseForRoom(requester, using: &services) }
+        if estimate.countsSubscribers, !logSubscriberCounts(to: shard, now: now, using: &services) {
+            return .wait(.backlog(group))
+        }
+        if !services.executor.table.isTransaction(row) {
+            prefetchKey(of: request, at: location, services)
+        }
+        let operation = PendingOperation(
+            ticket: services.connections.reserveReply(for: requester), location: location,
+            row: Int16(row))
+        if isLong {
+            logUnloggedReplies(of: requester.session, to: shard, using: &services)
+            let array = services.array(of: request)
+            begin(
+                LongRequest(
+                    bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
+                    operation: operation,
+                    tag: services.connections[requester.session].tag(of: operation.ticket.sequence),
+                    growth: growth, isMemoryFull: isMemoryFull), on: shard)
+            return .accepted
+        }
+        if services.executor.table.rows[row].mayGrow, services.executor.table.rows[row].isBudgeted,
+            !isMemoryFull
+        {
+            reserve(for: estimate, in: location.database, of: shard, now: now, using: &services)
+        }
+        if services.executor.table.rows[row].mayRunScript {
+            appendScriptTerms(isMemoryFull: isMemoryFull, to: shard, using: &services)
+        }
+        append(request.bytes, at: location, to: shard, operation, using: &services)
+        shards[shard].open.growth += growth
+        memory.awaitedGrowth += byteCount
+        return .accepted
+    }
+
+    /// Adds a write to the shard's open batch.
+    @inline(__always)
+    package mutating func append(
+        _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind = .request,
+        to shard: ShardIndex, _ operation: PendingOperation, using services: inout LoopServices
+    ) {
+        let session = operation.ticket.session.index
+        if services.connections[session].pinnedAttempt == 0 {
+            appendCommand(request, at: location, kind: kind, to: shard, using: &services)
+        } else {
+            appendTagged(
+                request, at: location, kind: kind, to: shard, of: session,
+                sequence: operation.ticket.sequence, using: &services)
+        }
+        let number = shards[shard].append(operation)
+        services.connections[session].noteWrite(number, to: shard)
+    }
+
+    @inline(never)
+    private mutating func appendTagged(
+        _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind,
+        to shard: ShardIndex, of session: SessionIndex, sequence: UInt64,
+        using services: inout LoopServices
+    ) {
+        if !services.connections[session].unloggedReplies.isEmpty {
+            logUnloggedReplies(of: session, to: shard, using: &services)
+        }
+        if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+        shards[shard].append(
+            request, at: location, kind: kind, tag: services.connections[session].tag(of: sequence))
+    }
+
+    @inline(never)
+    private mutating func logUnloggedReplies(
+        of session: SessionIndex, to shard: ShardIndex, using services: inout LoopServices
+    ) {
+        for (number, reply) in services.connections[session].unloggedReplies.take()
+        where services.settings.fault != .noLiteralReceipts {
+            if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+            shards[shard].append(
+                reply.span, at: .none, kind: .literal,
+                tag: services.connections[session].tag(of: UInt64(number)))
+        }
+    }
+
+    /// Logs a shadow read like a write of its channel, behind its original. If it can't be logged, its original has no receipt.
+    ///
+    /// - Returns: What it must wait for.
+    @inline(never)
+    package mutating func log(
+        shadow: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> WaitReason? {
+        let (view, group, session) = (shards[shard].view, shards[shard].group, requester.session)
+        guard let sequence = requester.sequence, services.connections[session].pinnedAttempt != 0,
+            view.level >= ApplyLevel.failover,
+            !view.lacksRoom, !view.isHalted
+        else { return nil }
+        if view.isPaused { return .leader(group) }
+        if services.connections[session].roundReadCount > 0 { return .round(group) }
+        if view.hasLongRequest, mustWaitForLongRequest(session, isLong: false, on: shard) {
+            return .longRequest(group)
+        }
+        guard hasRoom(shard, for: shadow.count, limit: services.settings.proposalByteCount) else {
+            return .backlog(group)
+        }
+        appendTagged(
+            shadow, at: location, kind: .shadow, to: shard, of: session, sequence: sequence,
+            using: &services)
+        guard services.settings.fault != .dryRunPassesShadow else { return nil }
+        shards[shard].lastOperation += 1
+        services.connections[session].noteWrite(shards[shard].lastOperation, to: shard)
+        return nil
+    }
+
+    /// Tells the replicas what the next write's scripts go by, unless the open batch has said that.
+    mutating func appendScriptTerms(
+        isMemoryFull: Bool, to shard: ShardIndex, using services: inout LoopServices
+    ) {
+        let level = shards[shard].level
+        var terms = services.executor.scriptTerms
+        terms.isMemoryFull = isMemoryFull
+        terms.memoryLimit = shards[shard].local.scriptMemoryLimit
+        terms = terms.supported(at: level)
+        guard terms != shards[shard].open.scriptTerms ?? ScriptTerms().supported(at: level),
+            level >= ApplyLevel.scripts
+        else { return }
+        let bytes = terms.bytes
+        appendCommand(bytes.span, at: .none, kind: .scriptTerms, to: shard, using: &services)
+        shards[shard].open.scriptTerms = terms
+    }
+
+    /// Adds a command to the payload of the shard's open batch.
+    @inline(__always)
+    package mutating func appendCommand(
+        _ request: Span<UInt8>, at location: KeyLocation, kind: EntryCommandKind,
+        to shard: ShardIndex, using services: inout LoopServices
+    ) {
+        if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
+        EntryPayload.append(
+            request, at: location, kind: kind, to: &shards[shard].payload)
+        shards[shard].open.commandCount += 1
+    }
+
+    /// Begins the payload of the shard's open batch.
+    @inline(never)
+    mutating func beginPayload(of shard: ShardIndex, using services: inout LoopServices) {
+        EntryPayload.begin(
+            in: &shards[shard].payload, level: shards[shard].level,
+            seed: services.generator.next())
+        guard services.executor.streamNodeSize != .standard, shards[shard].kind == .shard,
+            shards[shard].level >= ApplyLevel.streamNodeSize
+        else { return }
+        let size = services.executor.streamNodeSize.bytes
+        EntryPayload.append(size.span, at: .none, kind: .streamNodeSize, to: &shards[shard].payload)
+        shards[shard].open.commandCount += 1
+    }
+
+    /// Whether the shard may take an operation of `byteCount` bytes if `limit` may be in flight. A large one gets an
+    /// entry of its own, so that no entry is larger than the limit and no larger than its largest request.
+    @inline(__always)
+    package func hasRoom(_ shard: ShardIndex, for byteCount: Int, limit: Int) -> Bool {
+        let open = shards[shard].openByteCount
+        return shards[shard].proposedByteCount &+ open < limit
+            && (open == 0 || open &+ byteCount <= limit)
+    }
+
+    /// Whether the open batch stays small with a request. Many of some hundred KB would else become one entry while the disk
+    /// is busy, and what other shards write would wait for all of it.
+    @inline(__always)
+    private func fitsIntoBatch(_ shard: ShardIndex, _ byteCount: Int) -> Bool {
+        let open = shards[shard].payload.count
+        return open == 0 || open &+ byteCount <= batchByteCount
+    }
+
+    @inline(__always)
+    func isBehindOwnWrite(
+        _ session: SessionIndex, _ shard: ShardIndex, _ services: borrowing LoopServices
+    ) -> Bool {
+        services.connections[session].lastWrite(to: shard)
+            > shards[shard].resolvedOperation && services.settings.fault != .readBeforeOwnWrite
+    }
+
+    /// - Returns: Whether the write has its final reply.
+    private func dryRun(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, using services: inout LoopServices
+    ) -> Bool {
+        var context = services.executor.readContext(
+            at: location, index: shards[shard].appliedIndex,
+            appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+        // What would have to wait has no final reply.
+        context.mayWait = true
+        context.touchesKeys = services.touchesKeys(requester.session)
+        let reply = services.connections.beginReply(to: requester)
+        let isFinal = services.executor.dryRun(
+            row, request, on: shards[shard].ownedMachine, &context,
+            into: &services.connections.writer)
+        if isFinal { services.endReply(reply) } else { services.connections.cancelReply(reply) }
+        return isFinal
+    }
+
+    func refuseForRoom(
+        _ requester: Requester, using services: inout LoopServices
+    ) -> Disposition {
+        services.statistics.diskRefusals += 1
+        return services.refuse(requester, CommandError(noRoomError))
+    }
+
+    /// Proposes the removal of all keys to the shards that are led here.
+    ///
+    /// - Returns: How many there are: each ends in an event for the gather.
+    package mutating func flushShards(
+        for gather: UInt64, now: Moment, using services: inout LoopServices
+    ) -> Int {
+        var count = 0
+        for shard in shards.indices
+        where shards[shard].isLeader && shards[shard].kind == .shard {
+            count += 1
+            if shards[shard].isHalted {
+                let error = haltError(of: shard, using: services)
+                add(.shardFailed(gather: gather, error.text, mayBeDone: false))
+            } else if shards[shard].raft.lacksRoom(now: now) {
+                add(.shardFailed(gather: gather, noRoomError, mayBeDone: false))
+            } else {
+                appendCommand(
+                    Span<UInt8>(), at: .none, kind: .flushDatabase, to: shard, using: &services)
+                _ = shards[shard].append(.gatherPart(gather))
+            }
+        }
+        return count
+    }
+
+    // MARK: Who leads
+
+    /// Whether other nodes know better who leads the group: no replica of it is here, or one that gives up its place. The
+    /// others don't talk to that any more, so it mustn't take their silence for the loss of the leader.
+    package func goesByHints(of group: GroupID, _ cluster: borrowing ClusterView) -> Bool {
+        guard let index = shardIndexes[group] else { return true }
+        guard let record = cluster.directory.shards[group] else { return false }
+        return !record.target.contains { $0.replica == shards[index].replica }
+    }
+
+    /// Another node that is known to lead the group at the newest term.
+    package func otherLeader(of group: GroupID, by cluster: borrowing ClusterView) -> NodeID? {
+        guard let entry = cluster.leaders[group], let leader = entry.leader,
+            leader != cluster.nodeID
+        else { return nil }
+        if let index = shardIndexes[group], shards[index].raft.term > entry.term { return nil }
+        return leader
+    }
+
+    /// A `MOVED` error to another node that is known to lead the group at the newest term.
+    package func moved(slot: SlotID, group: GroupID, by cluster: borrowing ClusterView) -> String? {
+        guard let leader = otherLeader(of: group, by: cluster) else { return nil }
+        return cluster.movedError(slot, to: leader)
+    }
+}
+
+/// How large an entry of several requests becomes.
+private let batchByteCount = 1 << 20

@@ -1,0 +1,155 @@
+import Consensus
+import Journal
+import Keyspace
+import Primitives
+import Sessions
+import ShardState
+import Topology
+
+/// A replica that was here and must never be used again: it is quarantined, or another one took its
+/// place. An older state of the directory may still name it, and it would then be hosted with an empty log,
+/// without what it promised.
+struct RetiredReplica: Sendable {
+    var replica: ReplicaID
+    /// What is wrong with it; `nil` for one that has moved away.
+    var quarantine: String?
+}
+
+extension Quarantine {
+    /// For a replica that the journal may have held, and has no record of.
+    package static let lost = Quarantine(what: "what the journal held of it is lost")
+}
+
+extension Replicas {
+    /// Takes note of a replica that was given up before the node started.
+    mutating func recover(
+        retired group: GroupID, _ replica: ReplicaID, _ quarantine: Quarantine,
+        using services: inout LoopServices
+    ) {
+        let isMoved = quarantine == .movedAway
+        retired[group] = RetiredReplica(
+            replica: replica, quarantine: isMoved ? nil : quarantine.description)
+        haveQuarantinesChanged = true
+        guard !isMoved else { return }
+        services.outbox.log(
+            .error, "replica \(replica) of group \(group) is quarantined: \(quarantine)")
+    }
+
+    /// Stops using a replica that can't be trusted any more; it is rebuilt from its peers.
+    package mutating func quarantine(
+        _ group: GroupID, reason: String, now: Moment, using services: inout LoopServices
+    ) {
+        guard let index = shardIndexes[group] else { return }
+        services.outbox.log(
+            .error, "replica \(shards[index].replica) of group \(group) is quarantined: \(reason)")
+        retire(index, as: Quarantine(what: reason), now: now, using: &services)
+    }
+
+    /// Stops using a replica at once. Its clients are sent elsewhere; the fate of what it has proposed is
+    /// unknown.
+    mutating func retire(
+        _ index: ShardIndex, as quarantine: Quarantine, now: Moment,
+        using services: inout LoopServices
+    ) {
+        let group = shards[index].group
+        snapshots.remove(group, into: &snapshotEffects)
+        handleSnapshotEffects(using: &services)
+        abandonLoan(of: index, using: &services)
+        dropPartlyApplied(of: index, using: &services)
+        unsettled.removeAll { $0.shard == index }
+        shards[index].hasRecordsToFlush = false
+        shards[index].isRetired = true
+        shards[index].raft = RaftGroup(
+            group: group, replica: shards[index].replica,
+            recovered: RaftGroup.Recovered(
+                hardState: HardState(), snapshot: nil,
+                initialConfiguration: Configuration(voters: []), entries: [], clock: nil,
+                isAmnesiac: false),
+            settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
+            now: now)
+        shards[index].heldByteCount = 0
+        shards[index].payloads = ByteArena()
+        shards[index].check = StateCheck()
+        shards[index].differsAfter = nil
+        shards[index].splitIndex = .zero
+        loseChildren(of: index, now: now, using: &services)
+        forgetWaiters(of: index, in: shards[index].ownedMachine, using: &services)
+        shards[index].local.audience.close(before: nil)
+        shards[index].ownedMachine.retire()
+        shardIndexes[group] = nil
+        indexSlots(by: services.cluster)
+        leadershipChanged(of: index, term: .zero, leader: nil, now: now, using: &services)
+        retired[group] = RetiredReplica(
+            replica: shards[index].replica,
+            quarantine: quarantine == .movedAway ? nil : quarantine.description)
+        haveQuarantinesChanged = true
+        journal.append(.quarantined(group, quarantine))
+        if quarantine == .movedAway {
+            services.outbox.post(.replicaDropped(group, shards[index].replica), to: .home)
+        }
+    }
+
+    /// Hosts the replica that the directory wants here, unless it, or a later one, was here before. Without `mayBeLost` it is
+    /// known that a damaged journal can't have had it.
+    mutating func hostWanted(
+        _ group: GroupID, replica: ReplicaID, configuration: Configuration, mayBeLost: Bool = true,
+        now: Moment,
+        using services: inout LoopServices
+    ) {
+        if let index = shardIndexes[group] {
+            guard shards[index].replica < replica else { return }
+            retire(index, as: .movedAway, now: now, using: &services)
+        }
+        if retired[group] == nil, mayBeLost, journal.mayHaveLostGroups {
+            noteLost(group, configuration: configuration, using: &services)
+        }
+        if let dead = retired[group] {
+            guard
+                dead.replica != .unknown && dead.replica < replica
+                    || services.settings.fault == .retiredReplicaVotes
+            else { return }
+            retired[group] = nil
+            haveQuarantinesChanged = true
+            journal.append(.groupRemoved(group))
+        }
+        host(new: group, replica: replica, configuration: configuration, now: now, using: &services)
+    }
+
+    /// Takes note that the journal may have held a replica of the group.
+    mutating func noteLost(
+        _ group: GroupID, configuration: Configuration, using services: inout LoopServices
+    ) {
+        journal.append(.groupCreated(group, .unknown, configuration))
+        journal.append(.quarantined(group, .lost))
+        recover(retired: group, .unknown, .lost, using: &services)
+    }
+
+    /// The leader of group 0 says which replica is this node's.
+    package mutating func learnReplica(
+        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, now: Moment,
+        using services: inout LoopServices
+    ) {
+        if retired[group]?.replica == .unknown {
+            retired[group]?.replica = replica
+            haveQuarantinesChanged = true
+        } else if group == .directory {
+            hostWanted(
+                group, replica: replica, configuration: configuration, now: now, using: &services)
+        }
+    }
+
+    /// Drops a replica that is no member of its shard any more, unless a leader talks to it: one that goes by an older
+    /// directory may be about to give it a vote.
+    package mutating func drop(
+        _ group: GroupID, _ replica: ReplicaID, now: Moment, using services: inout LoopServices
+    ) {
+        guard let index = shardIndexes[group], shards[index].replica == replica,
+            !shards[index].isLeader, !isNeededByChild(index, using: services),
+            now.boot
+                >= shards[index].raft.leaderMissedAt.advanced(
+                    milliseconds: closeSilenceMilliseconds)
+        else { return }
+        services.outbox.log(.info, "replica \(replica) of shard \(group) has moved to another node")
+        retire(index, as: .movedAway, now: now, using: &services)
+    }
+}

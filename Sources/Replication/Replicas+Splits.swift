@@ -1,0 +1,248 @@
+import Consensus
+import Journal
+import Keyspace
+import Primitives
+import Sessions
+import ShardState
+import Topology
+
+/// A shard splits by one entry of its log (docs/decisions/0053). Each replica that applies it gives the upper slots to a
+/// replica of the child on the same loop, whose log goes on from that entry.
+extension Replicas {
+    /// Whether the shard takes no requests, since it isn't known here which of them will be a child's. No property of
+    /// ``Shard``, which would be copied for it.
+    package func isSplitting(_ index: ShardIndex) -> Bool {
+        shards[index].isAboutToSplit || shards[index].splitIndex != .zero
+    }
+
+    // MARK: The leader
+
+    /// Does the next step of the splits that the directory has planned, or that a log has.
+    mutating func continueSplits(now: Moment, using services: inout LoopServices) {
+        if let group = snapshots.writer.group, let index = shardIndexes[group],
+            shards[index].appliedIndex.next == shards[index].splitIndex,
+            shards[index].raft.commitIndex >= shards[index].splitIndex
+        {
+            snapshots.writer.drain(into: &snapshotEffects)
+            handleSnapshotEffects(using: &services)
+        }
+        for index in aboutToSplit {
+            (shards[index].isAboutToSplit, shards[index].viewTurn) = (false, 0)
+        }
+        aboutToSplit = []
+        for (group, split) in services.cluster.directory.splits {
+            guard let index = shardIndexes[group], mayPropose(split, to: index, now: now) else {
+                continue
+            }
+            closeBatch(of: index, now: now, using: &services)
+            if shards[index].roundReads.isEmpty, shards[index].open.isEmpty {
+                propose(split, to: index, now: now, using: &services)
+            } else {
+                (shards[index].isAboutToSplit, shards[index].viewTurn) = (true, 0)
+                aboutToSplit.append(index)
+            }
+        }
+    }
+
+    /// Clients wait from the proposal on: so nothing must be in the way of the entry.
+    private func mayPropose(_ split: ShardSplit, to index: ShardIndex, now: Moment) -> Bool {
+        guard let machine = shards[index].machine else { return false }
+        let raft = shards[index].raft
+        return raft.hasCommittedOwnTerm && shards[index].appliedIndex >= raft.readFloor
+            && machine.level >= ApplyLevel.splits && machine.slots.serves(split.firstSlot)
+            && shards[index].splitIndex == .zero && shards[index].longRequest == nil
+            && !shards[index].isHalted && !isStopping && !machine.isSnapshotUnderWay
+            && !raft.isTransferring && !raft.isChangingConfiguration && !raft.lacksRoom(now: now)
+            && raft.configuration.voters.allSatisfy { split.replica(on: $0.node) != nil }
+    }
+
+    private mutating func propose(
+        _ planned: ShardSplit, to index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        // After a recovery the shard has fewer voters than were planned, and the child must do without the others too.
+        var split = planned
+        let voters = shards[index].raft.configuration.voters.map(\.node)
+        split.replicas.removeAll { !voters.contains($0.node) }
+        _ = shards[index].raft.propose(
+            EntryPayload.of(split, level: shards[index].level), now: now, into: &raftEffects
+        )
+        handleRaftEffects(of: index, now: now, using: &services)
+    }
+
+    // MARK: The entry
+
+    /// An entry that splits the shard has come into its log.
+    mutating func noteSplit(at entry: LogIndex, of index: ShardIndex) {
+        // It can't be undone, so no power cut may undo it.
+        journal.syncOpenBatch()
+        if shards[index].splitIndex == .zero { shards[index].splitIndex = entry }
+    }
+
+    /// Looks for ``Shard/splitIndex`` behind an entry.
+    mutating func findSplit(after last: LogIndex, of index: ShardIndex) {
+        guard shards[index].kind == .shard else { return }
+        (shards[index].splitIndex, shards[index].viewTurn) = (.zero, 0)
+        var next = last.next
+        while let entry = shards[index].entry(at: next) {
+            guard EntryPayload.split(by: entry) == nil else {
+                return shards[index].splitIndex = next
+            }
+            next = next.next
+        }
+    }
+
+    /// Whether the entry can be applied now: no walk has the keys in hand, and the state isn't about to be replaced.
+    @inline(never)
+    func maySplit(_ index: ShardIndex) -> Bool {
+        !shards[index].ownedMachine.isSnapshotUnderWay
+            && !snapshots.receiver.isSyncing(shards[index].group)
+    }
+
+    /// Applies the entry, as far as `budget` allows.
+    ///
+    /// - Returns: Whether it is done.
+    @inline(never)
+    mutating func applySplit(
+        _ entry: LogEntry, to index: ShardIndex, budget: Int, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        guard let split = EntryPayload.split(by: entry) else {
+            preconditionFailure("entry \(entry.index) of group \(shards[index].group) is no split")
+        }
+        let local = shards[index].local
+        let machine = shards[index].ownedMachine
+        // Two leaders may have proposed it.
+        if machine.slots.serves(split.firstSlot) {
+            machine.beginSplit(
+                at: split.firstSlot, hashSecret: services.cluster.directory.hashSecret)
+            shards[index].slotsSince = entry.index
+            indexSlots(by: services.cluster)
+        }
+        guard machine.continueSplit(keyCount: budget * keysForCommand) else { return false }
+        if machine.heir != nil {
+            if services.settings.fault != .waitersStayWithParent {
+                dropWaitersOfChild(of: index, now: now, using: &services)
+            }
+            local.audience.tellSplit(at: split.firstSlot, in: entry.term)
+            bringForth(split, of: index, at: entry, now: now, using: &services)
+            machine.dropHeir()
+            shards[index].halfRates = HalfRates()
+            // Its last snapshot has the child's keys too.
+            (shards[index].mustRenewSnapshot, shards[index].hasNews) = (true, true)
+            snapshots.receiver.abandon(shards[index].group, into: &snapshotEffects)
+            handleSnapshotEffects(using: &services)
+            indexSlots(by: services.cluster)
+        }
+        findSplit(after: entry.index, of: index)
+        return true
+    }
+
+    /// Gives the child's replica its first state, unless it has one, or isn't here.
+    private mutating func bringForth(
+        _ split: ShardSplit, of parent: ShardIndex, at entry: LogEntry, now: Moment,
+        using services: inout LoopServices
+    ) {
+        let isNew = shardIndexes[split.child] == nil
+        if isNew, let replica = split.replica(on: services.settings.nodeID) {
+            // Only beside a later replica of the parent can it have been here unknown; see ``loseChildrenToDamage(using:)``.
+            hostWanted(
+                split.child, replica: replica, configuration: Configuration(voters: []),
+                mayBeLost: shards[parent].replica > replica, now: now, using: &services)
+        }
+        guard let child = shardIndexes[split.child],
+            shards[child].raft.commitIndex == .zero || awaitsParent(child)
+        else { return }
+        if !awaitsParent(child) {
+            let first = SnapshotMetadata(
+                index: entry.index, term: entry.term,
+                configuration: Configuration(voters: split.replicas), stamp: entry.stamp)
+            _ = shards[child].raft.restore(first, now: now, into: &raftEffects)
+            shards[child].noteApplied(through: first)
+        }
+        if isNew {
+            let stamp = shards[parent].isLeader ? shards[parent].stamp(now: now) : nil
+            shards[child].raft.beginLife(leadersStamp: stamp, now: now)
+        }
+        shards[parent].ownedMachine.endSplit(into: shards[child].ownedMachine)
+
+        (shards[child].parent, shards[child].slotsSince) = (parent, entry.index)
+        (shards[child].mustRenewSnapshot, shards[child].viewTurn) = (true, 0)
+        handleRaftEffects(of: child, now: now, using: &services)
+        services.statistics.splits += 1
+    }
+
+    /// Whether the replica has other slots than a founded shard began with.
+    package func hasSplit(_ index: ShardIndex, by cluster: borrowing ClusterView) -> Bool {
+        shards[index].slots.ranges.map(\.slots)
+            != cluster.directory.foundingSlots(of: shards[index].group)
+    }
+
+    // MARK: A child without a snapshot
+
+    /// Whether the node has started again, and the replica's parent has yet to come to the entry.
+    package func awaitsParent(_ index: ShardIndex) -> Bool {
+        shards[index].parent != nil && !shards[index].isReady
+    }
+
+    /// Whether the replica's log and snapshot must stay as they are: a child could not be made again without them.
+    func isNeededByChild(_ index: ShardIndex, using services: borrowing LoopServices) -> Bool {
+        services.settings.fault != .parentSnapshotEarly
+            && shards.indices.contains { shards[$0].parent == index }
+    }
+
+    /// The recovered replica whose log has the entry that a child's log goes on from.
+    func parent(of child: GroupID, bornAt first: SnapshotMetadata) -> ShardIndex? {
+        shards.indices.first { parent in
+            guard shards[parent].group.family == child.family,
+                let entry = shards[parent].entry(at: first.index), entry.term == first.term
+            else { return false }
+            return EntryPayload.split(by: entry)?.child == child
+        }
+    }
+
+    /// A replica is given up. So are the children that still wait for their state from it.
+    mutating func loseChildren(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        shards[index].parent = nil
+        for child in shards.indices where shards[child].parent == index {
+            guard awaitsParent(child) else {
+                shards[child].parent = nil
+                continue
+            }
+            quarantine(
+                shards[child].group,
+                reason: "its first state is lost with shard \(shards[index].group)", now: now,
+                using: &services)
+        }
+    }
+
+    /// The journal was found damaged, and may have lost whole groups: those too that the recovered logs have made.
+    mutating func loseChildrenToDamage(using services: inout LoopServices) {
+        for index in shards.indices where shards[index].splitIndex != .zero {
+            var next = shards[index].splitIndex
+            while let entry = shards[index].entry(at: next) {
+                next = next.next
+                guard let child = EntryPayload.split(by: entry)?.child, shardIndexes[child] == nil,
+                    retired[child] == nil
+                else { continue }
+                noteLost(child, configuration: Configuration(voters: []), using: &services)
+            }
+        }
+    }
+
+    // MARK: Children that get no state here
+
+    /// Whether a replica of this loop still has a child's first slot, or may have it: then that one will make the child's.
+    func isStillWithParent(_ child: GroupID, firstSlot: SlotID) -> Bool {
+        shardIndexes[child] == nil
+            && shardIndexes.contains { group, index in
+                guard group.family == child.family else { return false }
+                return !shards[index].isReady || shards[index].slots.serves(firstSlot)
+                    || shards[index].machine?.heir != nil
+            }
+    }
+}
+
+/// To count so many keys for a child takes about as long as a command.
+private let keysForCommand = 2

@@ -1,0 +1,403 @@
+import CatchUp
+import Commands
+import Consensus
+import DequeModule
+import Journal
+import NodeProtocol
+import Primitives
+import Sessions
+import ShardState
+import Telemetry
+import Topology
+
+/// The replicas that a loop hosts: their Raft groups, their states, and the journal that keeps them on disk.
+///
+/// Its methods are in the files of this folder and of `Snapshots`. They take the loop's services for the
+/// length of a call. What forwarding or gathers must know is handed out by ``takeEvents()``.
+package struct Replicas: ~Copyable {
+    private let addressOnly = AddressOnly()
+    let bootID: UInt64
+    /// Which entry is being applied: a handler of fatal signals reads it, to tell which entry ended the
+    /// process.
+    package let applyMark = ApplyMark()
+    /// The number of the present turn, from 1.
+    package var turn: UInt64 = 1
+
+    package var shards = TypedArray<ShardIndex, Shard>()
+    package var shardIndexes = SortedMap<GroupID, ShardIndex>()
+    /// The index in ``shards`` of each slot's shard; -1 where it is not hosted here.
+    private var shardOfSlot = [Int16](repeating: -1, count: SlotID.count)
+    /// What a Raft group has asked for in the call that is being carried out.
+    var raftEffects: [RaftEffect] = []
+    /// Replicas that were here, by group, unless another of the group is here now.
+    var retired = SortedMap<GroupID, RetiredReplica>()
+    var haveQuarantinesChanged = false
+    /// `WAIT`s of this node's clients.
+    package var waits = ReplicaWaits()
+    /// Reads whose key has changed and that are still to be served.
+    var unservedReads: [WaitingReads] = []
+    /// Of requests that wait to be served.
+    var waitDeadlines = WaitDeadlines()
+    /// See ``ReplicaEvent``.
+    private(set) var events: [ReplicaEvent] = []
+    /// Up to which size hashes are kept in one block (`CONFIG SET hash-max-listpack-…`).
+    package var compactLimits = LoopParameters().compactLimits
+
+    /// `notify-keyspace-events`.
+    package var eventClasses = EventClasses()
+    /// Whether a shard may have something for its ``Audience``.
+    package var hasAudience = false
+
+    // Applying.
+
+    /// Whether shards have more to apply than the last turn could.
+    package var hasApplyBacklog = false
+    /// Whether a shard may have an entry that is committed and not applied, or reads that wait for a round. Only a call of its Raft
+    /// group makes that so.
+    var mayHaveToApply = true
+    /// The shard that the next turn applies first.
+    var firstToApply = ShardIndex(0)
+    /// The shards that have more to apply than their share of a turn.
+    package var backlog = BacklogQueue()
+    /// Entries that are applied only in part yet; one for each shard at most.
+    var partlyApplied: [PartlyAppliedEntry] = []
+    /// How many requests have gone to worker threads, and when one last had a shard's state.
+    var loanCount: UInt64 = 0
+    package var lastLentAt = Instant.zero
+    /// Entries applied since ``takeApplied()``; only while the settings ask for it.
+    private var applied: [AppliedEntry] = []
+    /// Empty arrays, whose memory is used for the operations of the next batches.
+    var spareOperations: [[PendingOperation]] = []
+    /// Keys of the last requests that came one by one: one whose table is being prefetched, and one whose
+    /// bucket is.
+    var awaitedTable: KeyHint?
+    var awaitedBucket: KeyHint?
+
+    // Disk.
+
+    package var journal: Journal
+    var diskRequests: [DiskRequest] = []
+    /// Those that are not complete, and when the disk was asked.
+    package var requestsUnderWay = Deque<DiskRequest>()
+    var diskRequestsBegan = Deque<Instant>()
+    package var diskWatch: DiskWatch
+    package var memory = MemoryWatch()
+    package var scriptHeadroom = ScriptHeadroom()
+    var unsettled = Deque<UnsettledPersistence>()
+    package var isStopping = false
+    /// Whether the journal's last record, that of a clean stop, is written or being written.
+    package var isJournalEnded = false
+    /// Whether the node must end: its disk has failed, or it holds something that it can't read.
+    package var hasFailed = false
+
+    // Snapshots.
+
+    package var snapshots: SnapshotManager
+    var snapshotEffects: [SnapshotEffect] = []
+    var copies = SnapshotCopies()
+    package var saves: Saves
+
+    // Lagging replicas.
+    var logLoader: LogLoader
+    var logReader = LogReader()
+    var catchUpWindow: CatchUpWindow
+    var lastRetentionAt = Instant.zero
+
+    // Splits.
+
+    package var splitLimits = SplitLimits()
+    /// The shards with ``Shard/isAboutToSplit``.
+    var aboutToSplit: [ShardIndex] = []
+    /// Whether the directory wants a replica of a child here that its parent has yet to make.
+    var awaitsChildren = false
+
+    // What is done now and then.
+
+    /// Whether the loop has sent itself ``CoreMessage/continueInBackground``.
+    var isBackgroundTurnDue = false
+    /// Whether any shard may have work that no client waits for. Looked for after each tick, since to look at all shards
+    /// costs more than a turn with few requests.
+    var mayHaveBackgroundWork = true
+    /// The shards to which this turn has applied something: they may have such work too.
+    var changedShards: [ShardIndex] = []
+    let startedAt: Instant
+    var lastStatusAt = Instant.zero
+    var lastExpiryAt = Instant.zero
+    var lastMoveAt = Instant.zero
+
+    package var busyKeySearch = BusyKeySearch()
+    package var commitLatency = LatencyHistogram()
+    var diskLatency = LatencyHistogram()
+
+    /// Restores the replicas from their journal. See
+    /// ``LoopCore/init(settings:recovery:disk:crashes:bootID:seed:now:)``.
+    package init(
+        _ recovery: consuming Journal.Recovery, disk: some JournalDisk, crashes: [CrashMark],
+        bootID: UInt64, now: Moment, using services: inout LoopServices
+    ) throws(LoopStartFailure) {
+        self.bootID = bootID
+        startedAt = now.boot
+        saves = Saves(now: now)
+        diskWatch = DiskWatch(now: now.boot)
+        catchUpWindow = CatchUpWindow(
+            limit: services.settings.limits.entryCacheByteCount,
+            leastByteCount: 2 * services.settings.raft.maxStoredInflightByteCount)
+        journal = recovery.journal
+        snapshots = SnapshotManager(services.settings)
+        logLoader = LogLoader(cacheByteCount: services.settings.limits.entryCacheByteCount)
+        for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
+        for line in recovery.report.lines where services.settings.proxyListener == nil {
+            services.outbox.log(.info, line)
+        }
+        for line in recovery.report.damageLines { services.outbox.log(.error, line) }
+        if journal.mayHaveLostGroups, !recovery.report.damages.isEmpty {
+            loseChildrenToDamage(using: &services)
+        }
+        haltBeforeCrashedEntries(crashes, using: &services)
+    }
+
+    // MARK: Time and turns
+
+    /// Lets time pass for the journal and the disk.
+    ///
+    /// - Returns: Whether the journal is open: before, nothing may rely on what was recovered.
+    package mutating func tickDisk(now: Moment, using services: inout LoopServices) -> Bool {
+        mayHaveBackgroundWork = true
+        journal.tick(now: now, into: &diskRequests)
+        watchDisk(now: now, using: &services)
+        return journal.isOpen
+    }
+
+    /// Lets time pass for the Raft groups, and answers what has waited too long for them.
+    package mutating func tick(now: Moment, using services: inout LoopServices) {
+        for index in shards.indices where !shards[index].isRetired {
+            noteBacklog(of: index, now: now, using: &services)
+            shards[index].raft.tick(now: now, into: &raftEffects)
+            handleRaftEffects(of: index, now: now, using: &services)
+        }
+        trimCache(using: &services)
+        retainLogs(now: now, absentNodes: services.cluster.absentNodes)
+        makeRoom(now: now, using: &services)
+        sendUses(now: now, using: &services)
+        shareScriptHeadroom(now: now, using: &services)
+        continueTransfers(now: now, using: &services)
+        continueMoves(now: now, using: &services)
+        continueSplits(now: now, using: &services)
+        failOverdue(now: now, using: &services)
+        dropWaitingReads(now: now, using: &services)
+        endOverdueWaits(now: now, using: &services)
+        tickAudiences(now: now, using: &services)
+        busyKeySearch.tick(shards, now: now)
+        if saves.status.isRunning { events += saves.advance(shards, now: now) }
+    }
+
+    /// Proposes what no client has asked for: the removal of expired keys, and comparisons of states.
+    package mutating func proposeOwnEntries(now: Moment, using services: inout LoopServices) {
+        refuseStuckBatches(using: &services)
+        proposeExpiry(now: now, using: &services)
+        proposeStateChecks(now: now, using: &services)
+        raiseLevels(now: now, using: &services)
+        dropUnusedParts(now: now, using: &services)
+        quarantineDiffering(now: now, using: &services)
+    }
+
+    /// Takes snapshots where a log has grown long, and keeps room on the disk for them.
+    package mutating func keepSnapshots(now: Moment, using services: inout LoopServices) {
+        snapshotLongLogs(now: now, using: &services)
+        keepSnapshotReserve(now: now, using: &services)
+    }
+
+    package mutating func beginTurn() {
+        turn += 1
+        // The last two steps for keys behind which no other request came.
+        prefetchAwaitedKeys()
+        prefetchAwaitedKeys()
+    }
+
+    /// Whether the disk is free for what has reached the shards.
+    package var canFlush: Bool { journal.canFlush && !isJournalEnded }
+
+    /// Makes entries of what has reached the shards, and writes them.
+    package mutating func closeBatches(now: Moment, using services: inout LoopServices) {
+        for index in shards.indices where shards[index].hasToPropose {
+            closeBatch(of: index, now: now, using: &services)
+        }
+        flushJournal(now: now, using: &services)
+    }
+
+    /// Ends the journal of a loop that is to stop once nothing waits to be written to it; nothing is taken in from
+    /// then on.
+    package mutating func endJournal(now: Moment, using services: inout LoopServices) {
+        guard isStopping, !isJournalEnded, journal.isOpen, journal.canFlush,
+            !journal.hasOpenRecords,
+            !shards.indices.contains(where: { shards[$0].hasToPropose })
+        else { return }
+        isJournalEnded = true
+        journal.append(.cleanStop)
+        flushJournal(now: now, using: &services)
+    }
+
+    package mutating func endTurn(using services: inout LoopServices) {
+        memory.isJustCounted = false
+        if logLoader.isActive { loadLogs(using: &services) }
+        emitDiskRequests(using: &services)
+        postBackgroundTurn(using: &services)
+    }
+
+    // MARK: Frames
+
+    /// Takes a frame for the replicas of this node; one for another loop is passed on.
+    package mutating func receive(
+        _ frame: PeerFrame, from node: NodeID, now: Moment, using services: inout LoopServices
+    ) throws(DecodingFailure) {
+        switch frame.type {
+        case .consensus, .sizedConsensus, .datagram:
+            receiveMessages(frame, from: node, now: now, using: &services)
+        case .snapshotChunk:
+            let decoded = try SnapshotFrame(decoding: frame.body)
+            if handOn(frame, from: node, ifElsewhere: decoded.group, using: &services) { return }
+            receive(decoded, from: node, now: now, using: &services)
+        case .stateReport:
+            let report = try StateReport(decoding: frame.body)
+            guard report.from.node == node else { return services.statistics.badFrames += 1 }
+            if handOn(frame, from: node, ifElsewhere: report.group, using: &services) { return }
+            receive(report, now: now, using: &services)
+        case .memory:
+            let notice = try MemoryNotice(decoding: frame.body)
+            if handOn(frame, from: node, ifElsewhere: notice.group, using: &services) { return }
+            try receive(notice, from: node, now: now)
+        case .forward, .forwarded, .home, .query:
+            preconditionFailure("\(frame.type) is for no replica")
+        }
+    }
+
+    private func handOn(
+        _ frame: PeerFrame, from node: NodeID, ifElsewhere group: GroupID,
+        using services: inout LoopServices
+    ) -> Bool {
+        let loop = services.cluster.loop(of: group)
+        guard loop != services.settings.loopIndex else { return false }
+        services.outbox.post(.frame(from: node, frame), to: loop)
+        return true
+    }
+
+    private mutating func receiveMessages(
+        _ frame: PeerFrame, from node: NodeID, now: Moment, using services: inout LoopServices
+    ) {
+        var reader = RaftMessageReader(frame)
+        var elsewhere = SortedMap<Int, [UInt8]>()
+        while let message = reader.next(keep: { keep(payload: $1, of: $0) }) {
+            guard message.from.node == node, message.to.node == services.settings.nodeID else {
+                services.statistics.badFrames += 1
+                continue
+            }
+            let loop = services.cluster.loop(of: message.group)
+            if loop != services.settings.loopIndex {
+                message.encodeSized(into: &elsewhere[loop, default: []])
+            } else if let index = shardIndexes[message.group],
+                shards[index].replica == message.to.replica,
+                !hasNoRoom(for: message, index, using: services)
+            {
+                if case .append(let append) = message.body,
+                    append.previousIndex < append.commitIndex
+                {
+                    catchUp(index, by: message, now: now, using: &services)
+                    continue
+                }
+                shards[index].raft.receive(message, now: now, into: &raftEffects)
+                handleRaftEffects(of: index, now: now, using: &services)
+            }
+        }
+        services.statistics.badFrames += reader.unreadableCount
+        let type: FrameType = frame.type == .datagram ? .datagram : .sizedConsensus
+        for (loop, bytes) in elsewhere {
+            services.outbox.post(.frame(from: node, PeerFrame(type: type, body: bytes)), to: loop)
+        }
+    }
+
+    /// Takes an append whose entries were committed without this replica.
+    @inline(never)
+    private mutating func catchUp(
+        _ index: ShardIndex, by message: RaftMessage, now: Moment,
+        using services: inout LoopServices
+    ) {
+        guard !catchUpWindow.isClosed(for: message.group) else { return }
+        let before = shards[index].heldByteCount
+        shards[index].raft.receive(message, now: now, into: &raftEffects)
+        handleRaftEffects(of: index, now: now, using: &services)
+        guard shards[index].heldByteCount > before else { return }
+        catchUpWindow.add(
+            byteCount: shards[index].heldByteCount - before,
+            through: shards[index].raft.commitIndex,
+            of: message.group)
+    }
+
+    private mutating func keep(payload: Span<UInt8>, of group: GroupID) -> SharedBytes {
+        guard let index = shardIndexes[group] else { return SharedBytes(copying: payload) }
+        return shards[index].payloads.keep(payload)
+    }
+
+    // MARK: Slots
+
+    /// The shard of this loop that has a slot.
+    package func shard(of slot: SlotID) -> ShardIndex? {
+        let index = shardOfSlot[Int(slot.rawValue)]
+        return index < 0 ? nil : ShardIndex(Int(index))
+    }
+
+    /// Works out again which shard of this loop serves which slot. A replica may know of a split before the directory does.
+    mutating func indexSlots(by cluster: borrowing ClusterView) {
+        shardOfSlot = Array(repeating: -1, count: SlotID.count)
+        for range in cluster.directory.slotTable.ranges {
+            guard let index = shardIndexes[range.shard] else { continue }
+            let (isReady, served) = (shards[index].isReady, shards[index].slots)
+            for slot in range.slots where !isReady || served.serves(SlotID(slot)) {
+                shardOfSlot[Int(slot)] = Int16(index.rawValue)
+            }
+        }
+    }
+
+    // MARK: Events
+
+    package var hasEvents: Bool { !events.isEmpty }
+
+    package mutating func add(_ event: ReplicaEvent) { events.append(event) }
+
+    package mutating func takeEvents() -> [ReplicaEvent] {
+        var taken: [ReplicaEvent] = []
+        swap(&taken, &events)
+        return taken
+    }
+
+    package mutating func noteApplied(_ entry: LogEntry, of group: GroupID) {
+        applied.append(AppliedEntry(entry, of: group))
+    }
+
+    package mutating func takeApplied() -> [AppliedEntry] {
+        var taken: [AppliedEntry] = []
+        swap(&taken, &applied)
+        return taken
+    }
+}
+
+/// What the loop's other components have to learn from the replicas. Rare: a request that is served at once causes
+/// none.
+package enum ReplicaEvent: Sendable {
+    /// A forwarded request was certainly not done, and may be sent again.
+    case notDone(ReplyTicket)
+    /// A request waits until it can be served. If it must be asked again, then as `request`, or as it came.
+    case waits(ReplyTicket, request: [UInt8]?, number: UInt64?)
+    /// A shard has done its part of a gather.
+    case shardDone(gather: UInt64)
+    /// A `WAIT` is over on this loop: so many followers have what was written; `nil` when that can't be learned any
+    /// more.
+    case waited(gather: UInt64, followerCount: Int64?)
+    /// A shard has not done its part, or may not have.
+    case shardFailed(gather: UInt64, String, mayBeDone: Bool)
+    /// The homes of channels, or the next leader, must learn something of the messages of entries.
+    case announces(Announcement)
+    /// Nothing more of these attempts can take effect.
+    case settled([UInt64])
+    /// This loop's part of a `SAVE` is done.
+    case saved(gather: UInt64)
+}

@@ -1,0 +1,111 @@
+import Primitives
+import Sessions
+import Topology
+
+/// The `WAITAOF`s of a loop and its `WAIT`s for remote leaders, by their gathers' numbers. Each polls the nodes until enough replicas of its shards have fsynced
+/// all that was committed when it began.
+package struct FsyncWaits: Sendable {
+    /// One shard's reports since the wait began.
+    private struct Progress {
+        private var reports = SortedMap<ReplicaID, LogSync>()
+        /// A log that reaches this position has all entries that were committed before the wait.
+        private var goal: LogSync.Position?
+
+        var syncedCount: Int { reports.keys.count(where: isSynced) }
+
+        func isSynced(_ replica: ReplicaID) -> Bool {
+            guard let goal, let report = reports[replica] else { return false }
+            return report.synced >= goal
+        }
+
+        /// The most up-to-date log of a quorum has every committed entry (Raft paper, section 5.4.1).
+        mutating func add(_ report: LogSync) {
+            reports[report.replica] = report
+            guard goal == nil, let best = reports.values.max(by: { $0.end < $1.end }),
+                hasMajority(of: best.configuration.voters),
+                !best.configuration.isJoint || hasMajority(of: best.configuration.outgoing)
+            else { return }
+            goal = best.end
+        }
+
+        private func hasMajority(of voters: [Member]) -> Bool {
+            voters.count(where: { reports[$0.replica] != nil }) > voters.count / 2
+        }
+    }
+
+    private struct Wait {
+        let wish: FsyncWish
+        let startedAt: Instant
+        var nextPollAt: Instant
+        var shards = SortedMap<GroupID, Progress>()
+        /// The nodes whose answers are outstanding.
+        var asked: [NodeID] = []
+
+        var syncedCount: Int {
+            max(wish.certainCount, shards.values.map(\.syncedCount).min() ?? 0)
+        }
+    }
+
+    private static let longestPollMilliseconds = 500
+
+    private var waits = SortedMap<UInt64, Wait>()
+
+    package init() {}
+
+    package var isEmpty: Bool { waits.isEmpty }
+
+    package mutating func begin(_ wish: FsyncWish, number: UInt64, groups: [GroupID], now: Instant)
+    {
+        var wait = Wait(wish: wish, startedAt: now, nextPollAt: now)
+        for group in groups { wait.shards[group] = Progress() }
+        waits[number] = wait
+    }
+
+    /// Records a node's answer, or that it gave none. Returns whether the wait is satisfied.
+    package mutating func receive(_ outcome: PeerQueries.Outcome) -> Bool {
+        guard var wait = waits[outcome.gather] else { return false }
+        wait.asked.removeAll { $0 == outcome.peer }
+        if case .logSyncs(let reports)? = outcome.result {
+            for report in reports { wait.shards[report.group]?.add(report) }
+        }
+        waits[outcome.gather] = wait
+        return wait.syncedCount >= wait.wish.count
+    }
+
+    /// Asks the nodes whose replicas are still missing, less often as a wait ages.
+    package mutating func poll(
+        through queries: inout PeerQueries, now: Instant, using services: inout LoopServices
+    ) {
+        for (number, due) in waits where due.nextPollAt <= now {
+            var wait = due
+            let pause = min(
+                now.milliseconds(since: due.startedAt) / 4, Self.longestPollMilliseconds)
+            wait.nextPollAt = now.advanced(milliseconds: pause)
+            for (group, progress) in due.shards {
+                guard let shard = services.cluster.directory.shards[group] else { continue }
+                for member in shard.replicas + shard.target
+                where !progress.isSynced(member.replica) && !wait.asked.contains(member.node) {
+                    if queries.ask(
+                        .logSyncs, of: member.node, for: number, now: now, using: &services)
+                    {
+                        wait.asked.append(member.node)
+                    }
+                }
+            }
+            waits[number] = wait
+        }
+    }
+
+    package func timedOut(now: Instant) -> [UInt64] {
+        waits.compactMap { number, wait in
+            let timeout = wait.wish.timeoutMilliseconds
+            return timeout > 0 && now.milliseconds(since: wait.startedAt) >= timeout ? number : nil
+        }
+    }
+
+    /// Removes a wait, and returns how many replicas it has confirmed; `nil` if there is none of that number.
+    package mutating func end(_ number: UInt64) -> Int? {
+        defer { waits[number] = nil }
+        return waits[number]?.syncedCount
+    }
+}

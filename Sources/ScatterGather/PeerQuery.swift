@@ -1,0 +1,191 @@
+import Primitives
+import Sessions
+import Telemetry
+
+/// The part of a ``NodeQuery`` that other nodes and proxies answer, and its wire format.
+package enum PeerQuery: Sendable {
+    case keyspace
+    case logSyncs
+    case invalidate(RedirectNotice)
+    case clientList(ClientFilter)
+    case killClients(ClientFilter)
+    case unblock(id: UInt64, isError: Bool)
+    case executionCounts(withCalls: Bool)
+    case resetStatistics
+    case slowLog(count: Int)
+    case slowLogCount
+    case resetSlowLog
+    case scriptDenials
+    case resetScriptDenials
+
+    /// What a client of the standalone port needs from peers; empty if its own node suffices.
+    package static func parts(of query: NodeQuery) -> [PeerQuery] {
+        switch query {
+        case .report(let wish):
+            var parts: [PeerQuery] = wish.countsAllShards ? [.keyspace] : []
+            if wish.takesExecutionCounts {
+                parts.append(.executionCounts(withCalls: wish.takesCalls))
+            }
+            return parts
+        case .clientList(let filter): return [.clientList(filter)]
+        case .killClients(let filter, _) where filter.ids != nil: return [.killClients(filter)]
+        case .unblock(let id, let isError): return [.unblock(id: id, isError: isError)]
+        case .redirect(let options):
+            return [.invalidate(RedirectNotice(target: options.redirect ?? 0))]
+        case .histograms: return [.executionCounts(withCalls: true)]
+        case .resetStatistics: return [.resetStatistics]
+        case .slowLog(let count, _): return [.slowLog(count: count)]
+        case .slowLogCount: return [.slowLogCount]
+        case .resetSlowLog: return [.resetSlowLog]
+        case .accessLog: return [.scriptDenials]
+        case .resetAccessLog: return [.resetScriptDenials]
+        default: return []
+        }
+    }
+
+    /// Whether it concerns what leaders record. Proxies are then not asked.
+    var isAboutStatistics: Bool {
+        switch self {
+        case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate: false
+        case .executionCounts, .resetStatistics, .slowLog, .slowLogCount, .resetSlowLog,
+            .scriptDenials, .resetScriptDenials:
+            true
+        }
+    }
+
+    /// What the peer asks of its event loops.
+    package var nodeQuery: NodeQuery {
+        switch self {
+        case .keyspace: .keyspace
+        case .logSyncs: .logSyncs
+        case .invalidate(let notice): .invalidate(notice)
+        case .clientList(let filter): .clientList(filter)
+        case .killClients(let filter): .killClients(filter, isOldForm: false)
+        case .unblock(let id, let isError): .unblock(id: id, isError: isError)
+        case .executionCounts(let withCalls): .executionCounts(withCalls: withCalls)
+        case .resetStatistics: .resetStatistics
+        case .slowLog(let count): .slowLog(count: count, isClusterWide: true)
+        case .slowLogCount: .slowLogCount
+        case .resetSlowLog: .resetSlowLog
+        case .scriptDenials: .scriptDenials
+        case .resetScriptDenials: .resetScriptDenials
+        }
+    }
+
+    /// The one client that the query acts on.
+    package var targetClientID: UInt64? {
+        switch self {
+        case .killClients(let filter): filter.ids?.first
+        case .unblock(let id, _): id
+        case .invalidate(let notice): notice.target
+        default: nil
+        }
+    }
+
+    var timeoutMilliseconds: Int {
+        switch self {
+        // Health checks call INFO, commonly with a timeout of one second.
+        case .keyspace, .executionCounts: 400
+        case .killClients, .unblock: 3000
+        default: 1000
+        }
+    }
+
+    // MARK: Wire format
+
+    func encode(into bytes: inout [UInt8]) {
+        switch self {
+        case .keyspace: bytes.append(1)
+        case .logSyncs: bytes.append(2)
+        case .invalidate(let notice):
+            bytes.append(32)
+            notice.encode(into: &bytes)
+        case .clientList(let filter):
+            bytes.append(3)
+            filter.encode(into: &bytes)
+        case .killClients(let filter):
+            bytes.append(4)
+            filter.encode(into: &bytes)
+        case .unblock(let id, let isError):
+            bytes.append(5)
+            bytes.append(littleEndian: id)
+            bytes.append(isError ? 1 : 0)
+        case .executionCounts(let withCalls): bytes += [16, withCalls ? 1 : 0]
+        case .resetStatistics: bytes.append(17)
+        case .slowLog(let count):
+            bytes.append(18)
+            bytes.append(littleEndian: UInt64(count))
+        case .slowLogCount: bytes.append(19)
+        case .resetSlowLog: bytes.append(20)
+        case .scriptDenials: bytes.append(21)
+        case .resetScriptDenials: bytes.append(22)
+        }
+    }
+
+    package init(reading reader: inout ByteReader, now: Moment) throws(DecodingFailure) {
+        switch try reader.read(UInt8.self, "query") {
+        case 1: self = .keyspace
+        case 2: self = .logSyncs
+        case 32: self = .invalidate(try RedirectNotice(reading: &reader))
+        case 3: self = .clientList(try ClientFilter(reading: &reader, now: now))
+        case 4: self = .killClients(try ClientFilter(reading: &reader, now: now))
+        case 5:
+            self = .unblock(
+                id: try reader.read(UInt64.self, "client ID"),
+                isError: try reader.read(UInt8.self, "unblock reason") != 0)
+        case 16: self = .executionCounts(withCalls: try reader.read(UInt8.self, "sections") != 0)
+        case 17: self = .resetStatistics
+        case 18: self = .slowLog(count: try reader.readQuantity("entry count"))
+        case 19: self = .slowLogCount
+        case 20: self = .resetSlowLog
+        case 21: self = .scriptDenials
+        case 22: self = .resetScriptDenials
+        default: throw DecodingFailure(what: "query", offset: reader.offset - 1)
+        }
+    }
+
+    static func encode(_ result: QueryResult, into bytes: inout [UInt8]) {
+        switch result {
+        case .keyspace(let counts): counts.encode(into: &bytes)
+        case .logSyncs(let syncs): for sync in syncs { sync.encode(into: &bytes) }
+        case .count(let count): bytes.append(littleEndian: UInt64(count))
+        case .clients(let lines):
+            for line in lines where bytes.count + line.text.utf8.count < QueryResult.byteLimit {
+                bytes.append(littleEndian: line.id)
+                bytes.append(sized: line.text)
+            }
+        case .report(let report): ExecutionCounts(report).encode(into: &bytes)
+        case .slowEntries(let excerpt): excerpt.encode(into: &bytes)
+        case .encoded(let records): if records.count < QueryResult.byteLimit { bytes += records }
+        case .done: break
+        default: preconditionFailure("no peer asks for \(result)")
+        }
+    }
+
+    /// Reads the rest of a frame as the result of this query.
+    package func result(reading reader: inout ByteReader, now: Instant) throws(DecodingFailure)
+        -> QueryResult
+    {
+        switch self {
+        case .resetStatistics, .resetSlowLog, .resetScriptDenials: return .done
+        case .executionCounts: return .executionCounts(try ExecutionCounts(reading: &reader))
+        case .slowLog: return .slowEntries(try SlowLogExcerpt(reading: &reader))
+        case .slowLogCount: return .count(try reader.readQuantity("entry count"))
+        case .scriptDenials: return .denials(try AccessLog(readingScriptDenials: &reader, now: now))
+        case .keyspace: return .keyspace(try KeyspaceCounts(reading: &reader))
+        case .killClients, .unblock, .invalidate:
+            return .count(try reader.readQuantity("client count"))
+        case .logSyncs:
+            var syncs: [LogSync] = []
+            while !reader.isAtEnd { syncs.append(try LogSync(reading: &reader)) }
+            return .logSyncs(syncs)
+        case .clientList:
+            var lines: [ClientLine] = []
+            while !reader.isAtEnd {
+                let id = try reader.read(UInt64.self, "client ID")
+                lines.append(ClientLine(id: id, text: try reader.readText("client")))
+            }
+            return .clients(lines)
+        }
+    }
+}

@@ -1,0 +1,34 @@
+import Primitives
+
+/// What `CLIENT PAUSE` holds back.
+package enum PauseKind: UInt8, Comparable, Sendable {
+    /// Not a mode of the command: a script that is held unless it turns out to declare `no-writes`.
+    case unknownScript = 0
+    case writes = 1
+    case all = 2
+
+    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+}
+
+/// A pause of a loop's clients.
+package struct ClientPause: Sendable {
+    package private(set) var kind: PauseKind?
+    private var end = Instant.zero
+
+    package init() {}
+
+    /// Begins a pause, or makes the present one longer or wider.
+    package mutating func begin(_ kind: PauseKind, until end: Instant, now: Instant) {
+        if now >= self.end { cancel() }
+        self.kind = max(self.kind ?? kind, kind)
+        self.end = max(self.end, end)
+    }
+
+    package mutating func cancel() { self = ClientPause() }
+
+    /// Whether the pause is of the kind `least`, or a wider one, and not over.
+    package func holdsBack(_ least: PauseKind, now: Instant) -> Bool {
+        guard let kind, now < end else { return false }
+        return kind >= least
+    }
+}

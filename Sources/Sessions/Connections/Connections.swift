@@ -1,0 +1,532 @@
+import Commands
+import NodeProtocol
+import Primitives
+import RESP
+import ShardState
+
+/// The connections of a loop: what clients have sent and is not used yet, and the replies to each client in
+/// the order of its requests.
+package struct Connections: ~Copyable {
+    private let addressOnly = AddressOnly()
+    private let settings: LoopSettings
+    /// Other components use the subscript.
+    package var sessions = TypedArray<SessionIndex, Session>()
+    private var freeSessions: [SessionIndex] = []
+    private var lastClientID: UInt64 = 0
+    /// Writes the present reply, see ``OpenReply``.
+    package var writer = ReplyWriter()
+    /// Bytes of replies written in this turn.
+    var replyByteCountInTurn = 0
+    /// Sessions with output that the shell has not been told of.
+    private var listedForOutput: [SessionIndex] = []
+    /// The same of sessions that carry subrequests.
+    private var answered: [SessionIndex] = []
+    /// Sessions whose next request waits and is to be tried again, in this order.
+    private var suspended: [SessionIndex] = []
+    /// Those that are closed at the end of the turn.
+    private var doomed: [SessionReference] = []
+    /// Whether the keys of the requests that are being served are prefetched already.
+    package var areKeysPrefetched = false
+    /// What `CLIENT PAUSE` holds back.
+    package var pause = ClientPause() { didSet { noteScreening() } }
+    /// Whether a client is subscribed or tracked, or the node has a monitor.
+    package var hasListeners = false { didSet { noteScreening() } }
+    /// Whether a user may not do everything, or the users aren't known yet.
+    package var hasRestrictions = false { didSet { noteScreening() } }
+    /// Whether one of the three concerns requests: looked at with each one.
+    package private(set) var needsScreening = false
+    /// Parameters that `CONFIG SET` changes.
+    package var requestLimits: RequestLimits
+    package var queryBufferByteCount: Int
+    package var replyLimits = OutputLimits()
+    /// `failover-errors close`.
+    package var closesOnFailover = false
+    private var cancelledWaits: [CancelledWait] = []
+    private var lastOutputCheckAt = Instant.zero
+    /// Requests of clients that were answered `-UNCERTAIN`.
+    package var unknownOutcomeCount = 0
+    /// How often a request had to wait.
+    package private(set) var suspensionCount = 0
+
+    package init(_ settings: LoopSettings) {
+        self.settings = settings
+        requestLimits = settings.limits.requests
+        queryBufferByteCount = settings.limits.queryBufferByteCount
+        writer.byteLimit = settings.replyByteCount
+    }
+
+    private mutating func noteScreening() {
+        needsScreening = hasListeners || hasRestrictions || pause.kind != nil
+    }
+
+    // MARK: Sessions
+
+    /// The indices of all sessions; some are not open.
+    package var indices: Range<SessionIndex> { sessions.indices }
+
+    package subscript(index: SessionIndex) -> Session {
+        @inline(__always) _read { yield sessions[index] }
+        @inline(__always) _modify { yield &sessions[index] }
+    }
+
+    package mutating func open(_ origin: SessionOrigin, now: Moment) -> SessionIndex {
+        lastClientID += 1
+        let clientID = lastClientID * UInt64(settings.loopCount) + UInt64(settings.loopIndex)
+        if let index = freeSessions.popLast() {
+            sessions[index] = Session(
+                origin: origin, generation: sessions[index].generation &+ 1, clientID: clientID,
+                loopCount: settings.loopCount, now: now.boot)
+            return index
+        }
+        sessions.append(
+            Session(
+                origin: origin, generation: 0, clientID: clientID, loopCount: settings.loopCount,
+                now: now.boot))
+        return sessions.lastIndex
+    }
+
+    /// Forgets a session. What it asked for may still be done.
+    package mutating func remove(_ index: SessionIndex) {
+        sessions[index].isOpen = false
+        sessions[index].input = []
+        sessions[index].output = ByteBuffer()
+        sessions[index].sentByteCount = 0
+        sessions[index].begin(subrequestsAt: [])
+        sessions[index].waitReason = nil
+        sessions[index].replies = ReplyQueue()
+        cancelWait(of: index, before: .max)
+        sessions[index].blocking.end()
+        sessions[index].transaction = Transaction()
+        freeSessions.append(index)
+    }
+
+    /// Cancels the session's blocking request, if its reply has a lower number than `sequence`.
+    package mutating func cancelWait(
+        of index: SessionIndex, before sequence: UInt64, denial: String? = nil
+    ) {
+        sessions[index].blocking.cancel(before: sequence, denial: denial)
+        if let place = sessions[index].waitingPlace.take() {
+            cancelledWaits.append(.queued(place))
+        } else if let write = sessions[index].blocking.lastWrite {
+            cancelledWaits.append(.logged(write.shard, operation: write.operation))
+        }
+    }
+
+    package var hasCancelledWaits: Bool { !cancelledWaits.isEmpty }
+
+    package mutating func takeCancelledWaits() -> [CancelledWait] {
+        var taken: [CancelledWait] = []
+        swap(&taken, &cancelledWaits)
+        return taken
+    }
+
+    /// Whether a request must not block: it is cancelled, or its session is gone.
+    package func isCancelled(_ ticket: ReplyTicket) -> Bool {
+        guard let index = session(ticket.session) else { return true }
+        return sessions[index].blocking.isCancelled(ticket.sequence)
+    }
+
+    package func session(_ id: ConnectionID) -> SessionIndex? {
+        let index = SessionIndex(Int(id.index))
+        guard index < sessions.endIndex, sessions[index].generation == id.generation,
+            sessions[index].isOpen
+        else { return nil }
+        return index
+    }
+
+    package func session(_ reference: SessionReference) -> SessionIndex? {
+        let index = reference.index
+        return sessions[index].isOpen && sessions[index].generation == reference.generation
+            ? index : nil
+    }
+
+    package func id(of index: SessionIndex) -> ConnectionID {
+        ConnectionID(index: UInt32(index.rawValue), generation: sessions[index].generation)
+    }
+
+    package func reference(to index: SessionIndex) -> SessionReference {
+        SessionReference(index: index, generation: sessions[index].generation)
+    }
+
+    package func address(of index: SessionIndex) -> String {
+        if case .client(_, let remote) = sessions[index].origin { return remote.description }
+        return "?:0"
+    }
+
+    // MARK: Input
+
+    package func parser(for index: SessionIndex) -> RequestParser {
+        RequestParser(limits: requestLimits, isAuthenticated: sessions[index].isAuthenticated)
+    }
+
+    /// Adds bytes to the input that isn't used yet. Once a sixteenth of a long request has come, there is room for all of it,
+    /// so that it isn't copied again and again as it grows.
+    package mutating func append(_ bytes: Span<UInt8>, toInputOf index: SessionIndex) {
+        let count = sessions[index].input.count
+        if count > longInputByteCount, !sessions[index].partial.isEmpty {
+            let awaited = awaitedByteCount(of: index)
+            if awaited > sessions[index].input.capacity, awaited <= 16 * count {
+                sessions[index].input.reserveCapacity(awaited)
+            }
+        }
+        sessions[index].input.append(copying: bytes)
+    }
+
+    private func awaitedByteCount(of index: SessionIndex) -> Int {
+        let input = sessions[index].input
+        return parser(for: index).awaitedByteCount(input.span, sessions[index].partial)
+    }
+
+    /// Stops reading from a client whose requests wait, so that its end is seen after they are done, and closes one
+    /// that has sent too much.
+    package mutating func limitInput(of index: SessionIndex, into outbox: inout Outbox) {
+        guard sessions[index].isOpen, !sessions[index].isClosing else { return }
+        if sessions[index].input.count > queryBufferByteCount {
+            outbox.log(.warning, "closing a client whose query buffer is full")
+            close(index, into: &outbox)
+        } else if sessions[index].waitReason == .output, !sessions[index].readsLate,
+            !mayStillSend(index)
+        {
+            sessions[index].readsLate = true
+            wake(index)
+        } else if sessions[index].waitReason != nil, !sessions[index].isPaused,
+            !mustSeeEnd(of: index), !mayStillSend(index)
+        {
+            sessions[index].isPaused = true
+            outbox.add(.pauseClient(id(of: index)))
+        }
+    }
+
+    /// Whether a client may wait for ever, so that nothing may be kept for it once it is gone.
+    private func mustSeeEnd(of index: SessionIndex) -> Bool {
+        let byteCount = sessions[index].input.count
+        if sessions[index].waitsToBeServed { return byteCount < heldInputByteCount }
+        return !sessions[index].blocking.request.isEmpty && byteCount < blockingInputByteCount
+    }
+
+    /// Whether a client may send on while its unread replies hold its requests back: many read only when they have sent all.
+    private func mayStillSend(_ index: SessionIndex) -> Bool {
+        sessions[index].waitReason == .output && sessions[index].input.count < heldInputByteCount
+    }
+
+    /// Takes note that the request whose reply is `sequence` waits to be served.
+    package mutating func noteWaiting(
+        _ index: SessionIndex, for sequence: UInt64, into outbox: inout Outbox
+    ) {
+        sessions[index].waitingSequence = sequence
+        guard sessions[index].isPaused, mustSeeEnd(of: index) else { return }
+        sessions[index].isPaused = false
+        outbox.add(.resumeClient(id(of: index)))
+    }
+
+    /// Closes the connection once its replies are out.
+    package mutating func close(_ index: SessionIndex, into outbox: inout Outbox) {
+        sessions[index].isClosing = true
+        sessions[index].input = []
+        if sessions[index].hasNoPendingReplies { finishClosing(index, into: &outbox) }
+    }
+
+    /// Has a client's connection closed at the end of the turn, whatever it is owed.
+    package mutating func doom(_ index: SessionIndex) {
+        sessions[index].isClosing = true
+        sessions[index].input = []
+        doomed.append(reference(to: index))
+    }
+
+    package mutating func takeDoomed() -> SessionIndex? {
+        while let reference = doomed.popLast() {
+            if let index = session(reference) { return index }
+        }
+        return nil
+    }
+
+    mutating func finishClosing(_ index: SessionIndex, into outbox: inout Outbox) {
+        guard sessions[index].hasSocket else { return }
+        listForOutput(index)
+        outbox.add(.closeClient(id(of: index)))
+    }
+
+    // MARK: Waiting
+
+    /// Why the session's next request must wait, if that is for replies: for pending ones to come, or for the
+    /// client to take them.
+    @inline(__always)
+    package func replyWaitReason(of index: SessionIndex) -> WaitReason? {
+        if sessions[index].unsentByteCount > settings.limits.outputPauseByteCount,
+            sessions[index].hasSocket, sessions[index].unsentByteCount > outputLimit(of: index)
+        {
+            return .output
+        }
+        if sessions[index].pendingReplyCount >= settings.pendingReplyCount
+            || sessions[index].replies.readyByteCount > settings.limits.outputPauseByteCount
+        {
+            return .pendingReplies
+        }
+        if sessions[index].hasRefusedRequests { return .replies }
+        if sessions[index].forwardedByteCount > settings.forwardedByteCount,
+            !sessions[index].hasNoPendingReplies
+        {
+            return .replies
+        }
+        return nil
+    }
+
+    private func outputLimit(of index: SessionIndex) -> Int {
+        max(
+            settings.limits.outputPauseByteCount,
+            sessions[index].readsLate ? settings.limits.outputCloseByteCount : 0)
+    }
+
+    package mutating func suspend(_ index: SessionIndex, until reason: WaitReason, now: Moment) {
+        if sessions[index].lastWaitReason != reason {
+            sessions[index].lastWaitReason = reason
+            sessions[index].waitsSince = now.boot
+            suspensionCount += 1
+        }
+        sessions[index].waitReason = reason
+        if reason.isPolled || isOver(reason, for: index, now: now) { resumeLater(index) }
+    }
+
+    private mutating func resumeLater(_ index: SessionIndex) {
+        guard !sessions[index].isListedAsSuspended else { return }
+        sessions[index].isListedAsSuspended = true
+        suspended.append(index)
+    }
+
+    /// Lists a session to be tried again if it has waited for replies and need not wait any more.
+    mutating func wake(_ index: SessionIndex) {
+        guard let reason = sessions[index].waitReason, !reason.isPolled,
+            areRepliesDone(reason, for: index)
+        else { return }
+        resumeLater(index)
+    }
+
+    /// A read of the session that waited for a round of heartbeats is answered or given up.
+    package mutating func endRoundRead(of index: SessionIndex) {
+        sessions[index].roundReadCount -= 1
+        wake(index)
+    }
+
+    /// Hands out the suspended sessions that may go on. Those that can't yet are given back by ``keepSuspended(_:)``.
+    package mutating func takeSuspended() -> [SessionIndex] {
+        var taken: [SessionIndex] = []
+        swap(&taken, &suspended)
+        for index in taken { sessions[index].isListedAsSuspended = false }
+        return taken
+    }
+
+    /// Gives back sessions that still have to wait. They come before those that were tried and have to wait
+    /// again.
+    package mutating func keepSuspended(_ waiting: [SessionIndex]) {
+        if waiting.isEmpty { return }
+        for index in waiting { sessions[index].isListedAsSuspended = true }
+        suspended = waiting + suspended
+    }
+
+    /// Reads again from a client whose requests don't wait any more, or wait only until it reads their replies.
+    package mutating func resumeInput(of index: SessionIndex, into outbox: inout Outbox) {
+        guard sessions[index].isOpen,
+            sessions[index].waitReason == nil || mayStillSend(index) || mustSeeEnd(of: index)
+        else { return }
+        if sessions[index].waitReason == nil { sessions[index].lastWaitReason = nil }
+        guard sessions[index].isPaused else { return }
+        sessions[index].isPaused = false
+        outbox.add(.resumeClient(id(of: index)))
+    }
+
+    /// Whether a suspended session need not wait any more for replies, or for the end of a pause; `true` for
+    /// every other reason.
+    package func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool {
+        // A pause that began when the one before was over may be narrower.
+        if case .pause(let least) = reason {
+            return least == .unknownScript || !pause.holdsBack(least, now: now.boot)
+        }
+        return areRepliesDone(reason, for: index)
+    }
+
+    private func areRepliesDone(_ reason: WaitReason, for index: SessionIndex) -> Bool {
+        switch reason {
+        case .output: sessions[index].unsentByteCount <= outputLimit(of: index) / 2
+        case .round: sessions[index].roundReadCount == 0
+        case .replies: sessions[index].hasNoPendingReplies
+        case .pendingReplies:
+            sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
+                && sessions[index].replies.readyByteCount <= settings.limits.outputPauseByteCount
+                    / 2
+        case .backlog, .longRequest, .busy, .memory, .longReply, .leader, .pause, .turn: true
+        }
+    }
+
+    /// For how long the session has waited for `reason`, and for nothing else.
+    package func waitedMilliseconds(_ index: SessionIndex, for reason: WaitReason, now: Moment)
+        -> Int
+    {
+        now.boot.milliseconds(since: arrival(index, waitingFor: reason, now: now))
+    }
+
+    /// Since when the session's next request is known to be there, if it has waited for nothing but `reason`.
+    package func arrival(_ index: SessionIndex, waitingFor reason: WaitReason, now: Moment)
+        -> Instant
+    {
+        sessions[index].lastWaitReason == reason ? sessions[index].waitsSince : now.boot
+    }
+
+    package var isMemoryAwaited: Bool { suspended.contains { sessions[$0].waitReason == .memory } }
+
+    /// Whether a client's next request waits for the group.
+    package func isAwaited(_ group: GroupID) -> Bool {
+        suspended.contains { index in
+            switch sessions[index].waitReason {
+            case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
+                .busy(let awaited), .round(let awaited):
+                awaited == group
+            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, nil: false
+            }
+        }
+    }
+
+    // MARK: Output
+
+    @inline(__always)
+    mutating func listForOutput(_ index: SessionIndex) {
+        if !sessions[index].isListedForOutput { list(index) }
+    }
+
+    @inline(never)
+    private mutating func list(_ index: SessionIndex) {
+        sessions[index].isListedForOutput = true
+        if sessions[index].hasSocket {
+            listedForOutput.append(index)
+        } else {
+            answered.append(index)
+        }
+    }
+
+    /// Sends a client something that is no reply, ahead of those that are pending. Not while a reply is being written.
+    ///
+    /// - Returns: `false`, and nothing is sent, when ``Session/unreadPushByteCount`` would exceed `limit`.
+    package mutating func push(_ bytes: Span<UInt8>, to index: SessionIndex, limit: Int = .max)
+        -> Bool
+    {
+        guard sessions[index].takesRequests else { return true }
+        let byteCount = sessions[index].unreadPushByteCount + bytes.count
+        guard byteCount <= limit else { return false }
+        sessions[index].pushedByteCount = byteCount
+        sessions[index].output.append(copying: bytes)
+        listForOutput(index)
+        return true
+    }
+
+    /// Hands out the sessions with subrequests of which one was answered.
+    package mutating func takeAnswered() -> [SessionIndex] {
+        var taken: [SessionIndex] = []
+        swap(&taken, &answered)
+        for index in taken { sessions[index].isListedForOutput = false }
+        return taken
+    }
+
+    /// Adds the connections that have output to `effects`, the last one first: who waited for an entry gets it before
+    /// the writer gets its reply.
+    package mutating func takeListed(into effects: inout [LoopEffect]) {
+        for index in listedForOutput.reversed() {
+            sessions[index].isListedForOutput = false
+            guard sessions[index].isOpen, sessions[index].hasSocket else { continue }
+            effects.append(.clientOutput(id(of: index)))
+        }
+        listedForOutput.removeAll(keepingCapacity: true)
+    }
+
+    /// Hands out the session's unsent bytes.
+    ///
+    /// - Parameters:
+    ///   - index: The session.
+    ///   - send: Gets the bytes; says how many of them the socket took.
+    /// - Returns: How many it took.
+    package mutating func sendOutput(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
+        if sessions[index].replies.chunks.byteCount > 0 { return sendChunks(of: index, send) }
+        var output = ByteBuffer()
+        swap(&output, &sessions[index].output)
+        var first = sessions[index].sentByteCount
+        let sent = send(output.span.extracting(first..<output.count))
+        first += sent
+        if first == output.count {
+            output.removeAll()
+            first = 0
+        } else if first >= output.count / 2 {
+            // Moving the rest only when half is sent keeps the cost of a long reply linear.
+            output.removeFirst(first)
+            first = 0
+        }
+        swap(&output, &sessions[index].output)
+        sessions[index].sentByteCount = first
+        if sent > 0 {
+            sessions[index].noteOutputTaken()
+            wake(index)
+        }
+        return sent
+    }
+
+    @inline(never)
+    private mutating func sendChunks(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
+        var total = 0
+        while let chunk = sessions[index].replies.chunks.first {
+            let sent = send(chunk.span.extracting(sessions[index].sentByteCount...))
+            total += sent
+            sessions[index].sentByteCount += sent
+            guard sessions[index].sentByteCount == chunk.count else { break }
+            sessions[index].replies.chunks.removeFirst()
+            sessions[index].sentByteCount = 0
+        }
+        if total > 0 {
+            sessions[index].noteOutputTaken()
+            wake(index)
+        }
+        let isOutputNext =
+            sessions[index].replies.chunks.byteCount == 0 && !sessions[index].output.isEmpty
+        return isOutputNext ? total + sendOutput(of: index, send) : total
+    }
+
+    /// The clients that have taken none of their output for too long, though there is much of it, and for how
+    /// many milliseconds. Looks for them about once a second, and finds none in between.
+    package mutating func stalledSessions(now: Moment, overSoftLimit: inout [SessionIndex]) -> [(
+        SessionIndex, milliseconds: Int
+    )] {
+        guard now.boot.milliseconds(since: lastOutputCheckAt) >= 1000 else { return [] }
+        lastOutputCheckAt = now.boot
+        var stalled: [(SessionIndex, milliseconds: Int)] = []
+        for index in sessions.indices where sessions[index].isOpen {
+            guard let client = sessions[index].client else { continue }
+            let isOver = sessions[index].unsentByteCount > replyLimits.softByteCount
+            if isOver != (client.overLimitSince != nil) {
+                sessions[index].changeClient { $0.overLimitSince = isOver ? now.boot : nil }
+            }
+            if isOver,
+                now.boot.milliseconds(since: client.overLimitSince ?? now.boot) / 1000
+                    > replyLimits.softSeconds
+            {
+                overSoftLimit.append(index)
+            }
+            if client.hasTakenOutput
+                || sessions[index].unsentByteCount < settings.limits.outputCloseByteCount
+            {
+                sessions[index].changeClient {
+                    $0.hasTakenOutput = false
+                    $0.stalledSince = now.boot
+                }
+                continue
+            }
+            let milliseconds = now.boot.milliseconds(since: client.stalledSince)
+            if milliseconds >= settings.limits.outputCloseMilliseconds {
+                stalled.append((index, milliseconds))
+            }
+        }
+        return stalled
+    }
+}
+
+/// Shorter input grows as arrays do.
+private let longInputByteCount = 1 << 20
+/// How much is read behind a blocking request that is not known to block yet.
+private let blockingInputByteCount = 16 << 10
+/// How much is taken of what a client sends while it is blocked or reads nothing.
+private let heldInputByteCount = 64 << 20

@@ -1,0 +1,139 @@
+import Commands
+import Keyspace
+import Primitives
+
+/// The queued commands of a transaction that its shard cannot execute, such as `INFO` and `CONFIG SET`.
+///
+/// `EXEC` runs them one at a time around the *atomic part*, which holds all other commands, and merges the replies.
+/// Those at the start of an unconditional transaction run before it; the others run after it, unless it aborts.
+package struct ServerCommands: Sendable {
+    package enum Step: Sendable {
+        case command([UInt8])
+        case atomicPart
+        /// The rest of a `FLUSHALL`, for which the atomic part has a `FLUSHDB`.
+        case flushAll([UInt8], except: DatabaseID)
+    }
+
+    private struct Entry: Sendable {
+        let step: Step
+        /// How many commands of the atomic part precede it.
+        let position: Int
+        var reply: [UInt8] = []
+    }
+
+    package static var entryByteCount: Int { MemoryLayout<Entry>.stride }
+
+    /// The atomic part, then the commands in the client's order.
+    private var entries = [Entry(step: .atomicPart, position: 0)]
+    /// Indices into `entries`, in the order of execution.
+    private var early: [Int] = []
+    private var late = [0]
+    private var startedCount = 0
+    private var answeredCount = 0
+    private var hasLateScriptCommand = false
+    private var hasLateScriptChange = false
+    package private(set) var replyByteCount = 0
+    /// Whether `EXEC` was admitted. A pause or an ACL change no longer stops it.
+    package var isExecuting = false
+    /// The database of the last queued `SELECT`.
+    package var database: DatabaseID?
+
+    // MARK: Queuing
+
+    /// Whether a command, given with its full name, is one of these. Those that change how replies are sent are not.
+    package static func include(_ command: SessionCommand, name: String) -> Bool {
+        switch command {
+        case .info, .config, .acl, .scripts, .slowlog, .latency, .memory, .pubsub: true
+        case .bgsave, .lastsave, .auth: true
+        case .client: !["client|reply", "client|tracking", "client|caching"].contains(name)
+        default: false
+        }
+    }
+
+    package mutating func append(
+        _ step: Step, name: String, position: Int, isWatching: Bool
+    ) {
+        let isLeading =
+            position == 0 && late.count == 1 && !isWatching && name != "select"
+            && name != "flushall"
+        // Loading a script does no harm if the transaction aborts.
+        if isLeading || name == "script|load" && !hasLateScriptCommand {
+            early.append(entries.count)
+        } else {
+            late.append(entries.count)
+            if name.hasPrefix("script|") || name.hasPrefix("function|") {
+                if name.hasPrefix("script|") { hasLateScriptCommand = true }
+                if ["load", "flush", "delete", "restore"].contains(where: { name.hasSuffix($0) }) {
+                    hasLateScriptChange = true
+                }
+            }
+        }
+        entries.append(Entry(step: step, position: position))
+    }
+
+    /// Why a command of the atomic part cannot follow these.
+    package func refusal(isCondition: Bool, runsScript: Bool) -> CommandError? {
+        if isCondition, !early.isEmpty {
+            return CommandError("ERR a guard must precede the server commands of its transaction")
+        }
+        guard runsScript, hasLateScriptChange else { return nil }
+        return CommandError(
+            "ERR a script can follow a change by SCRIPT or FUNCTION only if that change starts a transaction without WATCH"
+        )
+    }
+
+    // MARK: Executing
+
+    /// `nil` when ``reply`` is complete.
+    package var nextStep: Step? {
+        startedCount < entries.count && !isAborted ? entries[entry(ofStep: startedCount)].step : nil
+    }
+
+    package var awaitsReply: Bool { answeredCount < startedCount }
+
+    package mutating func noteStarted() { startedCount += 1 }
+
+    package mutating func noteReply(_ reply: [UInt8]) {
+        entries[entry(ofStep: answeredCount)].reply = reply
+        answeredCount += 1
+        replyByteCount += reply.count
+    }
+
+    /// The reply to `EXEC`.
+    package var reply: [UInt8] {
+        let atomic = entries[0].reply
+        guard !isAborted else { return atomic }
+        var count = SubrequestReplies.number(of: atomic, at: 0)
+        for entry in entries { if case .command = entry.step { count += 1 } }
+        var merged = Array("*\(count)\r\n".utf8)
+        var (offset, position) = (SubrequestReplies.body(of: atomic, at: 0), 0)
+        func takeElement() -> ArraySlice<UInt8> {
+            let start = offset
+            (offset, position) = (SubrequestReplies.end(of: atomic, at: start), position + 1)
+            return atomic[start..<offset]
+        }
+        for entry in entries.dropFirst() {
+            while position < entry.position { merged += takeElement() }
+            if case .flushAll = entry.step, case let own = takeElement(),
+                own.first == UInt8(ascii: "-")
+            {
+                merged += own
+            } else {
+                merged += entry.reply
+            }
+        }
+        merged += atomic[offset...]
+        return merged
+    }
+
+    /// Whether the atomic part has answered with an error or a null.
+    private var isAborted: Bool {
+        let reply = entries[0].reply
+        return answeredCount > early.count
+            && (reply.first != UInt8(ascii: "*") || reply.starts(with: "*-".utf8))
+    }
+
+    private func entry(ofStep number: Int) -> Int {
+        number < early.count ? early[number] : late[number - early.count]
+    }
+}

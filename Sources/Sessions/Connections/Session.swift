@@ -1,0 +1,342 @@
+import BasicContainers
+import Commands
+import Keyspace
+import NodeProtocol
+import Primitives
+import RESP
+import ShardState
+
+/// Whose requests a session carries.
+package enum SessionOrigin: Equatable, Sendable {
+    /// A client's connection on this loop.
+    case client(ListenerKind, remote: Address)
+    /// What a client of another loop or node asks of one shard that lives here.
+    case channel(ChannelAddress)
+    /// The subrequests of a standalone client's command.
+    case split
+}
+
+/// Why a session's next request has to wait.
+package enum WaitReason: Equatable, Sendable {
+    /// No leader is known for the shard, or it is not ready yet.
+    case leader(GroupID)
+    /// The shard has as much in flight as it may have.
+    case backlog(GroupID)
+    /// A long request is on its way into the shard's log, in parts.
+    case longRequest(GroupID)
+    /// A worker thread has the shard's state.
+    case busy(GroupID)
+    /// A write waits until there is memory for it.
+    case memory
+    /// A long reply to the channel is on its way to its client's node.
+    case longReply
+    /// Reads that wait for a round of heartbeats must be answered before the session may write.
+    case round(GroupID)
+    /// What the session asked for before must be answered first.
+    case replies
+    /// The client takes its replies too slowly.
+    case output
+    /// Too many replies are reserved and have not come yet.
+    case pendingReplies
+    /// `CLIENT PAUSE` of this kind, or a wider one.
+    case pause(PauseKind)
+    /// The loop has done as much as it may in one turn.
+    case turn
+
+    /// Whether each turn must look if it is over. Otherwise the connections know when it is, and the client costs
+    /// nothing until then.
+    package var isPolled: Bool {
+        switch self {
+        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .pause, .turn: true
+        case .round, .replies, .output, .pendingReplies: false
+        }
+    }
+}
+
+/// What a loop knows of one connection.
+///
+/// What only one kind of session has, such as ``client``, is there from the start or never.
+package struct Session: ~Copyable, Sendable {
+    private let addressOnly = OwnedAddressOnly()
+    package private(set) var origin: SessionOrigin
+    /// Whether its connection is on another loop or node.
+    package let isRemote: Bool
+    /// Whether requests are forwarded to the leaders of their shards, and never answered `MOVED`: those of the
+    /// plain listener.
+    package let isStandaloneClient: Bool
+    /// Whether other loops or nodes may do what it asks for (``Forwarding``). For clients of the cluster listener, only
+    /// other loops of this node do.
+    package let usesForwarding: Bool
+    /// Whether it is a client of this loop.
+    package let hasSocket: Bool
+    /// Whether it has come by its loop's own port: what concerns all keys or subscribers of a node then concerns the loop's.
+    package let seesOneLoop: Bool
+    /// Raised each time the session's index is given to another connection.
+    package var generation: UInt32
+    /// Redis's client id: increasing, unique in this process.
+    package var clientID: UInt64
+    package var isOpen = true
+    package var isClosing = false
+    /// Whether nothing more is read from its socket.
+    package var hasInputEnded = false
+    package var isAuthenticated: Bool
+    package var version = RESPVersion.two
+    /// Whether its requests count as uses of their keys (`CLIENT NO-TOUCH`). It changes only while no reply is pending.
+    package var touchesKeys = true
+    /// The database that requests are for.
+    package var database: DatabaseID
+    /// Set when each request of the session concerns one shard: a slot of that shard, for commands without
+    /// keys. Such a command does only that shard's part.
+    package var shardSlot: SlotID?
+    /// Of a session with a socket: that of a client of this loop.
+    package private(set) var client: ClientState?
+    /// Of a session whose requests are subrequests of clients' requests, which are counted instead of them.
+    package private(set) var subrequests: Subrequests?
+    package var muting = ReplyMuting()
+    /// What it has said with `WATCH` and `MULTI`.
+    package var transaction = Transaction()
+
+    /// Bytes received and not yet used.
+    package var input: [UInt8] = []
+    /// Whether ``input`` waits for the end of the turn, see ``LoopCore/useArrivals(now:)``.
+    package var hasArrived = false
+    /// How much of the request at the start of ``input`` is known to be valid.
+    package var partial = PartialRequest()
+    /// Replies, behind ``ReplyQueue/chunks``. The first ``sentByteCount`` bytes of them all have left.
+    package var output = ByteBuffer()
+    package var sentByteCount = 0
+    var isListedForOutput = false
+    /// Whether the client has sent a huge pipeline without reading. Its replies may pile up further, or both ends would wait forever.
+    var readsLate = false
+    /// What ``unreadPushByteCount`` was after the last push.
+    var pushedByteCount = 0
+    /// Whether the shell reads nothing from the socket.
+    package var isPaused = false
+    package var replies = ReplyQueue()
+    package var waitReason: WaitReason?
+    /// The last ``waitReason``, and when it came up; `nil` once all input was used.
+    var lastWaitReason: WaitReason?
+    package var waitsSince = Instant.zero
+    var isListedAsSuspended = false
+    /// The number of the client's `WAIT`, while it waits.
+    package var waitNumber: UInt64?
+    /// Where the session's request waits to be served, if the shard is on this loop.
+    package var waitingPlace: WaitingPlace?
+    /// The number of the reply to the last request that had to wait to be served, here or elsewhere.
+    var waitingSequence: UInt64?
+    package var blocking = BlockingState()
+    /// Bytes of requests sent on to other loops and nodes since no reply was pending.
+    package var forwardedByteCount = 0
+    /// Whether requests were refused by the shards' leaders and not sent again yet: nothing new is taken meanwhile.
+    package var hasRefusedRequests = false
+
+    /// The number of the reply behind that to its last `PUBLISH`.
+    package var publishedEnd: UInt64 = 0
+    /// Whether a `PUBLISH` is unanswered, which the messages of a script or transaction could overtake.
+    package var isPublishing: Bool { @inline(__always) get { publishedEnd > replies.head } }
+    /// Of a channel: ``AttemptPin/attempt``, or 0 if its requests get no tags.
+    package var pinnedAttempt: UInt64 = 0
+    package var unloggedReplies = UnloggedReplies()
+
+    // What its next read must not overtake.
+
+    /// For each shard of this loop, the number of this session's last write there.
+    private var lastWrites = UniqueArray<UInt64>()
+    /// Reads that wait for a round of heartbeats.
+    package var roundReadCount = 0
+
+    package init(
+        origin: SessionOrigin, generation: UInt32, clientID: UInt64, loopCount: Int, now: Instant
+    ) {
+        self.origin = origin
+        switch origin {
+        case .client(let listener, _):
+            isRemote = false
+            isStandaloneClient = listener == .plain
+            usesForwarding = isStandaloneClient || loopCount > 1
+            client = ClientState(connectedAt: now, lastActiveAt: now, stalledSince: now)
+        case .channel:
+            isRemote = true
+            isStandaloneClient = false
+            usesForwarding = false
+        case .split:
+            isRemote = false
+            isStandaloneClient = true
+            usesForwarding = true
+            subrequests = Subrequests()
+        }
+        hasSocket = if case .client = origin { true } else { false }
+        seesOneLoop = if case .client(.loop, _) = origin { true } else { false }
+        database = .sharded
+        self.generation = generation
+        self.clientID = clientID
+        isAuthenticated = true
+    }
+
+    package var takesRequests: Bool { isOpen && !isClosing }
+
+    /// Whether it is a client whose next request is neither queued nor refused for lack of a password.
+    package var isOrdinary: Bool { hasSocket && isAuthenticated && !transaction.isOpen }
+
+    /// Bytes of replies that have not left.
+    package var unsentByteCount: Int { replies.chunks.byteCount &+ output.count &- sentByteCount }
+
+    /// How many of these may be messages, and other things that the client hasn't asked for.
+    package var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }
+
+    /// What its client may do; `nil`: all. Requests without a socket were checked where they have one.
+    package var rights: Rights? { client?.login.rights }
+
+    /// Whether a request that was certainly not done is sent again, instead of answered.
+    package var isForwarded: Bool {
+        if case .channel = origin { true } else { isStandaloneClient }
+    }
+
+    /// Whether every reply has been written.
+    package var hasNoPendingReplies: Bool { replies.head == replies.next }
+
+    /// Whether the requests received so far have all the replies that they will get.
+    package var isAnswered: Bool {
+        blocking.isWithdrawn
+            ? pendingReplyCount <= 1 : hasNoPendingReplies && waitReason == nil && !hasArrived
+    }
+
+    /// Whether a request of the session waits to be served.
+    package var waitsToBeServed: Bool { waitingSequence.map { replies.isWaiting($0) } ?? false }
+
+    /// How many replies are reserved and not written.
+    package var pendingReplyCount: Int { Int(replies.next - replies.head) }
+
+    /// Changes what is known of the client, if the session is one's.
+    package mutating func changeClient(_ change: (inout ClientState) -> Void) {
+        guard var changed = client.take() else { return }
+        change(&changed)
+        client = changed
+    }
+
+    /// The channel goes on with the next attempt.
+    package mutating func begin(_ attempt: UInt32) {
+        guard case .channel(var address) = origin else {
+            preconditionFailure("an attempt of \(origin)")
+        }
+        address.attempt = attempt
+        origin = .channel(address)
+        (pinnedAttempt, unloggedReplies) = (0, UnloggedReplies())
+    }
+
+    /// The tag of a request that is being admitted.
+    @inline(__always)
+    package func tag(of sequence: UInt64) -> RequestTag {
+        RequestTag(
+            attempt: pinnedAttempt, number: ForwardNumber(sequence: sequence).number,
+            isRESP3: version == .three)
+    }
+
+    package mutating func noteCommand(_ row: Int) { client?.lastCommand = row }
+
+    package mutating func noteActivity(now: Instant) { client?.lastActiveAt = now }
+
+    mutating func noteOutputTaken() { client?.hasTakenOutput = true }
+
+    package var carriesSubrequests: Bool { subrequests != nil }
+
+    /// Whether it is a client, or carries the parts of a client's command, as opposed to the node's own requests.
+    package var actsForClient: Bool { hasSocket || subrequests?.locations.isEmpty == false }
+
+    /// Whether the next requests are subrequests, which concern the shard of the session's channel.
+    package mutating func carry(subrequests areSubrequests: Bool) {
+        if areSubrequests != carriesSubrequests {
+            subrequests = areSubrequests ? Subrequests() : nil
+        }
+    }
+
+    /// The session's next requests are subrequests, each of which is done where `locations` says.
+    package mutating func begin(subrequestsAt locations: [KeyLocation]) {
+        subrequests = Subrequests(locations: locations)
+        lastWaitReason = nil
+    }
+
+    /// Goes to the database and the slot of the next subrequest, where each has its own.
+    @inline(__always)
+    package mutating func goToSubrequest() {
+        guard !hasSocket, let next = subrequests?.next else { return }
+        database = next.database
+        shardSlot = next.slot
+    }
+
+    package mutating func subrequestUsed() { subrequests?.number += 1 }
+
+    mutating func noteSubrequest(nanoseconds: UInt64) {
+        subrequests?.nanoseconds &+= nanoseconds
+    }
+
+    @inline(__always)
+    package mutating func noteWrite(_ number: UInt64, to shard: ShardIndex) {
+        if lastWrites.count <= shard.rawValue { extendLastWrites(through: shard) }
+        lastWrites[shard.rawValue] = number
+    }
+
+    @inline(never)
+    private mutating func extendLastWrites(through shard: ShardIndex) {
+        while lastWrites.count <= shard.rawValue { lastWrites.append(0) }
+    }
+
+    /// The number of the last write to a shard of this loop; 0 without one.
+    package func lastWrite(to shard: ShardIndex) -> UInt64 {
+        shard.rawValue < lastWrites.count ? lastWrites[shard.rawValue] : 0
+    }
+}
+
+/// What a client has said of itself, and how it takes its replies.
+package struct ClientState: Sendable {
+    package var name: [UInt8] = []
+    package var libraryName: [UInt8] = []
+    package var libraryVersion: [UInt8] = []
+    package var isReadOnly = false
+    package var isEvictionExempt = false
+    package var login = Login.initial
+    package var speaksTLS = false
+    package var syncOptions = SyncOptions()
+    /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.
+    package var isExporting = false
+    package let connectedAt: Instant
+    package var lastActiveAt: Instant
+    /// The row of its last command in the ``DispatchTable``; -1: none yet.
+    package var lastCommand = -1
+    /// Since when its unread replies exceed the soft ``OutputLimits``.
+    package var overLimitSince: Instant?
+    /// Whether the socket has taken bytes since the last look at it.
+    var hasTakenOutput = false
+    /// When it was last seen to take its output, or to have little.
+    package var stalledSince: Instant
+
+    /// Forgets what the client has said (`RESET`).
+    package mutating func reset() {
+        name = []
+        syncOptions = SyncOptions()
+        isReadOnly = false
+        isEvictionExempt = false
+    }
+}
+
+/// The parts of a client's command that a session carries.
+package struct Subrequests: Sendable {
+    /// Where each of them is done; empty where that is the same for all.
+    package var locations: [KeyLocation] = []
+    package var number = 0
+    /// How long they took on this loop.
+    package var nanoseconds: UInt64 = 0
+
+    package var next: KeyLocation? { number < locations.count ? locations[number] : nil }
+}
+
+/// Names a session for as long as it lives.
+package struct SessionReference: Hashable, Sendable {
+    package var index: SessionIndex
+    package var generation: UInt32
+
+    package init(index: SessionIndex, generation: UInt32) {
+        self.index = index
+        self.generation = generation
+    }
+}

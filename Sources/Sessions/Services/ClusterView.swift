@@ -1,0 +1,168 @@
+import Gossip
+import NodeProtocol
+import Primitives
+import ShardState
+import Topology
+
+/// The cluster as far as this loop knows it.
+package struct ClusterView: Sendable {
+    private let addressOnly = AddressOnly()
+    package let nodeID: NodeID
+    package let loopCount: Int
+    package private(set) var id: ClusterID?
+    /// With the splits that this loop knows to be done; see ``finishSplits()``.
+    package private(set) var directory = DirectoryState()
+    package private(set) var leaders = LeaderTable()
+    /// The leaders of which other nodes have told, also those of groups whose replica here knows better.
+    private var hints = SortedMap<GroupID, LeaderHint>()
+    package var shardedStreams = ShardedStreamTable()
+    /// The highest apply levels of the other nodes, as the last links to them agreed on.
+    private var applyLevels = SortedMap<NodeID, UInt16>()
+    /// Whether clients are served, or this node may belong to the wrong cluster.
+    package var standing = Standing.serves
+    /// Those that don't answer.
+    package var absentNodes: [NodeID] = []
+    /// Of the nodes whose loops are known to have ports of their own.
+    package var loopPorts = SortedMap<NodeID, [UInt16]>()
+    /// What database 0 of standalone clients is: by the settings until the directory says it.
+    package private(set) var plainDatabaseZero: DatabaseID
+
+    package init(_ settings: LoopSettings) {
+        plainDatabaseZero = settings.plainDatabaseZero
+        nodeID = settings.nodeID
+        loopCount = settings.loopCount
+    }
+
+    package mutating func learn(_ id: ClusterID) { self.id = id }
+
+    package mutating func learn(applyLevel: UInt16, of node: NodeID) {
+        applyLevels[node] = applyLevel
+    }
+
+    package mutating func forget(_ proxy: NodeID) { applyLevels[proxy] = nil }
+
+    /// Whether a node is known to be able to apply entries of a level.
+    package func knows(_ level: UInt16, _ node: NodeID) -> Bool {
+        node == nodeID || applyLevels[node] ?? 0 >= level
+    }
+
+    package func levelText(_ level: UInt16, for what: String) -> String {
+        "level \(level) is needed for \(what), and the cluster has level \(directory.level): "
+            + "it rises once every server runs this release and hold-level is off (see martlet cluster status)"
+    }
+
+    /// Whether nothing is known that keeps the cluster below a level.
+    package func mayRise(to level: UInt16) -> Bool {
+        directory.parameters["hold-level"] != "yes"
+            && directory.nodes.keys.allSatisfy { applyLevels[$0] ?? level >= level }
+    }
+
+    /// Takes over a state of the directory, unless it is older than the present one.
+    ///
+    /// - Returns: Whether it did.
+    package mutating func follow(_ state: DirectoryState) -> Bool {
+        guard state.replaces(directory, on: nodeID) else { return false }
+        directory = state
+        id = state.clusterID
+        if state.isCreated { plainDatabaseZero = state.plainDatabaseZero }
+        _ = finishSplits()
+        return true
+    }
+
+    /// Gives their slots to the planned children that have a term: so they serve while the directory has no leader.
+    ///
+    /// - Returns: Whether there was one.
+    package mutating func finishSplits() -> Bool {
+        if directory.splits.isEmpty { return false }
+        var isChanged = false
+        for (parent, split) in directory.splits
+        where (hints[split.child]?.term ?? leaders[split.child]?.term ?? .zero) > .zero {
+            isChanged = directory.finishSplit(into: split.child)
+            leaders.inherit(split.child, from: parent)
+        }
+        return isChanged
+    }
+
+    /// Takes note of who leads a group; an older term than is known changes nothing.
+    ///
+    /// - Returns: Whether anything changed.
+    @discardableResult
+    package mutating func learnLeader(_ leader: NodeID?, of group: GroupID, term: Term) -> Bool {
+        leaders.learn(group, term: term, leader: leader)
+    }
+
+    package mutating func forgetLeader(of group: GroupID, term: Term) {
+        leaders.forgetLeader(of: group, term: term)
+    }
+
+    package mutating func note(_ hint: LeaderHint) {
+        if hints[hint.group].map({ $0.term <= hint.term }) ?? true { hints[hint.group] = hint }
+    }
+
+    /// Goes by what others say of the group's leader, where no replica here knows better.
+    package mutating func useHint(of group: GroupID) {
+        guard let hint = hints[group], hint.leader != nodeID else { return }
+        learnLeader(hint.leader, of: group, term: hint.term)
+    }
+
+    /// Whether a leader of the group has been known since the process started.
+    package func hasHadLeader(_ group: GroupID) -> Bool { leaders[group]?.lastLeader != nil }
+
+    /// The loop of this node that hosts the group's replica, if the node has one.
+    package func loop(of group: GroupID) -> Int { group.loop(of: loopCount) }
+
+    /// The error that sends a client to a node.
+    package func movedError(_ slot: SlotID, to node: NodeID) -> String? {
+        primary(of: directory.shard(of: slot) ?? .directory, on: node).map {
+            "MOVED \(slot) \($0.address.host):\($0.address.port)"
+        }
+    }
+
+    /// What clients of the cluster listener take a node for: itself, or each of its loops.
+    package func primaries(on node: NodeID) -> [Primary] {
+        guard let record = directory.nodes[node] else { return [] }
+        guard let ports = loopPorts[node] else {
+            return [Primary(id: node, address: record.cluster, node: record)]
+        }
+        return ports.enumerated().map { loop, port in
+            Primary(
+                id: Primary.id(ofLoop: loop, of: node),
+                address: Address(host: record.cluster.host, port: port),
+                node: record)
+        }
+    }
+
+    /// Which of them has a group.
+    package func primary(of group: GroupID, on node: NodeID) -> Primary? {
+        let all = primaries(on: node)
+        return all.isEmpty ? nil : all[group.loop(of: all.count)]
+    }
+
+    /// The reachable replicas besides the leader, of the shard that has the fewest.
+    package var connectedFollowerCount: Int {
+        let counts = directory.shards.values.map { shard in
+            shard.replicas.count { !absentNodes.contains($0.node) }
+        }
+        return max((counts.min() ?? 0) - 1, 0)
+    }
+
+    package func isReplicatedHere(_ group: GroupID) -> Bool {
+        directory.shards[group]?.replica(on: nodeID) != nil
+    }
+}
+
+/// What clients of the cluster listener take for a master of Redis Cluster: a node, or a loop with a port of its own.
+package struct Primary {
+    package let id: NodeID
+    package let address: Address
+    package let node: NodeRecord
+
+    package static func id(ofLoop loop: Int, of node: NodeID) -> NodeID {
+        NodeID(SplitMix64.mix(node.rawValue &+ UInt64(loop)))
+    }
+}
+
+extension ClusterView {
+    /// See ``ChannelOwners``; `nil` before bootstrap.
+    package var channelHub: GroupID? { directory.shard(of: ChannelOwners.hubSlot) }
+}

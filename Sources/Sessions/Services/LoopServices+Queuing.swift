@@ -1,0 +1,77 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import ShardState
+
+/// The limits of a transaction, checked as its commands are queued.
+extension LoopServices {
+    /// Why a command can't be queued: it is a `ONCE` that isn't right, or one whose reply `ONCE` can't keep.
+    package func refusalByOnce(
+        of request: borrowing Request, row: Int, _ index: SessionIndex
+    ) -> CommandError? {
+        if executor.table.rows[row].isOnce {
+            guard connections[index].transaction.commandCount == 0,
+                !connections[index].transaction.hasServerCommands
+            else {
+                return .onceOutsideTransaction
+            }
+            do throws(CommandError) {
+                _ = try OnceCommand.milliseconds(request)
+                return nil
+            } catch {
+                return error
+            }
+        }
+        let name = executor.table.commands[row].fullName
+        guard executor.table.rows[row].differsByReplica else { return nil }
+        return CommandError(
+            "ERR '\(name)' can't be queued after ONCE: each server has a reply of its own, and one is kept"
+        )
+    }
+
+    /// Why a key can't be used together with others; `nil` if it can.
+    package func refusal(
+        of location: KeyLocation, for index: SessionIndex
+    ) -> CommandError? {
+        guard let others = connections[index].transaction.destination, location != others
+        else { return nil }
+        guard location.database == others.database else {
+            let keys =
+                connections[index].transaction.watchedCount > 0 ? "watched" : "queued"
+            return CommandError(
+                "ERR the \(keys) keys are in another database: all keys of a transaction are in one"
+            )
+        }
+        return connections[index].transaction.location == nil ? nil : crossSlot(for: index)
+    }
+
+    package func crossSlot(for index: SessionIndex) -> CommandError {
+        connections[index].isStandaloneClient
+            ? .crossSlotInShardedDatabase : .crossSlot
+    }
+
+    /// Why a transaction can't grow to that size, which is above `limits.max-write-size`.
+    @inline(never)
+    package mutating func refusal(ofLargeTransaction byteCount: Int, _ index: SessionIndex)
+        -> CommandError?
+    {
+        let limit = largeWriteByteLimit
+        guard
+            byteCount > limit
+                || connections[index].transaction.commandCount >= largeCommandLimit
+        else { return nil }
+        let error =
+            byteCount > limit
+            ? .writeTooLarge(limit)
+            : CommandError("ERR a transaction of this size may have \(largeCommandLimit) commands")
+        // Some libraries ignore EXECABORT.
+        outbox.log(
+            .warning,
+            "refused a transaction from \(connections.address(of: index)): \(error.text)")
+        return error
+    }
+}
+
+/// The leader inspects all commands of a transaction, or all arguments of a write, in one turn.
+let largeCommandLimit = 2_000_000

@@ -1,0 +1,344 @@
+import Commands
+import Keyspace
+import Lua
+import NodeProtocol
+import Primitives
+import RESP
+import ShardState
+import Telemetry
+
+/// What every component of a loop uses. It is lent for the length of a call; none of its parts knows another, nor
+/// the components above it (docs/internals/architecture.md).
+package struct LoopServices: ~Copyable {
+    private let addressOnly = AddressOnly()
+    /// Constant on a node; a proxy takes over ``InheritedSettings``.
+    package var settings: LoopSettings
+    package var connections: Connections
+    package var executor: CommandExecutor
+    package var outbox: Outbox
+    package var cluster: ClusterView
+    /// For elections and the seeds of entries.
+    package var generator: SeededGenerator
+    package var statistics = LoopStatistics()
+    package var stalls = StallDetector()
+    package var channelOwners = ChannelOwners()
+    package var countMirror = CountMirror()
+    /// What a client or another node has sent, while a long request in it is being executed: whoever keeps the request can
+    /// share this. See ``array(of:)``.
+    package var longInput: [UInt8] = []
+
+    /// From a request's suspension until its shard's state is lent, within one call.
+    package var suspended: SuspendedRequest?
+    /// Whether a worker counts the commands of a transaction, although it has no sessions.
+    var countsWithoutSession = false
+    /// Whether replicas start amnesiac, because the data directory is a copy. That includes new ones: the original may have had them.
+    package var mayBeStale: Bool
+
+    package init(_ settings: LoopSettings, seed: UInt64) {
+        self.settings = settings
+        mayBeStale = settings.isDataCopied
+        generator = SeededGenerator(seed: seed)
+        connections = Connections(settings)
+        executor = CommandExecutor(settings, seed: seed)
+        outbox = Outbox(settings, incarnation: generator.next())
+        cluster = ClusterView(settings)
+    }
+
+    /// The array that holds the request and nothing else, to be shared; empty if there is none.
+    package func array(of request: borrowing Request) -> [UInt8] {
+        longInput.span.isIdentical(to: request.bytes) ? longInput : []
+    }
+
+    /// The largest transaction or write. Libraries expect Redis's 512 MiB, which applies where memory allows it,
+    /// unless an operator has lowered `limits.max-write-size`.
+    package var largeWriteByteLimit: Int {
+        let limit = settings.limits.writeByteCount
+        guard limit >= NodeLimits().writeByteCount,
+            cluster.directory.level >= ApplyLevel.longCommands
+        else { return limit }
+        return max(limit, min(8 * limit, executor.scriptTerms.memoryLimit / 2))
+    }
+
+    /// How long a session's request waits for a leader. Unlike cluster clients, standalone clients don't retry `-CLUSTERDOWN`.
+    package func leaderPatience(of session: SessionIndex) -> Int {
+        connections[session].isStandaloneClient
+            ? settings.standaloneParkMilliseconds : settings.parkMilliseconds
+    }
+
+    /// Why a request is too large, if it is; `row` is its command's. `isQueued`: it will travel inside a transaction.
+    @inline(__always)
+    package func sizeError(_ request: borrowing Request, row: Int, isQueued: Bool = false)
+        -> CommandError?
+    {
+        guard request.bytes.count > settings.limits.writeByteCount else { return nil }
+        return sizeError(
+            ofLarge: request.bytes.count, wordCount: request.count, row: row, isQueued: isQueued)
+    }
+
+    @inline(never)
+    private func sizeError(ofLarge byteCount: Int, wordCount: Int, row: Int, isQueued: Bool)
+        -> CommandError?
+    {
+        // Only these are sent and logged in parts. All words are still parsed in one turn.
+        let isInParts =
+            isQueued
+            || executor.table.rows[row].kind.isWrite && !executor.table.rows[row].isBlocking
+                && executor.table.heard[row].message == nil
+        let limit =
+            executor.table.isTransaction(row) || isInParts && wordCount <= largeCommandLimit
+            ? largeWriteByteLimit : settings.limits.writeByteCount
+        return byteCount > limit ? .writeTooLarge(limit) : nil
+    }
+
+    // MARK: Hot path
+
+    /// What ``workInTurn`` was at the end of the last turn.
+    package private(set) var workOfLastTurn = 0
+
+    /// How much work this turn has done, in bytes: those of replies, and what commands count themselves
+    /// (``CommandReport/work``).
+    package var workInTurn: Int { executor.workInTurn &+ connections.replyByteCountInTurn }
+
+    /// Whether this turn has done as much work as it may. Further requests wait for the next one, so that a
+    /// client that asks for much doesn't delay all others.
+    package var isTurnSpent: Bool { workInTurn >= settings.turnWorkByteCount }
+
+    package mutating func endTurn() {
+        if !executor.lua.messages.isEmpty { logForScripts() }
+        workOfLastTurn = workInTurn
+        executor.workInTurn = 0
+        connections.replyByteCountInTurn = 0
+    }
+
+    /// In quotes, so that a script can't make up lines of the log.
+    private mutating func logForScripts() {
+        for (isWarning, text) in executor.lua.messages {
+            let quoted = String(decoding: text, as: UTF8.self).debugDescription
+            outbox.log(isWarning ? .warning : .info, "a script says: \(quoted)")
+        }
+        executor.lua.messages.removeAll()
+    }
+
+    /// Logs a flush on the node that its client is connected to. `database` defaults to the selected one.
+    @inline(never)
+    package mutating func logFlush(
+        _ command: SessionCommand, in database: DatabaseID? = nil, by session: SessionIndex,
+        now: Moment
+    ) {
+        guard connections[session].hasSocket else { return }
+        log(FlushNotice(command, in: database ?? connections[session].database, now: now), session)
+    }
+
+    /// Logs the flush of the script that has just ended.
+    @inline(never)
+    mutating func logScriptFlush(by session: SessionIndex?) {
+        if let notice = executor.scriptFlush.take() { log(notice, session) }
+    }
+
+    private mutating func log(_ notice: FlushNotice, _ session: SessionIndex?) {
+        var notice = notice
+        if let session, case .channel(let channel) = connections[session].origin {
+            notice.address = "a client of node \(channel.origin.node)"
+        } else if let session, let user = connections[session].client?.login.user {
+            (notice.user, notice.address) = (user, connections.address(of: session))
+        }
+        outbox.log(.info, notice.text)
+    }
+
+    /// Ends a reply that was written into the connections' writer.
+    package mutating func endReply(_ reply: consuming OpenReply) {
+        connections.endReply(reply, into: &outbox)
+    }
+
+    /// Answers a request with an error, without executing it.
+    @inline(never)
+    package mutating func refuse(_ requester: Requester, _ error: CommandError) -> Disposition {
+        let reply = connections.beginReply(to: requester)
+        connections.writer.error(error.text)
+        endReply(reply)
+        connections.closeIfFailover(error.text, requester.session)
+        return .refused
+    }
+
+    /// Answers a reserved reply with an error.
+    @inline(never)
+    package mutating func fail(_ ticket: ReplyTicket, _ text: String) {
+        var ticket = ticket
+        ticket.version = .two
+        let reply = connections.beginReply(ticket)
+        connections.writer.error(text)
+        endReply(reply)
+    }
+
+    /// Concludes a client's cancelled blocking request that nothing has served.
+    package mutating func withdraw(_ ticket: ReplyTicket) {
+        guard let index = connections.session(ticket.session) else { return }
+        guard let denial = connections[index].blocking.denial else {
+            return connections[index].blocking.noteWithdrawn()
+        }
+        fail(ticket, denial)
+    }
+
+    package func wrongArgumentCount(of row: Int) -> CommandError {
+        let name = executor.table.commands[row].fullName
+        guard case .session(.exec) = executor.table.rows[row].kind else {
+            return .wrongArgumentCount(name)
+        }
+        return CommandError(
+            "EXECABORT Transaction discarded because of: wrong number of arguments for '\(name)' command"
+        )
+    }
+
+    @inline(never)
+    package func authenticationError(for row: Int) -> CommandError {
+        guard case .session(.exec) = executor.table.rows[row].kind else { return .noAuth }
+        return CommandError(
+            "EXECABORT Transaction discarded because of: \(CommandError.noAuth.text)")
+    }
+
+    /// Counts the keys that a read has looked up; its reply is written.
+    package mutating func countLookups(_ context: borrowing ExecutionContext) {
+        statistics.keyspaceHits += context.report.hits
+        statistics.keyspaceMisses += context.report.misses
+        if connections.writer.isTooLong { connections.replaceTooLongReply() }
+    }
+
+    /// Says that a write was done all the same, if its reply has become too long.
+    @inline(__always)
+    package mutating func replaceTooLongReplyOfWrite() {
+        guard connections.writer.isTooLong else { return }
+        connections.replaceTooLongReply(by: .replyTooLongOfWrite(connections.writer.byteLimit))
+    }
+
+    // MARK: Workers
+
+    /// Keeps a request that has just reported ``CommandReport/isSuspended``.
+    @inline(never)
+    package mutating func suspend(
+        _ row: Int, _ bytes: Span<UInt8>, isRead: Bool, _ context: ExecutionContext,
+        for ticket: ReplyTicket?, tag: RequestTag = .none
+    ) {
+        suspended = SuspendedRequest(
+            row: row,
+            bytes: longInput.span.isIdentical(to: bytes) ? longInput : [UInt8](copying: bytes),
+            isRead: isRead, ticket: ticket, tag: tag,
+            version: connections.writer.version,
+            isDiscarding: connections.writer.isDiscarding, present: executor.present,
+            dataByteCount: executor.dataByteCount,
+            context: context, continuation: executor.continuation)
+        executor.dropContinuation()
+    }
+
+    /// Writes the reply that a worker has made, and counts the call.
+    package mutating func relay(
+        _ outcome: inout WorkerJob.Outcome, of suspended: SuspendedRequest,
+        _ request: borrowing Request, to session: SessionIndex?
+    ) {
+        guard suspended.ticket != nil else { return }
+        logScriptFlush(by: session)
+        let (row, hasFailed) = (suspended.row, outcome.reply.first == UInt8(ascii: "-"))
+        if hasFailed {
+            connections.writer.relay(outcome.reply.span)
+        } else {
+            connections.writer.raw(taking: &outcome.reply)
+        }
+        if suspended.isRead || executor.table.isTransaction(row) { countLookups(suspended.context) }
+        if executor.table.isTransaction(row) { return }
+        if suspended.continuation.script != nil, let before = suspended.continuation.grownBefore {
+            executor.scriptForecast.record(
+                suspended.context.grownByteCount - before, of: request[1],
+                now: executor.present.boot)
+        }
+        if let session, connections[session].carriesSubrequests {
+            connections[session].noteSubrequest(nanoseconds: outcome.nanoseconds)
+        } else {
+            executor.calls.executed(row, failed: hasFailed, inSubrequests: outcome.nanoseconds)
+        }
+        noteSlow(row, request.bytes, outcome.nanoseconds, session)
+    }
+
+    // MARK: Counting and timing calls
+
+    /// A command is about to be executed. One that may take long isn't timed together with those before it.
+    @inline(__always)
+    package mutating func beginCall(_ row: Int) {
+        if !executor.table.rows[row].isBrief { executor.calls.endRunBefore() }
+    }
+
+    /// Counts a command that was just executed for a client. Of a transaction each command is counted, and not the
+    /// request that has them all.
+    ///
+    /// - Parameters:
+    ///   - row: Its row in the ``DispatchTable``.
+    ///   - request: Its bytes.
+    ///   - session: Who asked; `nil` when the connection is gone.
+    ///   - hasFailed: Whether it was answered with an error.
+    ///   - isFollowed: Whether another one follows at once, and may be timed together with it.
+    package mutating func countCall(
+        _ row: Int, _ request: Span<UInt8>, of session: SessionIndex?, hasFailed: Bool,
+        isFollowed: Bool
+    ) {
+        if executor.table.isTransaction(row) { return }
+        let sharesReading =
+            isFollowed && !executor.calls.timesEach && executor.table.rows[row].isBrief
+            && request.count <= briefByteCount
+        countCall(row, request, of: session, hasFailed: hasFailed, sharesReading: sharesReading)
+    }
+
+    /// The same for one that is no transaction; `sharesReading` says whether it is timed together with the next one.
+    @inline(__always)
+    package mutating func countCall(
+        _ row: Int, _ request: Span<UInt8>, of session: SessionIndex?, hasFailed: Bool,
+        sharesReading: Bool
+    ) {
+        let duration: UInt64
+        if let session, connections[session].carriesSubrequests {
+            // A subrequest only adds its time to that of the client's command.
+            duration = executor.calls.executedSubrequest()
+            connections[session].noteSubrequest(nanoseconds: duration)
+        } else {
+            duration = executor.calls.executed(row, failed: hasFailed, endsRun: !sharesReading)
+        }
+        if duration >= min(executor.calls.slowNanoseconds, executor.calls.eventNanoseconds) {
+            noteSlow(row, request, duration, session)
+        }
+    }
+
+    @inline(never)
+    private mutating func noteSlow(
+        _ row: Int, _ bytes: Span<UInt8>, _ nanoseconds: UInt64, _ session: SessionIndex?
+    ) {
+        var frame = RequestFrame()
+        guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame)
+        else { return }
+        var origin: SlowEntry.Origin?
+        if let session, case .channel(let channel) = connections[session].origin {
+            origin = SlowEntry.Origin(
+                incarnation: channel.incarnation, connection: channel.key.connection)
+        }
+        executor.noteSlow(
+            row, Request(bytes: bytes, frame: frame), nanoseconds: nanoseconds,
+            address: session.map { connections.address(of: $0) } ?? "?:0",
+            name: session.flatMap { connections[$0].client?.name } ?? [], origin: origin)
+    }
+}
+
+/// What became of a request.
+package enum Disposition {
+    /// It was executed and answered.
+    case executed
+    /// It was answered with an error, and not executed.
+    case refused
+    /// It is answered later, and counted then.
+    case accepted
+    /// As ``executed`` and ``accepted``; the connection's next request waits for the reply to this one.
+    case executedThenWait
+    case acceptedThenWait
+    /// It was not used and must be tried again.
+    case wait(WaitReason)
+    /// The connection takes no more requests.
+    case close
+}
+
+/// A larger request is timed on its own.
+package var briefByteCount: Int { 1024 }

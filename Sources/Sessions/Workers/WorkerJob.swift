@@ -1,0 +1,63 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import ShardState
+
+/// A request that has outgrown its turn on the event loop, with the state that it runs on.
+///
+/// Sendable because one thread has it at a time: the loop keeps no reference to it or to ``machine`` from
+/// ``LoopEffect/work(_:)`` until ``LoopCore/jobFinished(_:now:)``.
+package final class WorkerJob: @unchecked Sendable {
+    /// Unique within its loop.
+    package let number: UInt64
+    package let shard: ShardIndex
+    /// The entry that is being applied.
+    package let entry: CrashMark
+    package var request: SuspendedRequest
+    package var machine: StateMachine?
+    package var outcome: Outcome?
+
+    package struct Outcome {
+        package var reply: [UInt8]
+        package var nanoseconds: UInt64
+        /// All of the request's ``CommandReport/work``.
+        package var work: Int
+        package var records: CommandExecutor.Records
+    }
+
+    package init(
+        number: UInt64, shard: ShardIndex, entry: CrashMark, _ request: SuspendedRequest,
+        on machine: StateMachine
+    ) {
+        self.number = number
+        self.shard = shard
+        self.entry = entry
+        self.request = request
+        self.machine = machine
+    }
+}
+
+/// All that a worker must know of a request.
+package struct SuspendedRequest {
+    package let row: Int
+    package let bytes: [UInt8]
+    package let isRead: Bool
+    /// `nil` on a replica without the client.
+    package let ticket: ReplyTicket?
+    package let tag: RequestTag
+    package let version: RESPVersion
+    let isDiscarding: Bool
+    package let present: Moment
+    package let dataByteCount: Int
+    package var context: ExecutionContext
+    var continuation: Continuation
+    /// Whether the node has a `MONITOR` client.
+    package var isTraced = false
+
+    package var kind: Loan.Kind {
+        guard let script = continuation.script else { return .command }
+        return isRead || !script.run.mayWrite && continuation.transaction == nil
+            ? .readOnlyScript : .loggedScript
+    }
+}

@@ -1,0 +1,83 @@
+import Keyspace
+import Primitives
+
+/// The keys that writes have changed and somebody may wait for, by what stands for them in a ``WaiterQueue``; each once,
+/// in the order of their last changes.
+package struct ChangedKeys {
+    package private(set) var hashes: [UInt64] = []
+    /// A database whose keys all went at once.
+    package private(set) var emptied: DatabaseID?
+
+    package var isEmpty: Bool { hashes.isEmpty && emptied == nil }
+
+    package init() {}
+
+    package init(_ hashes: [UInt64]) { self.hashes = Self.distinct(hashes) }
+
+    /// All keys of a database.
+    package init(of database: DatabaseID) { emptied = database }
+
+    /// - Parameters:
+    ///   - changes: What a keyspace has changed.
+    ///   - database: Whose it is.
+    ///   - mayWait: Whether somebody may wait for a key.
+    package init(
+        _ changes: borrowing KeyChanges, in database: DatabaseID, where mayWait: (UInt64) -> Bool
+    ) {
+        var all: [UInt64] = []
+        changes.forEach { kind, key in
+            // Nobody can be served because a key will end at another time.
+            guard kind != .deadline else { return }
+            let hash = WaiterQueue.hash(of: key, in: database)
+            if all.last != hash, mayWait(hash) { all.append(hash) }
+        }
+        all.reverse()
+        hashes = Self.distinct(all)
+        hashes.reverse()
+        if changes.haveRemovedAll { emptied = database }
+    }
+
+    /// Adds those that aren't among these from `start` on.
+    package mutating func append(_ others: ChangedKeys, from start: Int = 0) {
+        guard others.hashes.count < 16 else {
+            hashes = hashes[..<start] + Self.distinct(hashes[start...] + others.hashes)
+            return
+        }
+        for hash in others.hashes where !hashes[start...].contains(hash) { hashes.append(hash) }
+    }
+
+    /// The same hashes without those that have come before.
+    private static func distinct(_ hashes: [UInt64]) -> [UInt64] {
+        guard hashes.count > 1 else { return hashes }
+        let sorted = hashes.indices.sorted { (hashes[$0], $0) < (hashes[$1], $1) }
+        var isFirst = [Bool](repeating: true, count: hashes.count)
+        for (one, next) in zip(sorted, sorted.dropFirst()) where hashes[one] == hashes[next] {
+            isFirst[next] = false
+        }
+        return hashes.indices.filter { isFirst[$0] }.map { hashes[$0] }
+    }
+}
+
+/// Whoever has changed something while there were waiters takes the changes at once, or forgets them: others would take
+/// them for theirs.
+extension StateMachine {
+    package func mayWait(for key: UInt64) -> Bool {
+        waiters.mayWait(for: key) || local?.waitingReads.mayWait(for: key) == true
+    }
+
+    package func takeChanges(in database: DatabaseID) -> ChangedKeys {
+        guard let number = database.number else { return takeChanges(of: &keyspace, in: database) }
+        return takeChanges(of: &numberedDatabases[number].keyspace, in: database)
+    }
+
+    package func forgetChanges(in database: DatabaseID) {
+        guard let number = database.number else { return keyspace.changes.end() }
+        numberedDatabases[number].keyspace.changes.end()
+    }
+
+    package func takeChanges(of keyspace: inout Keyspace, in database: DatabaseID) -> ChangedKeys {
+        defer { keyspace.changes.end() }
+        return keyspace.changes.isEmpty
+            ? ChangedKeys() : ChangedKeys(keyspace.changes, in: database, where: mayWait)
+    }
+}

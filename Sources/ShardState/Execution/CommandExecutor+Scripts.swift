@@ -1,0 +1,469 @@
+import Commands
+import Keyspace
+import Lua
+import Primitives
+import RESP
+import Telemetry
+
+/// Scripts, and the commands that they call. All replicas run a script that may write, and its reads too: nothing here may go by
+/// what only one of them knows.
+extension CommandExecutor {
+
+    /// Does a command that has no body of its own; `isRead` if it isn't in the log as a write.
+    @inline(never)
+    package mutating func run(
+        _ command: ScriptCommand, _ request: borrowing Request, isRead: Bool,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        defer {
+            context.report.work += lua.compileWork * ScriptTerms.workOfUnit
+            lua.compileWork = 0
+        }
+        switch command {
+        case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, context, &reply)
+        case .probe:
+            ScriptDelivery.probe(request, &machine.scripts, present: context.present, &reply)
+        case .keep:
+            try ScriptDelivery.keep(request, &machine.scripts, lua, index: context.index, &reply)
+        case .functions:
+            try StoreRequests.functions(request, &machine.scripts, lua, now: context.now, &reply)
+        case .run(let form):
+            let call = try ScriptCall(form, request, in: &machine.scripts)
+            let program = try lua.compile(call.source)
+            if !isRead, let script = call.evaluated {
+                machine.scripts.noteUse(of: script, at: context.index)
+            } else if form == .text, let script = call.evaluated {
+                machine.scripts.noteRead(of: script, present: context.present)
+            }
+            try run(call, program, request, isRead: isRead, on: machine, &context, into: &reply)
+        }
+    }
+
+    /// Whether a request that may write can be done as a read: it fails, or names a script that is kept and says `no-writes`.
+    @inline(never)
+    func onlyReads(_ command: ScriptCommand, _ request: borrowing Request, on machine: StateMachine)
+        -> Bool
+    {
+        guard case .run(let form) = command, ScriptCall.mayOnlyRead(form, request) else {
+            return false
+        }
+        guard let call = try? ScriptCall(form, request, in: &machine.scripts) else { return true }
+        return call.flags.contains(.noWrites) && (form != .text || call.evaluated == nil)
+    }
+
+    private mutating func run(
+        _ call: ScriptCall, _ program: LuaProgram, _ request: borrowing Request, isRead: Bool,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        var script = ScriptRun(
+            seed: SplitMix64.mix(context.seed),
+            mayWrite: !isRead && !call.flags.contains(.noWrites),
+            lacksMemory: try call.admit(asRead: isRead, context),
+            counts: !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept),
+            rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
+            before: (context.madeByteCount, context.storedByteCount))
+        let isOptional = script.canRollBack && !script.mayWrite && !script.counts
+        if continuation.script != nil {
+            resume(&script)
+        } else if script.canRollBack {
+            // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
+            if isOptional, reply.isDiscarding || context.inlineWork == .max {
+                context.seed = script.seed
+                return reply.error(CommandError.lostRead.text)
+            }
+            // The limit was chosen before the entry's earlier writes.
+            let (limit, grown) = (
+                context.scriptTerms.memoryLimit, script.mayWrite ? context.grownByteCount : 0
+            )
+            context.scriptMemoryLeft = max(
+                smallScriptByteCount, limit &- max(0, grown))
+        }
+        let limit = Int(context.scriptTerms.workLimit)
+        var job = LuaEngine.Job(
+            program, function: call.function, keyCount: call.keyCount, seed: script.seed,
+            workLimit: limit)
+        if let rights = script.rights {
+            job.check = { [level = machine.level] in Self.check($0, by: rights, at: level) }
+        }
+        if script.canRollBack {
+            (job.memoryLimit, job.endsAtLongReply) = (context.scriptTerms.memoryLimit, true)
+        }
+        if context.inlineWork < .max {
+            let left = context.inlineWork &- request.count &* workOfWord &- request.bytes.count
+            guard left > 0 else {
+                if isOptional { throw abandon(script, on: machine, &context) }
+                return suspend(script, CallTranscript(), on: machine, &context)
+            }
+            job.inlineWorkLimit = left / ScriptTerms.workOfUnit
+        }
+        plantFault(in: &job)
+        let (mayWait, lua) = (context.mayWait, lua)
+        // A replica of an earlier release knows no command of a later level.
+        lua.level = max(machine.level, ApplyLevel.scripts)
+        (context.mayWait, context.isInScript) = (false, true)
+        let errorCount = reply.errorCount
+        let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
+            self.call(bytes, from: &script, on: machine, &context, into: &answer)
+        }
+        (context.mayWait, context.isInScript) = (mayWait, false)
+        guard ending != .suspended else {
+            context.report.work = work * ScriptTerms.workOfUnit
+            let transcript = lua.takeTranscript()
+            if isOptional { throw abandon(script, on: machine, &context) }
+            return suspend(script, transcript, on: machine, &context)
+        }
+        end(script, isAborted: ending != .answered, on: machine, &context)
+        if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
+            let byteCount = context.grownByteCount - script.before.made - script.before.stored
+            scriptForecast.record(byteCount, of: request[1], now: present.boot)
+        }
+        if script.hasSeenError, reply.errorCount != errorCount { calls.caughtErrors.notePassedOn() }
+        if !isRead, script.counts {
+            calls.scriptLookups.hits &+= script.hits
+            calls.scriptLookups.misses &+= script.misses
+        }
+        if !script.counts { lua.messages.removeAll() }
+        (context.report.hits, context.report.misses) = (script.hits, script.misses)
+        context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+        context.report.commonWork = context.report.work
+        if ending != .answered, script.counts, script.canRollBack {
+            noteAbort(of: call, ending, in: context.database)
+        }
+        switch ending {
+        case .answered, .suspended: break
+        case .interrupted: throw CommandError("ERR Script killed by user with SCRIPT KILL...")
+        case .outOfWork: throw ended("done \(limit) units of work (script-work-limit)", script)
+        case .outOfMemory:
+            throw ended(
+                script.canRollBack
+                    ? "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, by maxmemory and the nodes' free memory, and "
+                        + "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
+                    : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
+        }
+    }
+
+    /// Ends a read-only script that takes too long for a mere receipt.
+    @inline(never)
+    private mutating func abandon(
+        _ script: ScriptRun, on machine: StateMachine, _ context: inout ExecutionContext
+    ) -> CommandError {
+        context.report.isSuspended = false
+        lua.messages.removeAll()
+        end(script, isAborted: false, on: machine, &context)
+        return .lostRead
+    }
+
+    /// Its writes so far stay, unseen: the state goes to the worker before anything else is done with it.
+    @inline(never)
+    private mutating func suspend(
+        _ script: ScriptRun, _ transcript: CallTranscript, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) {
+        continuation.script = (script, transcript)
+        context.report.isSuspended = true
+        // A read may start again instead.
+        if !script.mayWrite { releaseNotifications(of: machine, in: context.database) }
+    }
+
+    @inline(never)
+    private mutating func resume(_ script: inout ScriptRun) {
+        guard var suspended = continuation.script.take() else { return }
+        if fault == .resumedScriptRepeatsCall { suspended.transcript.forgetLastCall() }
+        script = suspended.run
+        lua.resume(suspended.transcript)
+    }
+
+    private mutating func end(
+        _ script: borrowing ScriptRun, isAborted: Bool, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) {
+        context.scriptMemoryLeft = .max
+        // Blocked clients draw from it, whichever of the calls were executed here.
+        if script.canRollBack { context.seed = script.seed }
+        if isAborted, fault != .abortedScriptKeepsWrites {
+            machine.rollBack(script, in: context.database)
+        } else if script.checkpoint != nil {
+            machine.withKeyspace(of: context.database) { $0.commitUndo() }
+        }
+        if script.canRollBack, isAborted || !script.mayWrite {
+            context.resetGrowth(made: script.before.made, stored: script.before.stored)
+        }
+        if machine.isHeard { releaseNotifications(of: machine, in: context.database) }
+    }
+
+    @inline(never)
+    private mutating func releaseNotifications(of machine: StateMachine, in database: DatabaseID) {
+        guard let local = machine.local, machine.interest.wantsEvents || machine.interest.wantsKeys
+        else { return }
+        machine.heldNotifications.release(to: &local.audience, in: database, work: &workInTurn)
+    }
+
+    /// The ``ScriptRights`` in the first word of a request.
+    private mutating func rights(in word: Span<UInt8>) -> Rights? {
+        guard let count = ScriptRights.nameByteCount(in: word) else { return nil }
+        let bytes = word.extracting((count + 1)...)
+        if let index = scriptRights.index(of: bytes) { return scriptRights[valueAt: index] }
+        if scriptRights.count >= keptRightsLimit { scriptRights = NameTable() }
+        let rights = Rights(decoding: [UInt8](copying: bytes))
+        scriptRights.insert(bytes, rights)
+        return rights
+    }
+
+    /// For `redis.acl_check_cmd`.
+    private static func check(_ bytes: Span<UInt8>, by rights: Rights, at level: UInt16) -> (
+        isAllowed: Bool, work: Int
+    ) {
+        var frame = RequestFrame()
+        guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),
+            let row = CommandTable.standard.row(of: Request(bytes: bytes, frame: frame)),
+            // Replicas of an older release lack the subcommands of later levels.
+            CommandTable.standard.rows[row].level <= max(level, ApplyLevel.failover)
+        else { return (false, 0) }
+        var work = 0
+        let denial = rights.denial(of: Request(bytes: bytes, frame: frame), row: row, work: &work)
+        return (denial == nil, work / ScriptTerms.workOfUnit)
+    }
+
+    @inline(never)
+    private mutating func noteAbort(
+        of call: ScriptCall, _ ending: LuaEngine.Ending, in database: DatabaseID
+    ) {
+        let cause =
+            ending == .outOfWork
+            ? "script-work-limit" : ending == .outOfMemory ? "its memory limit" : "SCRIPT KILL"
+        let name = String(decoding: call.source.id.digits, as: UTF8.self)
+        abortWarning =
+            "script \(name) in \(database.prose) was aborted by \(cause), and changed nothing"
+    }
+
+    private func ended(_ cause: String, _ script: ScriptRun) -> CommandError {
+        let outcome =
+            script.hasWritten && !script.canRollBack
+            ? "What it has written in its \(script.callCount) commands stays"
+            : "Nothing was written"
+        return CommandError("ERR the script was ended when it had \(cause). \(outcome)")
+    }
+
+    private func plantFault(in job: inout LuaEngine.Job) {
+        if fault == .scriptLimitByClock {
+            job.workLimit -= Int(present.wallMilliseconds.magnitude % 100) * job.workLimit / 200
+        }
+        if fault == .scriptOrderByAddress { job.padding = Int(present.wallMilliseconds & 255) * 16 }
+    }
+
+    // MARK: redis.call
+
+    /// Does a command for a script, and returns how many units that took.
+    private mutating func call(
+        _ bytes: Span<UInt8>, from script: inout ScriptRun, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) -> Int {
+        script.callCount += 1
+        context.begin(
+            in: context.database, slot: context.slot ?? SlotID(0),
+            seed: SplitMix64.mix(script.seed &+ script.callCount))
+        let (madeBefore, memoryBefore) = (context.madeByteCount, context.scriptMemoryLeft)
+        var workOfRights = 0
+        var frame = RequestFrame()
+        let row = parseKept(bytes, into: &frame).flatMap {
+            table.rows[$0].level <= lua.level ? $0 : nil
+        }
+        let request = Request(bytes: bytes, frame: frame)
+        do throws(CommandError) {
+            guard let row, table.isOfClients(row),
+                !table.rows[row].mayRunScript || table.scriptRow(request[0]) == nil
+            else {
+                throw CommandError("ERR Unknown Redis command called from script")
+            }
+            try check(request, row, from: &script, context, work: &workOfRights)
+            try call(request, row, from: &script, on: machine, &context, into: &reply)
+            if script.counts, !context.report.isSuspended {
+                calls.count(row, failed: reply.isError)
+            }
+            if scriptTrace.isOn, !context.report.isSuspended {
+                scriptTrace.add(bytes, in: context.database)
+            }
+        } catch {
+            reply.error(error.text)
+            if script.counts, !context.report.isSuspended, let row { calls.rejected(row) }
+        }
+        if script.counts, reply.isError, !context.report.isSuspended {
+            calls.caughtErrors.note(reply.errorBeginning)
+            script.hasSeenError = true
+        }
+        if context.report.isSuspended {
+            script.callCount -= 1
+            lua.suspendCall()
+        } else if script.canRollBack {
+            context.scriptMemoryLeft &-= context.madeByteCount &- madeBefore
+            lua.charge(
+                byteCount: context.scriptMemoryLeft < 0
+                    ? LuaEngine.beyondLimits : memoryBefore &- context.scriptMemoryLeft)
+        }
+        let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
+        return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
+    }
+
+    /// - Throws: Why the script may not do that.
+    private mutating func check(
+        _ request: borrowing Request, _ index: Int, from script: inout ScriptRun,
+        _ context: borrowing ExecutionContext, work: inout Int
+    ) throws(CommandError) {
+        let row = table.rows[index]
+        guard row.acceptsCount(request.count) else {
+            throw CommandError("ERR Wrong number of args calling Redis command from script")
+        }
+        guard row.runsInScripts else { throw .notInScripts }
+        if let rights = script.rights,
+            let denial = rights.denial(of: request, row: index, work: &work)
+        {
+            if script.counts {
+                deny(
+                    AccessLog.Event(
+                        reason: AccessLog.Reason(denial), context: .lua,
+                        object: denial.object(in: request, row: index), user: rights.user),
+                    client: "")
+            }
+            throw denial.scriptError(for: request)
+        }
+        if row.differsByReplica,
+            table.bodies[index].scriptWalk == nil
+                || !ScriptWalks.allows(table.commands[index], at: context.level)
+        {
+            guard context.level >= ApplyLevel.scriptInfo, !script.hasWritten, !context.isReplyKept
+            else {
+                throw CommandError(
+                    "\(CommandError.notInScripts.text): each server has a reply of its own.")
+            }
+            (script.mayWrite, script.hasDiverged) = (false, true)
+        }
+        if row.kind(onOneShard: true).isWrite {
+            if script.hasDiverged {
+                throw CommandError(
+                    "ERR a script can't write after OBJECT: each replica has a reply of its own")
+            }
+            guard script.mayWrite else {
+                throw CommandError("ERR Write commands are not allowed from read-only scripts.")
+            }
+            if script.lacksMemory, row.needsMemory { throw .outOfMemory }
+        }
+        if row.isBlocking, row.isOfStreams, table.mayWait(request, index) {
+            let name = String(decoding: request.copy(0), as: UTF8.self)
+            throw CommandError("ERR \(name) command is not allowed with BLOCK option from scripts")
+        }
+        if request.count > 1, PartitionKey.isOne(request[1]) { throw .keyOfPartition }
+        guard context.database.isSharded else { return }
+        if row.shardKind != nil {
+            throw CommandError("\(CommandError.notInScripts.text): it concerns several shards.")
+        }
+        let verdict = row.keys.slot(of: request)
+        guard verdict == .none || verdict == context.slot.map(SlotVerdict.one) else {
+            throw CommandError(
+                "ERR Script attempted to access a non local key in a cluster node: all keys of a "
+                    + "script need the same tag, as in {user}:1 and {user}:2, and one must be in KEYS."
+            )
+        }
+    }
+
+    private mutating func call(
+        _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        switch table.rows[row].kind(onOneShard: true) {
+        case .write:
+            // The loop counts what is stored before a hand-over as data, and would evict other keys for it.
+            if script.hasWritten {
+                let grown = context.grownByteCount &- script.before.made &- script.before.stored
+                if grown > inlineGrowthByteCount, context.inlineWork < .max {
+                    try context.willWork(.max)
+                }
+            }
+            if script.canRollBack, script.checkpoint == nil {
+                machine.beginUndo(for: &script, in: context.database)
+            }
+            write(row, request, on: machine, &context, into: &reply)
+            if context.report.isSuspended { return }
+            script.hasWritten = true
+            if table.rows[row].isScriptOrFlush, script.counts, !reply.isError {
+                scriptFlush = FlushNotice(
+                    scriptIn: context.database, index: context.index, stamp: context.now,
+                    user: script.rights?.user)
+            }
+            var byteCount = 0
+            if table.heard[row].message == nil {
+                script.lacksMemory = false
+            } else {
+                byteCount = request.bytes.count &+ memoryOfMessage
+            }
+            if table.rows[row].needsMemory {
+                context.storedByteCount += request.bytes.count
+                byteCount &+= request.bytes.count &+ (request.count &- 1) &* memoryOfArgument
+            }
+            if script.canRollBack {
+                context.scriptMemoryLeft &-=
+                    byteCount &+ machine.takeUndoGrowth(of: &script, in: context.database)
+            }
+        case .read:
+            if let walk = table.bodies[row].scriptWalk {
+                try machine.read(walk, request, &context, &reply)
+            } else {
+                let workBefore = workInTurn
+                read(row, request, on: machine, &context, into: &reply)
+                // It is among the script's units.
+                workInTurn = workBefore
+            }
+            script.hits += context.report.hits
+            script.misses += context.report.misses
+        case .session(.pubsub) where machine.level >= ApplyLevel.channelHub:
+            try Self.count(
+                forScript: request, mayWrite: script.mayWrite, on: machine, &context, into: &reply)
+        case .session(.info) where machine.level >= ApplyLevel.scriptInfo:
+            try machine.read(ScriptInfo.body, request, &context, &reply)
+        case .session(let command): try Self.answer(command, request, context, into: &reply)
+        }
+    }
+
+    /// The commands of the node that a shard can answer too.
+    private static func answer(
+        _ command: SessionCommand, _ request: borrowing Request,
+        _ context: borrowing ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        switch command {
+        case .ping where request.count == 1: reply.simple("PONG")
+        case .ping where request.count > 2: throw .wrongArgumentCount("ping")
+        case .ping, .echo: reply.bulk(request[1])
+        case .time:
+            reply.array(2)
+            reply.bulk("\(context.present / 1000)")
+            reply.bulk("\(context.present % 1000 * 1000)")
+        case .select:
+            guard let number = request[1].decimalInteger() else { throw .notInteger }
+            if context.level >= ApplyLevel.selectRange,
+                number < 0 || number >= DatabaseID.wholeCount
+            {
+                return reply.error("ERR DB index is out of range")
+            }
+            guard number == context.database.number ?? 0 else {
+                throw CommandError(
+                    "ERR a script can't SELECT another database: all its keys are in one.")
+            }
+            reply.ok()
+        default: throw .notInScripts
+        }
+    }
+}
+
+/// In units: what a small command takes, and each of its arguments.
+private let (workOfCall, workOfArgument) = (30, 10)
+/// In bytes: about what a stored argument and a published message take beside their own.
+private var memoryOfArgument: Int { 24 }
+private var memoryOfMessage: Int { 512 }
+/// What a script may store whatever its entry has stored before.
+private var smallScriptByteCount: Int { 64 << 10 }
+private var inlineGrowthByteCount: Int { 1 << 20 }
+private let keptRightsLimit = 1024
+
+extension CommandError {
+    fileprivate static let notInScripts = CommandError(
+        "ERR This Redis command is not allowed from script")
+}

@@ -1,0 +1,59 @@
+import Commands
+import Keyspace
+import Primitives
+
+/// What the commands of one script have in common.
+package struct ScriptRun {
+    package let seed: UInt64
+    package var mayWrite: Bool
+    /// Whether it has seen a reply that only this replica has, which has made it read-only.
+    var hasDiverged = false
+    /// Until it has written: then it may go on, so that it doesn't stay half done.
+    var lacksMemory: Bool
+    /// Whether this node has the client.
+    package let counts: Bool
+    /// Of its user; `nil`: all.
+    package let rights: Rights?
+    /// From ``ApplyLevel/longCommands`` on, where its commands also count against its memory limit.
+    let canRollBack: Bool
+    /// The context's counters at its start.
+    let before: (made: Int, stored: Int)
+    /// How many messages and held events there were before its first write; `nil` while no undo log is kept.
+    var checkpoint: (messageCount: Int, eventCount: Int)?
+    var callCount: UInt64 = 0
+    var hasWritten = false
+    /// Whether it has added to ``CaughtErrors``.
+    var hasSeenError = false
+    package var hits = 0
+    package var misses = 0
+    /// The part of the undo log that is charged already.
+    var undoByteCount = 0
+}
+
+extension StateMachine {
+    /// Starts the undo log, before a script's first write.
+    func beginUndo(for script: inout ScriptRun, in database: DatabaseID) {
+        script.checkpoint = (loggedMessages.count, heldNotifications.eventCount)
+        withKeyspace(of: database) { $0.beginUndo() }
+    }
+
+    /// By how much the undo log has grown since the last call.
+    func takeUndoGrowth(of script: inout ScriptRun, in database: DatabaseID) -> Int {
+        let before = script.undoByteCount
+        withKeyspace(of: database) { script.undoByteCount = $0.undoByteCount }
+        return script.undoByteCount &- before
+    }
+
+    /// Takes back a script's writes, messages and keyspace events. Fencing tokens that it has drawn stay used.
+    @inline(never)
+    func rollBack(_ script: ScriptRun, in database: DatabaseID) {
+        guard let checkpoint = script.checkpoint else { return }
+        withKeyspace(of: database) { keyspace in
+            let changes = exchange(&keyspace.changes, with: KeyChanges())
+            keyspace.rollBack()
+            keyspace.changes = changes
+        }
+        loggedMessages.removeLast(loggedMessages.count - checkpoint.messageCount)
+        heldNotifications.dropEvents(from: checkpoint.eventCount)
+    }
+}

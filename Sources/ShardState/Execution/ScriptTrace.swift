@@ -1,0 +1,42 @@
+import Primitives
+
+/// The commands that scripts have called, kept for `MONITOR` until the end of the event-loop iteration.
+package struct ScriptTrace {
+    package struct Call {
+        package let request: [UInt8]
+        package let database: DatabaseID
+
+        package init(request: [UInt8], database: DatabaseID) {
+            self.request = request
+            self.database = database
+        }
+    }
+
+    private static let byteLimit = 4 << 20
+
+    package var isOn = false
+    private var calls: [Call] = []
+    private var byteCount = 0
+    private var omittedCount = 0
+
+    package init() {}
+
+    @inline(never)
+    package mutating func add(_ request: Span<UInt8>, in database: DatabaseID) {
+        guard byteCount + request.count <= Self.byteLimit else { return omittedCount += 1 }
+        byteCount += request.count
+        calls.append(Call(request: [UInt8](copying: request), database: database))
+    }
+
+    /// Adds what a worker thread has recorded.
+    package mutating func add(_ other: ScriptTrace) {
+        guard isOn else { return }
+        calls += other.calls
+        omittedCount += other.omittedCount
+    }
+
+    package mutating func take() -> (calls: [Call], omittedCount: Int) {
+        byteCount = 0
+        return (exchange(&calls, with: []), exchange(&omittedCount, with: 0))
+    }
+}

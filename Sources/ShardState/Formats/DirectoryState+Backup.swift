@@ -1,0 +1,17 @@
+import Commands
+import Primitives
+import Topology
+
+extension DirectoryState {
+    /// The parameters and users as a backup stores them: names and values in turn.
+    package var backupParameters: [String] {
+        var texts = [DatabaseID.kindSetting, plainDatabaseZero.kindName]
+        for (name, value) in parameters { texts += [name, value] }
+        for (name, record) in users {
+            let words = [name.bytes] + User(decoding: record.rules).words
+            let digits = [UInt8](sizedWords: words).hexadecimalDigits
+            texts += [BackupCommands.userParameter, String(decoding: digits, as: UTF8.self)]
+        }
+        return texts
+    }
+}

@@ -1,0 +1,24 @@
+import Primitives
+
+/// A set of databases. In the log it is a `UInt32` with a bit for each raw value, or no bytes when it is empty.
+package struct DatabaseMask: Sendable {
+    private var bits: UInt32 = 0
+
+    package init() {}
+
+    package init?(decoding bytes: Span<UInt8>) {
+        if bytes.isEmpty { return }
+        guard bytes.count == 4 else { return nil }
+        bits = bytes.littleEndian(UInt32.self, at: 0)
+    }
+
+    package func encode() -> [UInt8] {
+        var bytes: [UInt8] = []
+        if bits != 0 { bytes.append(littleEndian: bits) }
+        return bytes
+    }
+
+    package func contains(_ database: DatabaseID) -> Bool { bits >> database.rawValue & 1 != 0 }
+
+    package mutating func insert(_ database: DatabaseID) { bits |= 1 << database.rawValue }
+}

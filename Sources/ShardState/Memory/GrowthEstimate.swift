@@ -1,0 +1,104 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+
+/// What a write will add to memory beyond its request, as far as that can be told at admission.
+package struct GrowthEstimate {
+    /// According to the applied state. The write is refused if this doesn't fit.
+    package var byteCount = 0
+    /// The ``ScriptForecast`` of its scripts.
+    package var scriptByteCount = 0
+    /// How many of its commands copy from keys, which writes in flight may still enlarge.
+    package var copyCount = 0
+    /// Whether it may read the ``SubscriberCounts``.
+    package var countsSubscribers = false
+}
+
+extension CommandExecutor {
+    /// Estimates a write; for a transaction, the sum of its writes.
+    @inline(__always)
+    package func estimateGrowth(
+        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        at location: KeyLocation, appliedStamp: Int64, present: Int64
+    ) -> GrowthEstimate {
+        guard table.rows[row].mayGrow else { return GrowthEstimate() }
+        var context = ExecutionContext(
+            now: appliedStamp, present: present, level: machine.level,
+            database: location.database, slot: location.slot)
+        // The write itself will count as a use.
+        context.touchesKeys = false
+        return table.isTransaction(row)
+            ? estimate(transaction: request, on: machine, &context)
+            : estimate(row, request, on: machine, &context)
+    }
+
+    private func estimate(
+        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) -> GrowthEstimate {
+        guard table.rows[row].mayGrow else { return GrowthEstimate() }
+        guard let body = table.bodies[row].growthEstimate else {
+            return GrowthEstimate(
+                scriptByteCount: scriptForecast.byteCount(of: request[1], now: present.boot),
+                countsSubscribers: mayPublish(row, request, on: machine))
+        }
+        return GrowthEstimate(
+            byteCount: machine.estimateGrowth(body, request, &context),
+            copyCount: table.rows[row].isBudgeted && !table.rows[row].isSimple ? 1 : 0)
+    }
+
+    private func mayPublish(_ row: Int, _ request: borrowing Request, on machine: StateMachine)
+        -> Bool
+    {
+        guard case .run(let form)? = table.rows[row].script else { return false }
+        if machine.scripts.mayPublish { return true }
+        return PublishingScripts.isNamed(in: request, form)
+    }
+
+    private func estimate(
+        transaction request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) -> GrowthEstimate {
+        var sum = GrowthEstimate()
+        var frame = RequestFrame()
+        // Large values that the transaction itself creates, by the hashes of their keys.
+        var created = SortedMap<UInt64, Int>()
+        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
+            let word = request[position]
+            guard case .command? = TransactionRequest.Queued(word),
+                case let bytes = word.extracting(1..<word.count),
+                let row = parseKept(bytes, into: &frame), !table.isTransaction(row),
+                table.rows[row].acceptsCount(frame.count)
+            else { continue }
+            let command = Request(bytes: bytes, frame: frame)
+            var one = estimate(row, command, on: machine, &context)
+            let isCopy = one.copyCount > 0 && !created.isEmpty
+            if isCopy || bytes.count + one.byteCount >= largeByteCount, table.rows[row].needsMemory,
+                let keys = keyHashes(of: command, row: row, in: context.database), !keys.isEmpty
+            {
+                let name = table.commands[row].name
+                if isCopy, wholeCopies.contains(name) {
+                    let sources = name == "copy" ? keys.prefix(1) : keys.dropFirst()
+                    one.byteCount = sources.reduce(one.byteCount) { max($0, created[$1] ?? 0) }
+                }
+                if created.count < trackedKeyLimit {
+                    let target = keys[name == "copy" ? keys.count - 1 : 0]
+                    created[target] = bytes.count / keys.count + one.byteCount
+                }
+            }
+            sum.byteCount += one.byteCount
+            sum.scriptByteCount += one.scriptByteCount
+            sum.copyCount += one.copyCount
+            if one.countsSubscribers || table.heard[row].message != nil {
+                sum.countsSubscribers = true
+            }
+        }
+        return sum
+    }
+}
+
+/// Commands whose result is at least as large as each of their sources.
+private let wholeCopies = ["copy", "bitop", "sunionstore", "zunionstore"]
+private let largeByteCount = 16 << 10
+private let trackedKeyLimit = 4096

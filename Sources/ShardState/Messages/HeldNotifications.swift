@@ -1,0 +1,48 @@
+import Commands
+import Keyspace
+import Primitives
+
+/// Keyspace events and invalidations that the ``Audience`` can't get yet: their script may still be rolled back, or they arise on
+/// a worker thread. All are of one request, and so of one database.
+package struct HeldNotifications {
+    /// More would stall the event loop on release.
+    private static let limit = 200_000
+
+    private var events: [KeyEvents.Event] = []
+    private var changes = KeyChanges()
+    private var changeCount = 0
+
+    /// A position for ``dropEvents(from:)``.
+    var eventCount: Int { events.count }
+
+    package mutating func add(_ more: [KeyEvents.Event], of classes: EventClasses) {
+        for event in more where events.count <= Self.limit && classes.contains(event.eventClass) {
+            events.append(event)
+        }
+    }
+
+    package mutating func add(_ more: KeyChanges) {
+        more.forEach { _, _ in changeCount += 1 }
+        if changeCount <= Self.limit { changes.append(more) }
+    }
+
+    /// Forgets the events of an aborted script. Its invalidations are harmless.
+    mutating func dropEvents(from position: Int) { events.removeLast(events.count - position) }
+
+    /// Past the limit, subscribers are disconnected and tracking clients drop their whole caches.
+    package mutating func release(
+        to audience: inout Audience, in database: DatabaseID, work: inout Int
+    ) {
+        if events.count > Self.limit {
+            audience.dropListeners()
+        } else {
+            audience.tell(events, in: database, work: &work)
+        }
+        if changeCount > Self.limit {
+            audience.tellFlush(of: database)
+        } else {
+            audience.note(changes, in: database)
+        }
+        self = HeldNotifications()
+    }
+}

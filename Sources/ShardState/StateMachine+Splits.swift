@@ -1,0 +1,81 @@
+import Keyspace
+import Primitives
+
+/// The state of a child, while it is taken from its parent's.
+package struct Heir {
+    package let machine: StateMachine
+    package var cursor: Keyspace.SplitCursor
+}
+
+/// Dividing a shard's state (docs/decisions/0053).
+extension StateMachine {
+    /// Gives up the slots from `slot` on, with their whole databases. The keys of the others may be read meanwhile.
+    package func beginSplit(at slot: SlotID, hashSecret: UInt64) {
+        let child = StateMachine(kind: .shard)
+        let (lower, upper) = slots.halves(at: slot)
+        child.compactLimits = compactLimits
+        child.makeReady(hashSecret: hashSecret, slots: upper)
+        slots = lower
+        for number in numberedDatabases.indices
+        where DatabaseID.whole(number).slot.map(upper.serves) == true {
+            swap(&numberedDatabases[number].keyspace, &child.numberedDatabases[number].keyspace)
+        }
+        // Nothing is evicted or sampled until the counts are right again.
+        local?.memory.databases.removeAll()
+        heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
+    }
+
+    /// Goes on for about so many keys.
+    ///
+    /// - Returns: Whether the child's keys are complete.
+    package func continueSplit(keyCount: Int) -> Bool {
+        guard var heir else { return true }
+        defer { self.heir = heir }
+        return keyspace.continueSplit(&heir.cursor, into: &heir.machine.keyspace, limit: keyCount)
+    }
+
+    /// Makes the heir the state of `child`, which has none.
+    package func endSplit(into child: StateMachine) {
+        guard let heir = heir.take()?.machine else { return }
+        swap(&child.keyspace, &heir.keyspace)
+        for (own, given) in zip(child.numberedDatabases, heir.numberedDatabases) {
+            swap(&own.keyspace, &given.keyspace)
+        }
+        child.compactLimits = compactLimits
+        child.slots = heir.slots
+        child.waiters = waiters.heir()
+        (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
+        child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
+        (child.isReady, child.mayHaveGarbage) = (true, true)
+    }
+
+    /// Drops the heir, if there is one; the memory is freed later, in slices.
+    package func dropHeir() {
+        if let heir = heir.take()?.machine { bury(heir) }
+    }
+
+    /// Takes the keys of a state that is no longer used, to free them in slices.
+    package func bury(_ other: StateMachine) {
+        keyspace.bury(&other.keyspace)
+        for database in other.numberedDatabases { keyspace.bury(&database.keyspace) }
+        mayHaveGarbage = true
+    }
+
+    /// About what the smaller half would take in memory after a split at `slot`.
+    package func lesserByteCount(ofSplitAt slot: SlotID, from generator: inout SeededGenerator)
+        -> Int
+    {
+        func byteCount(of half: ServedSlots) -> Int {
+            var sum = 0
+            for range in half.ranges {
+                sum += keyspace.estimatedByteCount(of: range.slots, from: &generator)
+            }
+            for database in DatabaseID.all where database.slot.map(half.serves) == true {
+                sum += memoryByteCount(of: database)
+            }
+            return sum
+        }
+        let (lower, upper) = slots.halves(at: slot)
+        return min(byteCount(of: lower), byteCount(of: upper))
+    }
+}
