@@ -13,9 +13,23 @@ package final class LocalShardState {
     }
 
     /// Blocked reads, on the leader.
-    package var waitingReads = WaiterQueue() { didSet { updateInterest() } }
+    package var waitingReads: WaiterQueue {
+        @inline(__always) _read { yield storedWaitingReads }
+        @inline(__always) _modify {
+            defer { updateInterest() }
+            yield &storedWaitingReads
+        }
+    }
+    private var storedWaitingReads = WaiterQueue()
     /// The loops that get messages and changes from this replica.
-    package var audience = Audience() { didSet { updateInterest() } }
+    package var audience: Audience {
+        @inline(__always) _read { yield storedAudience }
+        @inline(__always) _modify {
+            defer { updateInterest() }
+            yield &storedAudience
+        }
+    }
+    private var storedAudience = Audience()
     package var recentChannels = RecentChannels()
     package var receipts = ReceiptLog()
     package var memory = ShardMemory()

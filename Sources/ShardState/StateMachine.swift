@@ -46,7 +46,14 @@ package final class StateMachine {
     /// What a release must know to go on from the present state.
     package var applyLevel: UInt16 { kind == .directory ? directory.formatLevel : level }
     /// Requests that wait to be served; part of the replicated state.
-    package var waiters = WaiterQueue() { didSet { noteListeners() } }
+    package var waiters: WaiterQueue {
+        @inline(__always) _read { yield storedWaiters }
+        @inline(__always) _modify {
+            defer { noteListeners() }
+            yield &storedWaiters
+        }
+    }
+    private var storedWaiters = WaiterQueue()
     /// See ``ExecutionContext/nextToken()``; part of the replicated state.
     var lastToken: UInt64 = 0
     /// What has come of a request that is too long for one entry; part of the replicated state.
@@ -67,7 +74,14 @@ package final class StateMachine {
     /// Whether a request or a read is blocked.
     package var hasWaiters: Bool { !waiters.isEmpty || interest.hasWaitingReads }
     /// What the transaction or script that is being applied has published.
-    package var loggedMessages: [LoggedMessage] = [] { didSet { noteListeners() } }
+    package var loggedMessages: [LoggedMessage] {
+        @inline(__always) _read { yield storedLoggedMessages }
+        @inline(__always) _modify {
+            defer { noteListeners() }
+            yield &storedLoggedMessages
+        }
+    }
+    private var storedLoggedMessages: [LoggedMessage] = []
 
     /// Whether anybody has to learn what a write does: looked at with each one.
     package private(set) var isHeard = false
