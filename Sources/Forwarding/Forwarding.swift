@@ -81,8 +81,9 @@ package struct Forwarding: ~Copyable {
     }
 
     /// Whether a write must wait for the replies to a long run of reads, which saves logging them.
-    @inline(__always)
-    package func mustAwaitReads(
+    /// Inlined into another target, it would copy the ``Client``.
+    @inline(never)
+    package mutating func mustAwaitReads(
         of requester: Requester, to group: GroupID, _ services: borrowing LoopServices
     ) -> Bool {
         let session = requester.session

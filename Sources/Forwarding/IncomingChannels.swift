@@ -267,11 +267,11 @@ package struct IncomingChannels: ~Copyable {
     }
 
     /// The number of a request that is to be done now; `nil` when it has been refused meanwhile.
-    package func number(of request: ForwardedRequest, _ session: SessionIndex) -> ForwardNumber? {
+    package func number(ofRequest number: UInt32, _ session: SessionIndex) -> ForwardNumber? {
         guard let attempt = channels[session]?.address.attempt,
-            request.number < channels[session]?.refusedFrom ?? .max
+            number < channels[session]?.refusedFrom ?? .max
         else { return nil }
-        return ForwardNumber(attempt: attempt, number: request.number)
+        return ForwardNumber(attempt: attempt, number: number)
     }
 
     /// Whether a request of the channel may be done by the leader of `group` in `term`.

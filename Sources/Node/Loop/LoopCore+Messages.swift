@@ -243,7 +243,9 @@ extension LoopCore {
                 index, until: services.isTurnSpent ? .turn : .longReply, now: now)
             return .waits
         }
-        guard let number = incoming.number(of: request, index) else { return .refused }
+        guard let number = incoming.number(ofRequest: request.number, index) else {
+            return .refused
+        }
         if let pin = request.tracking?.pin, !incoming.begin(pin, in: index, using: &services) {
             incoming.refuse(index, from: number, using: &services)
             return .refused
