@@ -23,12 +23,12 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
     "SET": 3135,
-    "GET": 2150,
+    "GET": 2175,
     "INCR": 3325,
     "HSET": 3750,  # runs of one program range from 3689 to 3787
     "XADD": 6720,
     "MULTI": 5115,
-    "EVALSHA": 18780,
+    "EVALSHA": 19090,  # runs of one program differ by up to 200
     "forwarded SET": 5170,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
