@@ -333,3 +333,14 @@ def test_a_shard_whose_clock_lags():
         for number in others:
             for option in (("--before-flush", flush), ("--to", between)):
                 assert keys_in_recovery(nodes, number, *option) == [b"before"]
+
+
+def test_history_that_begins_with_a_scripts_flush_is_refused(tmp_path):
+    with harness.cluster(1, SMALL) as nodes:
+        client = client_of(nodes, 1)
+        churn(client, 7)
+        client.eval("redis.call('FLUSHDB')", 0)
+        client.save()
+        wait_reaches(point(restart(nodes, *RETAINED)), data(nodes))
+        [flush] = re.findall(r"--before-flush (\S+)", log(nodes, 1))
+        assert "out of reach" in martlet("recover", data(nodes), "--before-flush", flush, "--out", tmp_path / "out", status=65)

@@ -51,7 +51,7 @@ package struct RecoveryPlan {
                 continue
             }
             guard let period = history.period(at: ownTime),
-                !stopsBeforeFlush || !mayBeginAfterFlush(period, of: history)
+                try recovering({ [self] in try !mayBeginAfterFlush(period, of: history) })
             else {
                 missing.append(history.group)
                 continue
@@ -73,11 +73,19 @@ package struct RecoveryPlan {
     }
 
     /// Whether the period's first snapshot is so late that it may already reflect the flush.
-    private func mayBeginAfterFlush(_ period: GroupHistory.Period, of history: GroupHistory) -> Bool
+    private func mayBeginAfterFlush(_ period: GroupHistory.Period, of history: GroupHistory) throws
+        -> Bool
     {
+        guard history.group != .directory else { return false }
         let first = period.indexes.lowerBound
-        return history.group != .directory && first != history.birth?.index ?? .zero
-            && period.times.lowerBound > time - Self.flushToleranceMilliseconds
+        switch point {
+        case .time: return false
+        case .beforeEntry(let entry, let stamp):
+            return try first >= entry && history.log.entry(at: entry)?.stamp == stamp
+        case .beforeFlush:
+            return first != history.birth?.index ?? .zero
+                && period.times.lowerBound > time - Self.flushToleranceMilliseconds
+        }
     }
 
     private static func advice(for time: Int64, _ cluster: ClusterHistory) -> String {
@@ -95,10 +103,13 @@ package struct RecoveryPlan {
         }
         var index = try lastIndex(0)
         guard history.group != .directory else { return index }
+        // Only a named flush is looked for after the time.
+        let end =
+            if case .beforeFlush = point { try lastIndex(Self.searchMilliseconds) } else { index }
         var finder = FlushFinder()
         try log.read(
             after: try lastIndex(-Self.searchMilliseconds),
-            through: try lastIndex(Self.searchMilliseconds)
+            through: end
         ) { entries in
             for entry in entries { finder.read(entry, time: clock.time(of: entry)) }
         }
