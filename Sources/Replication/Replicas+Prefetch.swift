@@ -59,25 +59,6 @@ extension Replicas {
         return hasOnlyLogged
     }
 
-    /// Prefetches the first keys of the next subrequests in a frame, and returns how many it has covered.
-    @inline(never)
-    package func prefetchSubrequests(in body: Span<UInt8>, after reader: ForwardReader) -> Int {
-        var (reader, count) = (reader, 0)
-        var keys = KeysAhead()
-        let parser = RequestParser(limits: .unlimited)
-        while count < 16,
-            case .request(_, _, let location, _, .subrequest, _, _, let range)? = try? reader.next()
-        {
-            count += 1
-            let bytes = body.extracting(range)
-            guard let key = Outline(of: bytes, by: parser).key else { continue }
-            let name = bytes.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
-            keys.append(prefetchTable(of: name, at: location))
-        }
-        keys.prefetch()
-        return count
-    }
-
     /// Prefetches the key of a write that came outside a pipeline, long before it is applied.
     @inline(__always)
     mutating func prefetchKey(

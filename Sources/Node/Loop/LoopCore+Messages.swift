@@ -61,19 +61,11 @@ extension LoopCore {
         let origin = ForwardOrigin.Key(node: node, loop: reader.loop)
         let header = ForwardFrame.begin(loop: reader.loop, incarnation: reader.incarnation)
         incoming.hear(from: origin, incarnation: reader.incarnation, using: &services)
-        var prefetchedCount = 0
         while let item = try reader.next() {
             switch item {
             case .request(
                 let key, let number, let target, let version, let occasion, let touchesKeys,
                 let tracking, let range):
-                if case .subrequest = occasion {
-                    prefetchedCount -= 1
-                    if prefetchedCount <= 0 {
-                        prefetchedCount = replicas.prefetchSubrequests(
-                            in: frame.body.span, after: reader)
-                    }
-                }
                 let bytes = frame.body.span.extracting(range)
                 let loop = services.cluster.loop(of: key.group)
                 guard loop == services.settings.loopIndex || isRelayed else {
