@@ -1,9 +1,9 @@
 /// How much output a client may leave unread: one class of `client-output-buffer-limit`.
 package struct OutputLimits {
-    package var hardByteCount = Int.max
+    package var hardByteCount: Int
     /// It may have more than this for ``softSeconds``.
-    package var softByteCount = Int.max
-    package var softSeconds = 0
+    package var softByteCount: Int
+    package var softSeconds: Int
 
     package init(hardByteCount: Int = Int.max, softByteCount: Int = Int.max, softSeconds: Int = 0) {
         self.hardByteCount = hardByteCount

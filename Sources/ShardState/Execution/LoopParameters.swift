@@ -8,20 +8,20 @@ import Topology
 /// The parameters that a loop uses, besides those in ``LoopSettings``.
 package struct LoopParameters: Equatable, Sendable {
     /// Seconds; 0: a client may be idle for ever.
-    package var idleSeconds = 0
-    package var keepAliveSeconds = 300
+    package var idleSeconds: Int
+    package var keepAliveSeconds: Int
     /// Negative: nothing is slow.
-    var slowMicroseconds = 10_000
-    package var slowLogCount = 128
-    var accessLogCount = 128
+    var slowMicroseconds: Int
+    package var slowLogCount: Int
+    var accessLogCount: Int
     /// 0: nothing is noted.
-    package var latencyMilliseconds = 0
-    var tracksLatency = true
-    package var compactLimits = CompactLimits()
-    var scriptWorkLimit = ScriptTerms.usualWorkLimit
+    package var latencyMilliseconds: Int
+    var tracksLatency: Bool
+    package var compactLimits: CompactLimits
+    var scriptWorkLimit: UInt32
     /// `busy-reply-threshold`.
-    package var busyMilliseconds = 5000
-    package var streamNodeSize = StreamNodeSize.standard
+    package var busyMilliseconds: Int
+    package var streamNodeSize: StreamNodeSize
 
     package init(
         idleSeconds: Int = 0, keepAliveSeconds: Int = 300, slowMicroseconds: Int = 10_000,
