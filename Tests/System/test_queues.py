@@ -59,6 +59,7 @@ class Worker(threading.Thread):
         super().__init__(daemon=True)
         self.nodes, self.key, self.number, self.stop = nodes, key, number, stop
         self.held, self.done, self.errors = [], [], collections.Counter()
+        self.acknowledgements = []  # When the first attempt was sent, when the last was answered, and the entry.
 
     def run(self):
         client = client_of(self.nodes, self.number % 3 + 1)
@@ -75,16 +76,18 @@ class Worker(threading.Thread):
                 got = time.monotonic()
                 # At times a worker dies with an entry, which then comes back.
                 if choice.random() < 0.01:
-                    self.held.append((got, asked + 0.99 * self.HELD, entry, job))
+                    self.held.append((got, asked + 0.99 * self.HELD, asked, entry, job))
                     continue
                 time.sleep(choice.uniform(0, 0.01))
-                self.held.append((got, min(time.monotonic(), asked + 0.99 * self.HELD), entry, job))
+                self.held.append((got, min(time.monotonic(), asked + 0.99 * self.HELD), asked, entry, job))
                 self.acknowledge(client, entry, job)
 
     def acknowledge(self, client, entry, job):
+        sent = time.monotonic()
         while True:
             try:
                 client.xack(self.key, "g", entry)
+                self.acknowledgements.append((sent, time.monotonic(), entry))
                 return self.done.append((entry, job))
             except redis.RedisError as error:
                 self.errors[str(error)[:40]] += 1
@@ -124,18 +127,29 @@ class Queue:
         rest = Worker(self.nodes, self.key, 99, threading.Event())
         with client_of(self.nodes, 1) as client:
             def is_done():
+                asked = time.monotonic()
                 for entry, job in take(client, "last", 100, count=100, key=self.key):
-                    rest.held.append((time.monotonic(), time.monotonic(), entry, job))
+                    rest.held.append((time.monotonic(), time.monotonic(), asked, entry, job))
                     rest.acknowledge(client, entry, job)
                 return client.xlen(self.key) == 0
 
             wait_until(is_done, 60, lambda: f"the rest to be done: {client.xpending(self.key, 'g')}")
         workers = [*self.workers, rest]
-        until, order = {}, collections.defaultdict(int)
+        until, entry_until, order = {}, {}, collections.defaultdict(int)
+        # A worker whose node is down may acknowledge an entry after its redelivery. That frees the user's next job.
+        ack_sent, ack_answered = {}, {}
+        for sent, answered, entry in (ack for worker in workers for ack in worker.acknowledgements):
+            ack_sent[entry] = min(sent, ack_sent.get(entry, sent))
+            ack_answered[entry] = min(answered, ack_answered.get(entry, answered))
         held = sorted(turn for worker in workers for turn in worker.held)
-        for got, end, _, job in held:
-            assert until.get(job["user"], 0) <= got, f"two jobs of {job['user']} at a time"
-            until[job["user"]] = end
+        for got, end, asked, entry, job in held:
+            assert entry_until.get(entry, 0) <= got, f"two workers have {job} at a time"
+            entry_until[entry] = end
+            assert asked < ack_answered[entry], f"{job} was delivered after its acknowledgement"
+            if ack_sent[entry] < got:
+                continue
+            assert until.get(job["user"], 0) <= got, f"{job} overlaps the user's previous job"
+            until[job["user"]] = min(end, ack_sent[entry])
             assert int(job["n"]) >= order[job["user"]], f"{job} comes after {order[job['user']]}"
             order[job["user"]] = int(job["n"])
         done = {int(job["n"]) for worker in workers for _, job in worker.done}
