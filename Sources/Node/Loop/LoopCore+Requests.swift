@@ -358,7 +358,7 @@ extension LoopCore {
     // MARK: The short way
 
     /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a simple command to which nothing special
-    /// applies, on a shard that this loop leads. No flag says so that might be out of date.
+    /// applies, on a shard that this loop leads.
     ///
     /// - Returns: `nil`, and nothing is done, for any other request.
     @inline(__always)
@@ -369,11 +369,12 @@ extension LoopCore {
         let index = requester.session
         guard
             requester.sequence == nil
-                ? services.connections[index].isOrdinary
+                ? services.connections[index].hasSocket
                 : services.connections[index].isRemote && requester.formerWait == nil,
-            isShortWayOpen, row >= 0, services.executor.table.rows[row].isSimple,
+            services.settings.takesShortWay, row >= 0, services.executor.table.rows[row].isSimple,
             services.executor.table.rows[row].acceptsCount(request.count),
-            services.executor.table.rows[row].level <= services.cluster.directory.level
+            case .admitted = RequestAdmission(index, &services).verdict(
+                level: services.executor.table.rows[row].level)
         else { return nil }
         let database = services.connections[index].database
         let slot = if let slot = database.slot ?? hint { slot } else { SlotID(key: request[1]) }
@@ -440,7 +441,8 @@ extension LoopCore {
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
         now: Moment
     ) -> Int {
-        guard isShortWayOpen, services.cluster.directory.level >= ApplyLevel.newest,
+        guard services.settings.takesShortWay,
+            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
             services.connections[index].muting.isIdle,
             services.connections[index].roundReadCount == 0,
             services.connections[index].forwardedByteCount <= services.settings.forwardedByteCount
@@ -480,14 +482,6 @@ extension LoopCore {
         services.statistics.commands += count
         if count > 0 { services.connections[index].noteCommand(Int(row)) }
         return used
-    }
-
-    /// Whether nothing concerns the requests of all clients.
-    private var isShortWayOpen: Bool {
-        @inline(__always) get {
-            !services.connections.needsScreening && services.cluster.standing == .serves
-                && services.settings.takesShortWay
-        }
     }
 
     /// The shard of a simple request, if this loop leads it, and the request is certainly not for a sharded stream nor too long to

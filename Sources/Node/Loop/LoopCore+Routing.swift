@@ -43,17 +43,17 @@ extension LoopCore {
         }
         let index = requester.session
         let command = services.executor.table.rows[found]
-        if command.needsAuthentication, !services.connections[index].isAuthenticated {
+        let verdict = RequestAdmission(index, &services).verdict(
+            level: command.level, needsAuthentication: command.needsAuthentication,
+            runsWhileLoading: command.runsWhileLoading)
+        switch verdict {
+        case .unauthenticated:
             return services.refuse(requester, services.authenticationError(for: found))
-        }
-        if services.cluster.standing != .serves, !command.runsWhileLoading,
-            services.connections[index].hasSocket
-        {
+        case .notServing:
             return services.refuse(
                 requester, services.cluster.standing == .yields ? .otherCluster : .askingSeeds)
-        }
-        if command.level > services.cluster.directory.level {
-            return waitForLevel(command.level, of: found, for: requester, now: now)
+        case .awaitsLevel: return waitForLevel(command.level, of: found, for: requester, now: now)
+        case .needsScreening, .inTransaction, .admitted: break
         }
         if requester.sequence == nil, !services.connections[index].carriesSubrequests {
             services.statistics.commands += 1
@@ -68,7 +68,7 @@ extension LoopCore {
         {
             return routeBlocking(request, kind, for: requester, slot: hint, row: &row, now: now)
         }
-        if services.connections.needsScreening {
+        if case .needsScreening = verdict {
             return screen(request, kind, for: requester, slot: hint, row: &row, now: now)
         }
         return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now)
