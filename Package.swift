@@ -102,7 +102,7 @@ let package = Package(
         core("Primitives", ["CPrimitives"]),
         inlinedCore("RESP", ["Primitives"]),
         core("HTTP", []),
-        inlinedCore("Keyspace", ["Primitives", "RESP", "CPrimitives", "CXXHash"]),
+        inlinedCore("Keyspace", ["Primitives", "RESP", "CPrimitives", "CXXHash", containers]),
         core("Lua", ["Primitives", "RESP", "CLua"]),
         inlinedCore("Commands", ["Primitives", "RESP", "Keyspace", "Lua", "CCrypto"]),
         inlinedCore("Consensus", ["Primitives", deque]),
@@ -178,7 +178,7 @@ let package = Package(
             [
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
                 "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry", "Replication",
-                "Sessions", "ShardState",
+                "Sessions", "ShardState", heap,
             ]),
         .target(
             name: "EventLoop",

@@ -1,3 +1,5 @@
+import BasicContainers
+
 /// A tree whose elements are reached by their positions.
 ///
 /// Here several elements may have the same key, so the functions that look for one key must not be used. A key is a single
@@ -173,7 +175,7 @@ extension BlockTree {
             listHead?.previous = end
             listHead = start
         }
-        cutOutBlocks = OwnedArray()
+        cutOutBlocks = UniqueArray()
     }
 }
 

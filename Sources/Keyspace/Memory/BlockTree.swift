@@ -1,3 +1,4 @@
+import BasicContainers
 import Primitives
 
 /// What orders the elements of a ``BlockTree``: two numbers, the first counts more.
@@ -47,9 +48,9 @@ package struct BlockTreeKey: Comparable, Sendable {
     /// Nodes cut off with all that is below them, whose nodes are still to be freed.
     var cutOffNodes: BlockTreeNode?
     /// Runs of blocks that were cut out behind the first one. They stay where they are in the list until the walk has ended.
-    var cutOutBlocks = OwnedArray<(first: BlockTreeLeaf, last: BlockTreeLeaf)>()
+    var cutOutBlocks = UniqueArray<(first: BlockTreeLeaf, last: BlockTreeLeaf)>()
     /// Freed blocks that the C library has yet to sort.
-    private var unsortedCount = 0
+    private var unsortedCount: UInt8 = 0
 
     /// Other than a block's when the walk has yet to visit it.
     var era: UInt8 = 0

@@ -1,3 +1,5 @@
+import BasicContainers
+
 /// A group of consumers: each entry is given to one of them, and is pending until it is acknowledged.
 ///
 /// A consumer is removed at once, but of its pending entries only some: the rest go with the next changes of the
@@ -15,7 +17,7 @@ package struct StreamGroup: ~Copyable {
     /// consumers have.
     private(set) var deliveries = BlockTree(blockByteCount: Self.blockByteCount)
     /// By their numbers; a free number has an empty box.
-    private(set) var consumers = OwnedArray<Box<GroupMember>>()
+    private(set) var consumers = UniqueArray<Box<GroupMember>>()
     /// The consumers' numbers, in the order of their names.
     private var order: [UInt32] = []
     /// Numbers of removed consumers that still have pending entries, in their order.

@@ -1,9 +1,10 @@
+import BasicContainers
 import Primitives
 
 /// What few streams have, or only now and then.
 struct StreamParts: ~Copyable {
     /// In the order of their names.
-    private(set) var groups = OwnedArray<Box<StreamGroup>>()
+    private(set) var groups = UniqueArray<Box<StreamGroup>>()
     /// For accounting, of all groups.
     private var groupByteCount = 0
     var idempotence = StreamIdempotence()
@@ -17,7 +18,7 @@ struct StreamParts: ~Copyable {
     /// No group has anything to do before; see ``findGroupsDue()``.
     private(set) var groupsDue = Entry.noDeadline
     /// What was removed and is to be freed, each part as a stream that has nothing else.
-    private(set) var loose = OwnedArray<Stream>()
+    private(set) var loose = UniqueArray<Stream>()
     private let addressOnly = OwnedAddressOnly()
 
     /// The tree that the snapshot under way is writing, `nil` if it doesn't write this stream in parts. It writes
@@ -28,7 +29,7 @@ struct StreamParts: ~Copyable {
     /// Where the last group was that was written.
     private var latestGroup = 0
     /// What was removed before that snapshot has written it.
-    private var unwrittenGroups = OwnedArray<Box<StreamGroup>>()
+    private var unwrittenGroups = UniqueArray<Box<StreamGroup>>()
     private var unwrittenProducers = Box<StreamProducers>()
 
     private static let producersWalk = 1
