@@ -30,6 +30,8 @@ let internalImports = SwiftSetting.enableUpcomingFeature("InternalImportsByDefau
 let strict = common + [internalImports]
 /// For targets that no request passes through. Their code generation can use all cores.
 let cold = base + [internalImports]
+/// For code that runs once for each invocation or reload: the command line and the settings.
+let unoptimized = cold + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
 /// A target of the pure core (docs/internals/architecture.md): no I/O, clock, thread or global randomness.
 func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -53,7 +55,7 @@ func tests(
     .testTarget(
         name: name, dependencies: dependencies, exclude: exclude,
         swiftSettings: computesMuch
-            ? strict : strict + [.unsafeFlags(["-Onone"], .when(configuration: .release))])
+            ? strict : unoptimized)
 }
 
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
@@ -125,13 +127,13 @@ let package = Package(
         inlinedCore(
             "ShardState",
             [
-                "Primitives", "Commands", "Consensus", "Journal", "Keyspace", "Lua", "NodeProtocol",
+                "Primitives", "Commands", "Journal", "Keyspace", "Lua", "NodeProtocol",
                 "RESP", "Telemetry", "Topology", deque, containers,
             ]),
         inlinedCore(
             "Sessions",
             [
-                "Primitives", "Commands", "Consensus", "Gossip", "Journal", "Keyspace", "Lua",
+                "Primitives", "Commands", "Consensus", "Gossip", "Journal", "Keyspace",
                 "NodeProtocol", "RESP", "ShardState", "Telemetry", "Topology", deque, heap,
                 containers,
             ]),
@@ -173,13 +175,16 @@ let package = Package(
                 "Journal", "Lua", "Telemetry", "NodeProtocol", "Forwarding", "PubSub",
                 "Replication", "ScatterGather", "Sessions", "ShardState",
             ]),
-        core(
-            "Simulation",
-            [
-                "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Gossip", "Topology",
-                "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry", "Replication",
-                "Sessions", "ShardState", heap,
-            ]),
+        .target(
+            name: "Workloads", dependencies: ["Primitives", "RESP", "Commands", "NodeProtocol"],
+            swiftSettings: cold),
+        .target(
+            name: "Simulation",
+            dependencies: [
+                "Primitives", "Consensus", "Gossip", "Topology",
+                "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions",
+                "Workloads", heap,
+            ], swiftSettings: cold),
         .target(
             name: "EventLoop",
             dependencies: ["Primitives", "CLibuv", "CCrashMarker", "CCrypto", deque],
@@ -212,25 +217,25 @@ let package = Package(
         .target(
             name: "Settings",
             dependencies: ["Primitives", .product(name: "TOMLKit", package: "TOMLKit")],
-            swiftSettings: cold),
+            swiftSettings: unoptimized),
         .target(
             name: "Admin",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "ControlPlane",
-                "Telemetry", "Replication", "ShardState",
+                "Telemetry",
             ],
             // tools/console puts it into ConsolePage.swift: the program is one file.
             exclude: ["Console/console.html"], swiftSettings: cold),
         .executableTarget(
             name: "martlet",
             dependencies: [
-                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Consensus",
-                "Topology", "Simulation", "Client", "Bench", "Backup", "Commands", "CVersion",
-                "Admin", "ControlPlane", "NodeProtocol", "Telemetry", "Replication", "Sessions",
+                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Topology", "Simulation",
+                "Client", "Bench", "Backup", "Commands", "CVersion",
+                "Admin", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions", "Workloads",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ],
-            swiftSettings: cold),
+            swiftSettings: unoptimized),
         .target(
             name: "FuzzTargets",
             dependencies: [
@@ -275,10 +280,10 @@ let package = Package(
             "MartletTests",
             [
                 "martlet", "HTTP", "Settings", "Runtime", "EventLoop", "Simulation", "Primitives",
-                "Admin", "ControlPlane", "Node", "Telemetry",
+                "Admin", "ControlPlane", "Node", "Telemetry", "Workloads",
                 .product(name: "Logging", package: "swift-log"),
             ]),
-        tests("SimulationTests", ["Simulation", "Primitives"], exclude: ["Corpus"]),
+        tests("SimulationTests", ["Simulation", "Primitives", "Workloads"], exclude: ["Corpus"]),
     ],
     swiftLanguageModes: [.v6]
 )

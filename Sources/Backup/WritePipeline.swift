@@ -1,7 +1,6 @@
 import Client
 import Primitives
 import RESP
-import Replication
 
 /// Encoded `BACKUP.WRITE` requests for one node, each with a whole key.
 final class WritePipeline {

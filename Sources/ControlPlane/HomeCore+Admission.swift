@@ -1,4 +1,3 @@
-import Gossip
 package import Primitives
 package import Topology
 

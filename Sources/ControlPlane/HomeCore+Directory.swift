@@ -1,4 +1,3 @@
-import Gossip
 import NodeProtocol
 import Primitives
 import Topology

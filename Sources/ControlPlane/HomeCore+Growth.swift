@@ -1,5 +1,3 @@
-import Consensus
-import Gossip
 import Primitives
 import Topology
 

@@ -1,4 +1,3 @@
-import Gossip
 import Journal
 import NodeProtocol
 import Primitives

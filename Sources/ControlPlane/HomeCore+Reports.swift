@@ -3,7 +3,6 @@ import Gossip
 import NodeProtocol
 import Primitives
 import Telemetry
-import Topology
 
 /// Who leads what: from this node's loops, and from the other homes.
 extension HomeCore {

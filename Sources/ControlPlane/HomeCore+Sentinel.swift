@@ -1,7 +1,5 @@
 import Commands
-import Gossip
 package import Primitives
-import Topology
 
 /// Chooses the node that Sentinel clients use. Any node can serve them, so no consistency guarantee depends on the choice.
 extension HomeCore {

@@ -1,5 +1,4 @@
 import Primitives
-import Topology
 
 /// Keeps clients away while this node's seeds belong to another cluster (docs/decisions/0038).
 extension HomeCore {

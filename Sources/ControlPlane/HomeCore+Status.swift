@@ -1,4 +1,3 @@
-import Gossip
 import NodeProtocol
 package import Primitives
 import Telemetry

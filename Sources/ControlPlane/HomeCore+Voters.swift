@@ -1,7 +1,5 @@
-import Gossip
 import NodeProtocol
 import Primitives
-import Topology
 
 /// Who votes on the directory. A vote is never given up while another node can take it: with two voters
 /// left, the next failure would stop the cluster.

@@ -182,9 +182,6 @@ package struct HomeCore: ~Copyable {
     /// `nil` until the node's membership of a cluster is durable.
     package var clusterID: ClusterID? { founding.membership?.clusterID }
 
-    /// Gossip packets and news of another cluster.
-    package var foreignPacketCount: Int { gossip.foreignCount }
-
     // MARK: Events
 
     package mutating func start(now: Moment, into effects: inout [HomeEffect]) {

@@ -1,4 +1,3 @@
-import Consensus
 import Primitives
 
 /// The node settings that a proxy reports to its clients or acts on. They are not in the metadata.

@@ -2,7 +2,6 @@ import Consensus
 import Journal
 import Primitives
 import Telemetry
-import Topology
 
 /// The settings of a loop core. Every limit is in the unit that its name ends with.
 package struct LoopSettings: Sendable {

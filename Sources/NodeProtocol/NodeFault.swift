@@ -1,9 +1,3 @@
-import Commands
-import Consensus
-import Journal
-import Keyspace
-import Primitives
-
 /// Bugs of the loop core that the simulator must be able to find.
 package enum NodeFault: String, CaseIterable, Sendable {
     /// A node is let in though its data folder is an old copy.

@@ -1,7 +1,6 @@
 import EventLoop
 import Glibc
 import Journal
-import Node
 import Primitives
 
 /// Retention for point-in-time recovery: stores the commit marks, and deletes the files that ``JournalFolder`` has archived once

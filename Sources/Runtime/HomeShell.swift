@@ -1,6 +1,5 @@
 import ControlPlane
 import EventLoop
-import Gossip
 import Journal
 import NodeProtocol
 import Primitives

@@ -1,4 +1,3 @@
-import Consensus
 import ControlPlane
 import EventLoop
 import NodeProtocol

@@ -2,7 +2,6 @@ import ControlPlane
 import EventLoop
 import NodeProtocol
 import Primitives
-import Topology
 
 extension LoopShell {
     /// The protocol versions of this version of Martlet.

@@ -2,7 +2,6 @@ import ControlPlane
 import EventLoop
 import NodeProtocol
 import Primitives
-import Topology
 
 /// The connection over which one loop sends one peer frames of one kind; opened again when it breaks.
 ///

@@ -1,5 +1,4 @@
 import ControlPlane
-import EventLoop
 import NodeProtocol
 import Primitives
 import Sessions

@@ -1,5 +1,3 @@
-import Keyspace
-
 extension StateMachine {
     package var isDefragmenting: Bool {
         keyspace.isDefragmenting || heldDatabases.contains { $0.keyspace.isDefragmenting }

@@ -1,4 +1,4 @@
-import Primitives
+import Workloads
 
 /// Runs a seed: a whole life of a cluster, from empty folders to the end of its troubles.
 package enum Simulation {

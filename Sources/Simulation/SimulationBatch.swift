@@ -1,3 +1,5 @@
+package import Workloads
+
 /// The sum of many seeds, and the report on them.
 package struct SimulationBatch: Sendable {
     /// A batch of at least this many seeds must have reached every rare path.

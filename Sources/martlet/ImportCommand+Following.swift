@@ -1,5 +1,4 @@
 import Backup
-import Client
 import EventLoop
 import FoundationEssentials
 import Glibc

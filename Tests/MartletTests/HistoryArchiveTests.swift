@@ -2,6 +2,7 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
 @testable import martlet
 
 /// The simulator's clients, whose requests are answered by a few replies in turn: mostly at once, and sometimes late.

@@ -1,6 +1,8 @@
 import Simulation
 import Testing
 
+@testable import Workloads
+
 @Suite struct CachedKeyHistoryTests {
     private typealias Attempt = CachedKeyHistory.Attempt
     private let absent = CachedKeyHistory.absent

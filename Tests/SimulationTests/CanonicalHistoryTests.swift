@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 @Suite struct CanonicalHistoryTests {
     private let group = GroupID(3)
 

@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 @Suite struct CommitHistoryTests {
     private let group = GroupID(1)
     private let member = Member(replica: ReplicaID(4), node: NodeID(4))

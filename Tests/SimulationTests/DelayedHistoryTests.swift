@@ -1,6 +1,8 @@
 import Simulation
 import Testing
 
+@testable import Workloads
+
 private let bound = ExpiryBound(partsPerMillion: 10_000, slackMilliseconds: 5)
 
 /// Times are milliseconds.

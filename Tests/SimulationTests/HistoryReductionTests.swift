@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 private let ok = Reply.simple(.ascii("OK"))
 
 /// An attempt that takes a millisecond, or whose outcome is unknown.

@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 /// Histories in a small notation: times are milliseconds.
 private func entry(
     _ client: Int, _ invoked: Int, _ returned: Int?, _ operation: Operation, _ reply: Reply?,

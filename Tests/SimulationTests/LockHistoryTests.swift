@@ -1,6 +1,8 @@
 import Primitives
-@testable import Simulation
 import Testing
+
+@testable import Simulation
+@testable import Workloads
 
 /// Times are in milliseconds. Owners 1 and 5 can live with one more holder, owners 4 and 8 must be alone.
 private func entry(

@@ -1,11 +1,16 @@
 import Primitives
-@testable import Simulation
 import Testing
 
+@testable import Simulation
+@testable import Workloads
+
 // Times are in milliseconds. It is calm for the first second; node 1 stands still from 6 s to 12 s.
-private let bound = DeliveryBound(
-    inCalm: .milliseconds(100), calms: [0...(.seconds(1))],
-    pauses: [(1, .seconds(6)...(.seconds(12)))])
+private let bound = {
+    var bound = DeliveryBound(inCalm: .milliseconds(100))
+    bound.calms = [0...(.seconds(1))]
+    bound.pauses = [(1, .seconds(6)...(.seconds(12)))]
+    return bound
+}()
 
 private func time(_ milliseconds: Int?) -> UInt64 {
     milliseconds.map { .milliseconds($0) } ?? HistoryEntry.openEnd

@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 @Suite struct PromiseHistoryTests {
     private let group = GroupID(2)
     private let voter = Member(replica: ReplicaID(1), node: NodeID(10))

@@ -1,6 +1,8 @@
 import Simulation
 import Testing
 
+@testable import Workloads
+
 private let bound = ExpiryBound(partsPerMillion: 5_000, slackMilliseconds: 10)
 
 /// Times are milliseconds.

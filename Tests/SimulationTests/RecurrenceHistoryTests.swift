@@ -1,5 +1,7 @@
-@testable import Simulation
 import Testing
+
+@testable import Simulation
+@testable import Workloads
 
 private let bound = ExpiryBound(partsPerMillion: 10_000, slackMilliseconds: 5)
 

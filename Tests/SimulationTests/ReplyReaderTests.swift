@@ -1,6 +1,8 @@
 import Simulation
 import Testing
 
+@testable import Workloads
+
 @Suite struct ReplyReaderTests {
     private static let bytes = [UInt8].ascii(
         "+OK\r\n-ERR no\r\n:-12\r\n$3\r\na\r\n\r\n$-1\r\n*-1\r\n*2\r\n:1\r\n*1\r\n$0\r\n\r\n")

@@ -1,6 +1,8 @@
 import Primitives
-@testable import Simulation
 import Testing
+
+@testable import Simulation
+@testable import Workloads
 
 /// Times are in milliseconds. The users of entries are the last digits of their numbers, which are their IDs too.
 private func entry(

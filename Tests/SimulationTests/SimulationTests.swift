@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 @Suite struct SimulationTests {
     @Test("a seed is one history: two runs of it are equal, and keep every promise")
     func determinism() {

@@ -1,6 +1,8 @@
 import Primitives
 import Simulation
 
+@testable import Workloads
+
 /// One server with the streams of a partition, for clients whose requests overlap: what the checker has to find
 /// in order.
 struct SmallStreamServer {

@@ -2,6 +2,8 @@ import Primitives
 import Simulation
 import Testing
 
+@testable import Workloads
+
 private let ok = Reply.simple(.ascii("OK"))
 private let bound = ExpiryBound(partsPerMillion: 10_000, slackMilliseconds: 5)
 

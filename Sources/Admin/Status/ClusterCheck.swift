@@ -1,6 +1,4 @@
 import ControlPlane
-import Replication
-import ShardState
 
 /// Decides from successive status reports whether the cluster is healthy and every replica has caught up.
 ///

@@ -1,5 +1,4 @@
 package import ControlPlane
-import Replication
 
 /// Something that is wrong with the cluster, and what to do about it.
 package struct Problem: Codable, Equatable, Sendable {

@@ -1,6 +1,5 @@
 package import ControlPlane
 import Primitives
-import Replication
 package import Telemetry
 
 extension StatusReport {

@@ -1,5 +1,4 @@
 import Primitives
-import Replication
 
 /// What a node knows of its cluster, as `GET /topology` answers it. The JSON's keys are an
 /// interface: only ever added to.

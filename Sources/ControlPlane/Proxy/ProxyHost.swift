@@ -2,7 +2,6 @@ import Commands
 import Gossip
 package import NodeProtocol
 package import Primitives
-import Topology
 
 /// A node's control plane for its proxies: publishes the metadata and the leaders, and proposes the proxies' changes.
 package struct ProxyHost: Sendable {

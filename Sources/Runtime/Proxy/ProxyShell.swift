@@ -1,6 +1,5 @@
 import ControlPlane
 import EventLoop
-import Gossip
 import NodeProtocol
 import Primitives
 import Telemetry

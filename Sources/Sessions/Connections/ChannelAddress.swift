@@ -1,6 +1,3 @@
-import Consensus
-import Primitives
-import RESP
 import ShardState
 
 /// Where the replies to a channel's requests go.

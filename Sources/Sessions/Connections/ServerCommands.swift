@@ -1,5 +1,4 @@
 import Commands
-import Keyspace
 import Primitives
 
 /// The queued commands of a transaction that its shard cannot execute, such as `INFO` and `CONFIG SET`.

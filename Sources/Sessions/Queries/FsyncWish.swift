@@ -1,7 +1,6 @@
 import Commands
 import Primitives
 import RESP
-import Topology
 
 /// The arguments of `WAITAOF`, or of a `WAIT` that polls. The client's node may hold no replica, so the first replica that has fsynced counts as local.
 package struct FsyncWish: Sendable {

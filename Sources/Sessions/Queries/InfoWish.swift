@@ -1,8 +1,6 @@
 import Commands
-import Consensus
 import Primitives
 import RESP
-import Telemetry
 
 /// Which sections `INFO` is to give, and when it was asked.
 package struct InfoWish: Sendable {

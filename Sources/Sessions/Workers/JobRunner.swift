@@ -1,6 +1,4 @@
 import Commands
-import Keyspace
-import Lua
 import NodeProtocol
 import Primitives
 import RESP

@@ -1,9 +1,4 @@
-import Commands
-import Consensus
-import Keyspace
 import Primitives
-import RESP
-import Telemetry
 
 /// An entry that a replica applied, as the simulator's checkers compare it.
 package struct AppliedEntry: Equatable, Sendable {

@@ -1,4 +1,3 @@
-import Keyspace
 import Primitives
 
 /// How a replica's state compares with that of the others after one entry.

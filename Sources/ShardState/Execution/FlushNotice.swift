@@ -1,5 +1,4 @@
 import Commands
-import Keyspace
 import Primitives
 
 /// The log line about a flush, with the option of `martlet recover` that goes back to before it.

@@ -1,9 +1,5 @@
 import Commands
 import Keyspace
-import NodeProtocol
-import Primitives
-import Telemetry
-import Topology
 
 /// The parameters that a loop uses, besides those in ``LoopSettings``.
 package struct LoopParameters: Equatable, Sendable {

@@ -1,7 +1,6 @@
 import Commands
 import Primitives
 import RESP
-import Topology
 
 /// What point-in-time recovery needs to know of a shard's entry without applying it.
 extension LogEntry {

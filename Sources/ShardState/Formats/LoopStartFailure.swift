@@ -1,7 +1,3 @@
-import Consensus
-import Journal
-import Lua
-import NodeProtocol
 import Primitives
 
 /// Why a loop can't start from what its folder holds.

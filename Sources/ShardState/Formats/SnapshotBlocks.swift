@@ -1,5 +1,4 @@
 import Primitives
-import Topology
 
 /// Cuts a snapshot file's bytes, as they come, into its blocks, and checks these.
 package struct SnapshotBlocks: Sendable {

@@ -1,6 +1,4 @@
 import DequeModule
-import Journal
-import NodeProtocol
 import Primitives
 
 /// A snapshot file that the journal has a record of.

@@ -1,4 +1,3 @@
-import Consensus
 import Primitives
 
 /// Which keys a node's rules let go: two bits for each database, for keys with a deadline and for those without.

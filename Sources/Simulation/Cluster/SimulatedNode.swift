@@ -1,5 +1,4 @@
 import Primitives
-import Topology
 
 /// A machine: its clock and disks, and the process on it if there is one.
 struct SimulatedNode {

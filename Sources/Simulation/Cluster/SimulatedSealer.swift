@@ -1,4 +1,5 @@
 import Gossip
+import Workloads
 
 /// Seals packets in a way that a simulation can afford: the bytes in clear, and a checksum keyed with the
 /// secret. It rejects damaged packets and those with another secret, and no more.

@@ -1,7 +1,7 @@
 package import Consensus
-import Journal
 package import Primitives
 import Topology
+package import Workloads
 
 /// The plan of a seed: everything that is drawn before its first event.
 package struct SimulationPlan: Sendable {
@@ -86,7 +86,6 @@ package struct SimulationPlan: Sendable {
     package static let faultCount = 10
     package static let kindCount = 3
     package static let operationCount = 800
-    package static let clientCount = 8
     /// How long the faults go on.
     package static let duration: UInt64 = .seconds(25)
     /// From this seed on, runs are about messages, keyspace events and tracking.

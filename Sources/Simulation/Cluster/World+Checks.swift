@@ -3,9 +3,8 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
-import Replication
 import Sessions
-import Topology
+import Workloads
 
 /// Who leads a group, by the latest report.
 struct KnownLeader: Sendable {

@@ -1,5 +1,6 @@
 import NodeProtocol
 import Primitives
+import Workloads
 
 extension World: WorkloadHost {
     var bounds: ServingBounds {

@@ -1,7 +1,5 @@
 import Journal
-import Node
 import Primitives
-import Topology
 
 /// A replica on a node.
 struct HostedReplica: Equatable, Sendable {

@@ -1,6 +1,6 @@
 import NodeProtocol
-import Primitives
 import Topology
+import Workloads
 
 /// What goes on in any cluster besides its clients' requests: leaderships move, the directory's
 /// members change, and things are written to it.

@@ -1,5 +1,4 @@
-import Primitives
-import Topology
+import Workloads
 
 /// What the families of seeds with clients of their own have in common.
 extension World {
@@ -10,7 +9,7 @@ extension World {
 
     /// The family's clients, if `client` is one of them.
     func family(of client: Int) -> (any FamilyWorkload)? {
-        client < SimulationPlan.clientCount ? nil : family
+        client < baseClientCount ? nil : family
     }
 
     /// Has `body` tell the clients something, and does what follows from it.

@@ -1,4 +1,3 @@
-import Node
 import Primitives
 
 extension World {

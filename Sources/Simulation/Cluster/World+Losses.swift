@@ -1,7 +1,6 @@
 import ControlPlane
 import Node
 import Primitives
-import Topology
 
 /// A permanent loss that the cluster must repair: replicas that their nodes may not use any more, those of
 /// nodes whose disks are damaged, or a node whose disks are gone. There is one at a time, so that each group keeps

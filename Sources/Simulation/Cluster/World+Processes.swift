@@ -1,5 +1,4 @@
 import ControlPlane
-import Gossip
 import Journal
 import Node
 import NodeProtocol

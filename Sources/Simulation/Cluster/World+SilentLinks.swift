@@ -1,6 +1,5 @@
 import Journal
 import NodeProtocol
-import Primitives
 
 /// Connections that stay open and bring nothing for a while. TCP does that where packets get lost: it waits twice as long
 /// after each one.

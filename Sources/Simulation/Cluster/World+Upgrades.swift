@@ -1,6 +1,4 @@
-import Node
 import Primitives
-import Topology
 
 /// In some runs all nodes begin with an earlier release, and are upgraded while there is trouble.
 extension World {

@@ -5,6 +5,7 @@ import NodeProtocol
 import Primitives
 import Sessions
 import Topology
+import Workloads
 
 /// A whole cluster in virtual time: machines, network, clients, what goes wrong, and the checkers.
 ///
@@ -102,7 +103,7 @@ final class World {
         trace = Trace(capacity: traceCapacity)
         drillClients = plan.isDrill ? DrillClients() : nil
         let clientCount =
-            SimulationPlan.clientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
+            baseClientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
             + (plan.memory == nil ? 0 : CacheWorkload.clientCount)
             + (plan.isDrill ? DrillClients.numbers.count : 0)
         let hostCount = plan.nodeCount + clientCount
@@ -140,7 +141,7 @@ final class World {
             nodes[late].isGone = true
         }
         workload = Workload(
-            clientCount: SimulationPlan.clientCount, nodes: clientAddresses, activeCount: 8,
+            clientCount: baseClientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
             seed: random.next(), memory: plan.memory)
         if let memory = plan.memory {

@@ -1,6 +1,8 @@
+import Workloads
+
 /// The connections of ``Drills``. They send only what they are told, and keep their replies.
 final class DrillClients: FamilyWorkload {
-    static let numbers = SimulationPlan.clientCount..<SimulationPlan.clientCount + 5
+    static let numbers = baseClientCount..<baseClientCount + 5
 
     var now: UInt64 = 0
     var effects: [Workload.Effect] = []

@@ -1,5 +1,5 @@
-import Node
 import Primitives
+import Workloads
 
 /// Exactly-once forwarding: while a client's own node lives, it gets the replies that it would get without the fault.
 extension Drills {

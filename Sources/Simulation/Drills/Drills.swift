@@ -1,7 +1,5 @@
-import Node
 import Primitives
-import RESP
-import Topology
+import Workloads
 
 /// Single faults on a healthy cluster, with random nodes, commands and timing, whose outcome is known exactly.
 ///

@@ -1,4 +1,5 @@
 import Primitives
+package import Workloads
 
 /// What is drawn for a seed in which nodes join and leave.
 package struct GrowthPlan: Sendable {

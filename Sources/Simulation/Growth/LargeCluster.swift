@@ -1,6 +1,3 @@
-import Primitives
-import Topology
-
 /// A large cluster without clients and faults, which one more node joins: `martlet simulate --nodes`.
 package final class LargeCluster {
     /// How much the nodes have of something.

@@ -1,6 +1,7 @@
 import Node
 import Primitives
 import Topology
+package import Workloads
 
 /// What meets a split.
 enum SplitTrouble: CaseIterable, Sendable {

@@ -1,4 +1,5 @@
 import Primitives
+import Workloads
 
 /// What happened, in order: a hash over all of it, and the last lines of it to show.
 package struct Trace {
@@ -108,21 +109,4 @@ package enum TraceKind: UInt8, Sendable {
     case log
     case leader
     case operation
-}
-
-/// A hash that is the same in every process: of traces, of histories and in the checkers' tables.
-package struct StableHash: Equatable, Sendable {
-    package private(set) var value: UInt64 = 0x9E37_79B9_7F4A_7C15
-
-    package init() {}
-
-    package mutating func combine(_ word: UInt64) {
-        value = SplitMix64.mix(value &* 0x0000_0100_0000_01B3 ^ word)
-    }
-
-    package mutating func combine(_ number: Int) { combine(UInt64(bitPattern: Int64(number))) }
-
-    package mutating func combine(_ bytes: [UInt8]) {
-        combine(UInt64(bytes.count) << 32 | UInt64(crc32c(bytes.span)))
-    }
 }

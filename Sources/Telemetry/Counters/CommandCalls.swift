@@ -1,5 +1,3 @@
-import Commands
-
 /// How often one command was called, and with what result.
 package struct CallCount: Equatable, Sendable {
     /// Executed for a client, whatever the result.

@@ -1,4 +1,3 @@
-import Commands
 import Consensus
 import Keyspace
 import Primitives

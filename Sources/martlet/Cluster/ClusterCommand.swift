@@ -2,7 +2,6 @@ import Admin
 import ArgumentParser
 import EventLoop
 import Glibc
-import Primitives
 
 /// `martlet cluster …`: asks any node of a running cluster.
 struct ClusterCommand: ParsableCommand {

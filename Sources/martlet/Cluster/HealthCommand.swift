@@ -2,7 +2,6 @@ import Admin
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import Primitives
 
 /// `martlet health`: the health check of a container or a script, which has no other HTTP client at hand.
 struct HealthCommand: ParsableCommand {

@@ -2,8 +2,6 @@ import Admin
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import Primitives
-import Replication
 
 /// `martlet cluster recover`: the cluster goes on without servers that are lost for good.
 struct ClusterRecoverCommand: ParsableCommand {

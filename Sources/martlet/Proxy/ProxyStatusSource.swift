@@ -2,7 +2,6 @@ import Admin
 import ControlPlane
 import EventLoop
 import HTTP
-import Primitives
 import Runtime
 import Telemetry
 

@@ -2,7 +2,6 @@ import Admin
 import Backup
 import Commands
 import NodeProtocol
-import Primitives
 import Runtime
 import Sessions
 

@@ -1,7 +1,7 @@
 import EventLoop
 import FoundationEssentials
 import Glibc
-import Simulation
+import Workloads
 
 /// A file with a line of JSON for each attempt of a workload that has ended.
 final class AttemptLog {

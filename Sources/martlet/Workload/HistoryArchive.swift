@@ -1,7 +1,7 @@
 import EventLoop
 import FoundationEssentials
 import Glibc
-import Simulation
+import Workloads
 
 /// What clients saw of keys that they have left, in a nameless file, so that a run of hours needs no more memory than one of
 /// a minute.

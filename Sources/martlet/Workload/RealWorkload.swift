@@ -1,7 +1,7 @@
 import Client
 import EventLoop
 import Primitives
-import Simulation
+import Workloads
 
 /// Runs the simulator's workload on real connections to real nodes.
 ///

@@ -3,7 +3,7 @@ import EventLoop
 import Glibc
 import Primitives
 import Settings
-import Simulation
+import Workloads
 
 /// `martlet workload`: the simulator's clients and checkers, against real nodes.
 struct WorkloadCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import EventLoop
-import Simulation
+import Workloads
 
 /// What `martlet workload` prints at its end.
 struct WorkloadVerdict: Encodable {

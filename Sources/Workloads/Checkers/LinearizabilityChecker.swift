@@ -1,5 +1,3 @@
-import ShardState
-
 /// Says whether a history could have come from a single server that does one command at a time.
 ///
 /// The search of Wing and Gong ("Testing and verifying concurrent objects", 1993) with the memory

@@ -83,7 +83,7 @@ extension Partition {
     /// learnt that token then.
     ///
     /// - Parameter whole: The same history with all replies.
-    mutating func forgetTokens(knownFrom whole: [HistoryEntry]) {
+    package mutating func forgetTokens(knownFrom whole: [HistoryEntry]) {
         let forgotten = zip(whole, history).compactMap { entry, weaker -> Int64? in
             guard case .cache(.fetch) = entry.operation, weaker.reply == nil else { return nil }
             return entry.reply?.token

@@ -1,15 +1,17 @@
 /// How long a node may take to tell a client of something, or else to disconnect it.
-struct DeliveryBound: Sendable {
+package struct DeliveryBound: Sendable {
     /// While nothing is wrong: the time of one message, and of the turns at its ends.
     var inCalm: UInt64
     /// Otherwise: the 2 s after which a silent node is given up, and a second for slow clocks and ticks.
-    var inTrouble: UInt64 = .seconds(3)
+    package var inTrouble: UInt64 = .seconds(3)
     /// After so long a transaction is answered though the home of its message hasn't been reached.
-    var patienceForHome: UInt64 = .seconds(5)
+    package var patienceForHome: UInt64 = .seconds(5)
     /// When nothing was wrong. Leaders may have handed over.
-    var calms: [ClosedRange<UInt64>] = []
+    package var calms: [ClosedRange<UInt64>] = []
     /// When nodes stood still, oldest first.
-    var pauses: [(node: Int, times: ClosedRange<UInt64>)] = []
+    package var pauses: [(node: Int, times: ClosedRange<UInt64>)] = []
+
+    package init(inCalm: UInt64) { self.inCalm = inCalm }
 
     /// By when `node` must have told its clients of what was done at `time`.
     func deadline(after time: UInt64, on node: Int) -> UInt64 {
@@ -26,7 +28,7 @@ struct DeliveryBound: Sendable {
 }
 
 /// A virtual time as the trace shows it.
-func timeText(_ time: UInt64) -> String {
+package func timeText(_ time: UInt64) -> String {
     guard time != HistoryEntry.openEnd else { return "no known time" }
     return "\(time / .seconds(1))." + "\(time / 1_000 % 1_000_000 + 1_000_000)".dropFirst()
 }

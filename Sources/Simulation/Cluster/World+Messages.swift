@@ -1,11 +1,11 @@
 import Primitives
-import Topology
+import Workloads
 
 /// The run of a seed that is about messages: calm, faults, and calm again. In calm, leaders hand over.
 extension World {
     /// The clients of ``MessageWorkload``, if `client` is one of them.
     func messages(of client: Int) -> MessageWorkload? {
-        client < SimulationPlan.clientCount ? nil : messages
+        client < baseClientCount ? nil : messages
     }
 
     /// Runs from the founding to the end, and judges.

@@ -96,7 +96,7 @@ package struct Workload: Sendable {
     package func isPlain(_ number: Int) -> Bool { plainDatabaseZero != nil && number % 2 == 1 }
 
     /// A client that may ask for the keys of a partition.
-    func client(of partition: Int, _ number: Int) -> Int {
+    package func client(of partition: Int, _ number: Int) -> Int {
         let isSharded = partitions[partition].database.isSharded
         if isSharded, plainDatabaseZero?.isSharded ?? true { return number % clients.count }
         let half = number % (clients.count / 2)

@@ -38,7 +38,7 @@ package enum PartitionKind: UInt8, CaseIterable, Sendable {
         .register, .counter, .hash, .expiring, .several, .transactions,
     ]
     /// Those of the seeds that are mostly about collections.
-    static let collections: [PartitionKind] = [
+    package static let collections: [PartitionKind] = [
         .register, .list, .list, .set, .zset, .anything, .list,
     ]
 }

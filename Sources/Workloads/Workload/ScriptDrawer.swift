@@ -3,9 +3,9 @@ import Primitives
 /// Draws scripts from a small grammar, and the requests that load and run them.
 ///
 /// A script writes down all that it sees. So whatever differs between replicas while it runs shows in their states.
-enum ScriptDrawer {
+package enum ScriptDrawer {
     /// What the simulator's clusters set `script-work-limit` to: the longest scripts meet it.
-    static let workLimits = [8000, 15000, 25000]
+    package static let workLimits = [8000, 15000, 25000]
 
     private static let beginning = """
         local function note(value) redis.call('SET', KEYS[1] .. ':seen', redis.sha1hex( \

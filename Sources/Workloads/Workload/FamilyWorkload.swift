@@ -1,5 +1,5 @@
 /// The clients that only one family of seeds has. Their numbers follow those of ``Workload``.
-protocol FamilyWorkload: AnyObject {
+package protocol FamilyWorkload: AnyObject {
     /// The virtual time, which the world sets before it tells of an event.
     var now: UInt64 { get set }
     /// What the world must do; it takes them after each event.
@@ -13,3 +13,6 @@ protocol FamilyWorkload: AnyObject {
     /// The connection is gone, or could not be made.
     func closed(_ number: Int)
 }
+
+/// How many clients ``Workload`` has in a simulation.
+package let baseClientCount = 8

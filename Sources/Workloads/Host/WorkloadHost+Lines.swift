@@ -1,5 +1,3 @@
-import Primitives
-
 private let lineLength = 3
 
 /// Clients that wait for the entries of a stream, long after the last fault: then each must be served at once, and

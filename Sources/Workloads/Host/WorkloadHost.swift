@@ -1,5 +1,3 @@
-import Primitives
-
 /// Where a workload runs: in the virtual world, or on real connections in real time.
 package protocol WorkloadHost: AnyObject {
     var workload: Workload { get set }
@@ -65,7 +63,7 @@ extension WorkloadHost {
     }
 
     /// Has a client try one operation.
-    func attempt(_ operation: Operation, partition: Int, client: Int) {
+    package func attempt(_ operation: Operation, partition: Int, client: Int) {
         withWorkload { workload, now, effects in
             workload.attempt(
                 operation, partition: partition, client: client, patience: bounds.operation,

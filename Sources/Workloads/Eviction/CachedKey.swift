@@ -1,5 +1,3 @@
-import Primitives
-
 /// A key of ``CacheWorkload``: how it is written and read, and what clients saw of it.
 struct CachedKey: Sendable {
     enum Form: Sendable {

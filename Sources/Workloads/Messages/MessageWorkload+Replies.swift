@@ -1,4 +1,3 @@
-import Node
 import Primitives
 
 /// What the clients make of what they receive.
@@ -190,7 +189,7 @@ extension MessageWorkload {
 
 extension Reply {
     /// That of a bulk string.
-    var text: String? {
+    package var text: String? {
         if case .bulk(let bytes) = self { String(decoding: bytes, as: UTF8.self) } else { nil }
     }
 }

@@ -1,6 +1,4 @@
-import Node
-import Primitives
-import Topology
+import Workloads
 
 /// What a seed that is about eviction does before and after its faults, and what it checks of the nodes' memory.
 extension World {

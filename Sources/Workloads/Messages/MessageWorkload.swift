@@ -1,4 +1,3 @@
-import Node
 import Primitives
 import RESP
 
@@ -6,7 +5,7 @@ import RESP
 ///
 /// Each write appends its number to one of a few keys. So a key's length is its version, and its last value tells which
 /// writes were committed and in what order, also of those that were never answered.
-final class MessageWorkload: FamilyWorkload {
+package final class MessageWorkload: FamilyWorkload {
     /// A request, transaction or script that changes one key.
     struct Write: Sendable {
         var key: String
@@ -19,48 +18,48 @@ final class MessageWorkload: FamilyWorkload {
         var isRefused = false
     }
 
-    static let roles: [MessageClient.Role] = [
+    package static let roles: [MessageClient.Role] = [
         .writer, .writer, .writer, .subscriber, .subscriber, .subscriber, .subscriber,
         .eventSubscriber, .eventSubscriber, .tracker, .tracker, .tracker, .inspector,
     ]
     static let channels = ["c0", "c1", "c2"]
     /// Keys that begin with `k` are sharded, those with `w` are in whole database 1. After that letter, short-lived keys
     /// have an `x` and the number of their only write.
-    static let shardedKeys = ["k0", "k1", "k2"]
-    static let wholeKeys = ["w0", "w1"]
+    package static let shardedKeys = ["k0", "k1", "k2"]
+    package static let wholeKeys = ["w0", "w1"]
 
     let clients: [MessageClient]
     let nodeCount: Int
     /// Whether plain clients reach the sharded database.
     let isPlainSharded: Bool
     var generator: SeededGenerator
-    var now: UInt64 = 0
-    var effects: [Workload.Effect] = []
+    package var now: UInt64 = 0
+    package var effects: [Workload.Effect] = []
     private var connectionCount = 0
 
     /// Whether nothing is wrong, so that nobody may be disconnected and no outcome unknown.
-    var isCalm = false
+    package var isCalm = false
     /// Whether clients begin nothing new. They still send `PING`.
-    var isQuiet = false
+    package var isQuiet = false
     /// Until when writers send more.
-    var burstUntil: UInt64 = 0
+    package var burstUntil: UInt64 = 0
     /// What the inspector still has to get an answer to, and the answers so far.
-    var inspections: [[String]] = []
-    var inspected: [Reply] = []
+    package var inspections: [[String]] = []
+    package var inspected: [Reply] = []
 
     var writes: [Write] = []
     var publications: [MessageHistory.Publication] = []
     var records: [SubscriberRecord] = []
     var tracking = TrackingHistory()
-    var counts = OperationCounts()
-    var marks = MessageMarks()
+    package var counts = OperationCounts()
+    package var marks = MessageMarks()
     /// What no server may do, whatever else has happened.
     var faults: [String] = []
 
     /// Its clients have the numbers after those of ``Workload``.
-    init(nodeCount: Int, isPlainSharded: Bool, seed: UInt64) {
+    package init(nodeCount: Int, isPlainSharded: Bool, seed: UInt64) {
         clients = Self.roles.enumerated().map {
-            MessageClient(number: SimulationPlan.clientCount + $0.offset, role: $0.element)
+            MessageClient(number: baseClientCount + $0.offset, role: $0.element)
         }
         self.nodeCount = nodeCount
         self.isPlainSharded = isPlainSharded
@@ -68,17 +67,17 @@ final class MessageWorkload: FamilyWorkload {
     }
 
     /// Whether no write waits for its reply.
-    var isIdle: Bool {
+    package var isIdle: Bool {
         clients.allSatisfy { $0.role != .writer || $0.connection?.pending.isEmpty ?? true }
     }
 
     // MARK: Events
 
-    func start(where isChosen: (MessageClient.Role) -> Bool) {
+    package func start(where isChosen: (MessageClient.Role) -> Bool) {
         for client in clients where isChosen(client.role) { pause(client) }
     }
 
-    func wake(_ number: Int, token: UInt64) {
+    package func wake(_ number: Int, token: UInt64) {
         let client = client(number)
         guard client.token == token else { return }
         guard let connection = client.connection else { return connect(client) }
@@ -92,7 +91,7 @@ final class MessageWorkload: FamilyWorkload {
         act(client, connection)
     }
 
-    func connected(_ number: Int) {
+    package func connected(_ number: Int) {
         let client = client(number)
         client.connection?.isOpen = true
         guard let connection = client.connection else { return }
@@ -101,7 +100,7 @@ final class MessageWorkload: FamilyWorkload {
     }
 
     /// The connection is gone, or could not be made.
-    func closed(_ number: Int) {
+    package func closed(_ number: Int) {
         let client = client(number)
         if isCalm, client.connection?.isOpen == true {
             complain(client, "is disconnected while nothing is wrong")
@@ -109,7 +108,7 @@ final class MessageWorkload: FamilyWorkload {
         forgetConnection(client)
     }
 
-    func received(_ number: Int, _ bytes: [UInt8]) {
+    package func received(_ number: Int, _ bytes: [UInt8]) {
         let client = client(number)
         client.connection?.reader.feed(bytes)
         do {
@@ -149,7 +148,7 @@ final class MessageWorkload: FamilyWorkload {
     }
 
     private func client(_ number: Int) -> MessageClient {
-        clients[number - SimulationPlan.clientCount]
+        clients[number - baseClientCount]
     }
 
     private func connect(_ client: MessageClient) {

@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 /// The limits of memory and the policies of a seed that is about eviction.
 ///
@@ -8,17 +8,17 @@ package struct MemoryPlan: Sendable {
         "allkeys-lru", "allkeys-lfu", "allkeys-random", "allkeys-lru", "allkeys-lfu",
         "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
     ]
-    static let databaseWithQuota = DatabaseID.whole(2)
+    package static let databaseWithQuota = DatabaseID.whole(2)
     static let databaseWithoutEviction = DatabaseID.whole(1)
 
     /// By node.
-    let limitByteCounts: [Int]
-    let quotaByteCount: Int
+    package let limitByteCounts: [Int]
+    package let quotaByteCount: Int
     private let defaultPolicy: String
     private let shardedPolicy: String
     private let quotaPolicy: String
 
-    init(nodeCount: Int, _ generator: inout SeededGenerator) {
+    package init(nodeCount: Int, _ generator: inout SeededGenerator) {
         let limit = generator.choice(of: [96, 128, 256]) << 10
         var limits = Array(repeating: limit, count: nodeCount)
         if generator.chance(percent: 40) { limits[generator.below(nodeCount)] = limit * 3 / 4 }
@@ -30,11 +30,11 @@ package struct MemoryPlan: Sendable {
         quotaPolicy = generator.choice(of: Self.policies)
     }
 
-    var smallestLimitByteCount: Int { limitByteCounts.min() ?? 0 }
-    var largestLimitByteCount: Int { limitByteCounts.max() ?? 0 }
+    package var smallestLimitByteCount: Int { limitByteCounts.min() ?? 0 }
+    package var largestLimitByteCount: Int { limitByteCounts.max() ?? 0 }
 
     /// The request that sets the policies.
-    var configuration: [String] {
+    package var configuration: [String] {
         var databases = stride(from: 1, to: DatabaseID.wholeCount, by: 2).map { "\($0):noeviction" }
         databases.append("2:\(quotaPolicy):\(quotaByteCount >> 10)kb")
         if shardedPolicy != defaultPolicy { databases.append("sharded:\(shardedPolicy)") }

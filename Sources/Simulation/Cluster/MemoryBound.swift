@@ -1,3 +1,5 @@
+import Workloads
+
 /// How much data a node may keep: a database's quota and what an entry's writes take beyond their requests; its limit and one entry of the log more.
 ///
 /// A quota always holds, since one leader counts it. A node's limit holds while nothing is wrong: leaders go on without a

@@ -1,8 +1,8 @@
 import NodeProtocol
 
 /// A client of ``MessageWorkload``, and its present connection.
-final class MessageClient {
-    enum Role: Sendable {
+package final class MessageClient {
+    package enum Role: Sendable {
         /// Publishes, and changes keys.
         case writer
         case subscriber

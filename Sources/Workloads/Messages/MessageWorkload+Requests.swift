@@ -1,4 +1,3 @@
-import Node
 import Primitives
 
 /// What the clients send.

@@ -1,5 +1,3 @@
-import Primitives
-
 /// The first owner's number: greater than those of all others, and able to live with one more holder.
 private let reader = 4_000_001
 /// It must be alone.

@@ -1,5 +1,3 @@
-import Primitives
-
 extension WorkloadHost {
     /// Has clients wait in line for the elements of a list, long after the last fault. Each must be served at once, in the order in
     /// which they came.

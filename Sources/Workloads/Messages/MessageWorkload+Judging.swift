@@ -13,7 +13,7 @@ extension MessageWorkload {
     ///   - bound: How long nodes may take.
     ///   - settledAt: From when on nothing was under way any more, and all keys with a short life had expired.
     /// - Returns: A sentence for each.
-    func judge(values: [String]?, bound: DeliveryBound, settledAt: UInt64) -> [String] {
+    package func judge(values: [String]?, bound: DeliveryBound, settledAt: UInt64) -> [String] {
         var found = Array(faults.prefix(3))
         if let values {
             let order = values.flatMap { $0.split(separator: ",").compactMap { Int($0) } }
@@ -36,7 +36,7 @@ extension MessageWorkload {
     }
 
     /// Counts the subscriptions that got something of a subject both before and after its shard got another leader.
-    func markLeaderChanges(_ times: (_ subject: String) -> [UInt64]) {
+    package func markLeaderChanges(_ times: (_ subject: String) -> [UInt64]) {
         func outlasts(_ record: SubscriberRecord) -> Bool {
             guard let first = record.deliveries.first, !record.isPartial,
                 let last = record.deliveries.last(where: { $0.subject == first.subject })

@@ -7,7 +7,7 @@ extension CacheWorkload {
     /// The sizes of values that may be evicted.
     private static let valueByteCounts = [20, 200, 600, 1_200, 2_000]
     /// How many reads and writes a pipeline has at most.
-    static let pipelineCount = 6
+    package static let pipelineCount = 6
     private static let shardedGroupCount = 10
 
     func drawKeys(_ plan: MemoryPlan, capacityByteCount: Int) {

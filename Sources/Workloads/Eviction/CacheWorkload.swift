@@ -1,9 +1,8 @@
-import Node
-import Primitives
+package import Primitives
 import RESP
 
 /// Clients that write about three times as many keys as memory holds, and read them. A few of their keys must stay.
-final class CacheWorkload: FamilyWorkload {
+package final class CacheWorkload: FamilyWorkload {
     /// Keys of one database that have the same hash tag.
     struct Group {
         var database: DatabaseID
@@ -40,10 +39,10 @@ final class CacheWorkload: FamilyWorkload {
         var token: UInt64 = 0
     }
 
-    static let clientCount = 4
+    package static let clientCount = 4
 
-    var now: UInt64 = 0
-    var effects: [Workload.Effect] = []
+    package var now: UInt64 = 0
+    package var effects: [Workload.Effect] = []
     var generator: SeededGenerator
     var keys: [CachedKey] = []
     var groups: [Group] = []
@@ -51,16 +50,16 @@ final class CacheWorkload: FamilyWorkload {
     private let nodes: [Address]
 
     /// The mean time between two pipelines of a client; `nil`: clients begin nothing new.
-    var meanPause: UInt64?
+    package var meanPause: UInt64?
     /// Until when clients send more.
-    var burstUntil: UInt64 = 0
+    package var burstUntil: UInt64 = 0
     /// Whether nothing is wrong, so that no write may be refused for lack of memory.
-    var isCalm = false
+    package var isCalm = false
     /// A request that clients send instead of all others, until it has succeeded.
-    var configuration: [String]?
+    package var configuration: [String]?
 
-    var counts = OperationCounts()
-    var marks = EvictionMarks()
+    package var counts = OperationCounts()
+    package var marks = EvictionMarks()
     /// What no server may do, whatever else has happened.
     private var faults: [String] = []
 
@@ -71,17 +70,17 @@ final class CacheWorkload: FamilyWorkload {
     ///   - capacityByteCount: How much the whole cluster holds.
     ///   - nodes: Their client addresses.
     ///   - seed: For all that the clients draw.
-    init(plan: MemoryPlan, capacityByteCount: Int, nodes: [Address], seed: UInt64) {
+    package init(plan: MemoryPlan, capacityByteCount: Int, nodes: [Address], seed: UInt64) {
         self.nodes = nodes
         generator = SeededGenerator(seed: seed)
         drawKeys(plan, capacityByteCount: capacityByteCount)
     }
 
     /// Whether no request waits for its reply.
-    var isIdle: Bool { clients.allSatisfy { $0.connection?.pending.isEmpty ?? true } }
+    package var isIdle: Bool { clients.allSatisfy { $0.connection?.pending.isEmpty ?? true } }
 
     /// What is wrong with what the clients saw.
-    func judge(allowedLosses: [ClosedRange<UInt64>]) -> [String] {
+    package func judge(allowedLosses: [ClosedRange<UInt64>]) -> [String] {
         faults
             + keys.compactMap { key in
                 key.history.fault(allowedLosses: allowedLosses).map { "key \(key.name) \($0)" }
@@ -90,14 +89,14 @@ final class CacheWorkload: FamilyWorkload {
 
     // MARK: Events
 
-    func start() {
+    package func start() {
         for client in clients.indices where clients[client].connection?.pending.isEmpty ?? true {
             pause(client)
         }
     }
 
-    func wake(_ number: Int, token: UInt64) {
-        let client = number - SimulationPlan.clientCount
+    package func wake(_ number: Int, token: UInt64) {
+        let client = number - baseClientCount
         guard clients[client].token == token else { return }
         if let connection = clients[client].connection,
             !connection.isOpen || !connection.pending.isEmpty
@@ -122,17 +121,17 @@ final class CacheWorkload: FamilyWorkload {
         setWake(client, after: .milliseconds(700))
     }
 
-    func connected(_ number: Int) {
-        let client = number - SimulationPlan.clientCount
+    package func connected(_ number: Int) {
+        let client = number - baseClientCount
         clients[client].connection?.isOpen = true
         guard let database = clients[client].connection?.database else { return }
         act(client, prepared: database.number.map { [(["SELECT", "\($0)"], .preparation)] } ?? [])
     }
 
-    func closed(_ number: Int) { forgetConnection(number - SimulationPlan.clientCount) }
+    package func closed(_ number: Int) { forgetConnection(number - baseClientCount) }
 
-    func received(_ number: Int, _ bytes: [UInt8]) {
-        let client = number - SimulationPlan.clientCount
+    package func received(_ number: Int, _ bytes: [UInt8]) {
+        let client = number - baseClientCount
         clients[client].connection?.reader.feed(bytes)
         do {
             while let reply = try clients[client].connection?.reader.next() { take(reply, client) }
@@ -153,7 +152,7 @@ final class CacheWorkload: FamilyWorkload {
             bytes.append(request: request.words.map { .ascii($0) })
             clients[client].connection?.pending.append(request.purpose)
         }
-        effects.append(.send(client: SimulationPlan.clientCount + client, bytes))
+        effects.append(.send(client: baseClientCount + client, bytes))
         setWake(client, after: .seconds(3))
     }
 
@@ -205,14 +204,14 @@ final class CacheWorkload: FamilyWorkload {
     }
 
     private func complain(_ client: Int, _ text: String) {
-        let host = nodes.count + SimulationPlan.clientCount + client
+        let host = nodes.count + baseClientCount + client
         faults.append("at \(timeText(now)), host \(host) \(text)")
     }
 
     // MARK: Connections
 
     private func giveUp(_ client: Int) {
-        effects.append(.disconnect(client: SimulationPlan.clientCount + client))
+        effects.append(.disconnect(client: baseClientCount + client))
         forgetConnection(client)
     }
 
@@ -232,7 +231,7 @@ final class CacheWorkload: FamilyWorkload {
         clients[client].token += 1
         effects.append(
             .wake(
-                client: SimulationPlan.clientCount + client, at: now + delay,
+                client: baseClientCount + client, at: now + delay,
                 token: clients[client].token))
     }
 }

@@ -1,5 +1,3 @@
-import Primitives
-
 /// What is left in work queues, long after the last fault: whoever goes on asking gets all of it, as soon as it is due.
 extension WorkloadHost {
     /// Has a client of each work queue take and acknowledge entries until none is left.

@@ -1,5 +1,3 @@
-import ShardState
-
 /// Judges what clients saw of the keys of a partition: the checker of each kind is chosen here.
 package struct HistoryJudge: Sendable {
     package enum Verdict: Equatable, Sendable {
