@@ -1,4 +1,3 @@
-import Consensus
 import DequeModule
 import Journal
 import Primitives

@@ -1,6 +1,5 @@
 import DequeModule
 import Journal
-import NodeProtocol
 import Primitives
 import Sessions
 import ShardState

@@ -1,5 +1,4 @@
 import DequeModule
-import Journal
 import NodeProtocol
 import Primitives
 

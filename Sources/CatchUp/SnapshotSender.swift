@@ -1,7 +1,6 @@
 import Journal
 import Primitives
 import ShardState
-import Topology
 
 /// Sends snapshot files to followers, in chunks and within the bandwidth limits.
 package struct SnapshotSender {

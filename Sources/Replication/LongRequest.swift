@@ -1,10 +1,8 @@
 import Consensus
 import Keyspace
 import Primitives
-import RESP
 import Sessions
 import ShardState
-import Topology
 
 /// A write that reaches the log in several entries. A single entry of that size would delay heartbeats and other
 /// clients' writes, on the links and on the disks.

@@ -1,4 +1,3 @@
-import Commands
 import HeapModule
 import Primitives
 import Sessions
@@ -123,12 +122,7 @@ package struct ReplicaWaits: ~Copyable {
 extension Replicas {
     /// Begins a loop's part of a `WAIT`; its end is an event, ``ReplicaEvent/waited(gather:followerCount:)``.
     ///
-    /// - Parameters:
-    ///   - wish: What is asked for.
-    ///   - session: The connection's, if it is one of this loop; every write of it is answered.
-    ///   - number: The gather's.
-    ///   - now: The time.
-    ///   - services: The loop's.
+    /// `session` is given if the connection belongs to this loop; all its writes are answered. `number` is the gather's.
     package mutating func wait(
         for wish: ReplicaWish, of session: SessionIndex?, number: UInt64, now: Moment,
         using services: inout LoopServices
@@ -150,8 +144,7 @@ extension Replicas {
     /// Ends the waits that are over.
     package mutating func endWaits(now: Moment, using services: inout LoopServices) {
         if waits.isEmpty { return }
-        var waits = ReplicaWaits()
-        swap(&waits, &self.waits)
+        var waits = exchange(&self.waits, with: ReplicaWaits())
         let due = waits.takeDue(now: now.boot) { shard, count in
             reachedIndex(of: shard, followers: count)
         }

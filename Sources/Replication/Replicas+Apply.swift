@@ -11,7 +11,7 @@ extension Replicas {
     /// ``backlog`` from then on, where shards are applied one after the other. When the turn ends before all
     /// had their share, the next one begins where it ended.
     package mutating func applyCommitted(now: Moment, using services: inout LoopServices) {
-        serveUnservedReads(now: now, using: &services)
+        resumeWakeups(now: now, using: &services)
         var budget = services.settings.applyBatchCommandCount
         var (waitingCount, hasRoundReads) = (backlog.isEmpty ? 0 : 1, false)
         if mayHaveToApply {
@@ -63,9 +63,7 @@ extension Replicas {
     }
 
     private var hasReadsToServe: Bool {
-        @inline(__always) get {
-            unservedReads.contains { $0.pausedUntil == 0 && shards[$0.shard].loan == nil }
-        }
+        @inline(__always) get { blocked.hasRunnableWakeup { shards[$0].loan == nil } }
     }
 
     private mutating func applyBacklog(budget: Int, now: Moment, using services: inout LoopServices)
@@ -113,7 +111,8 @@ extension Replicas {
             && (!shards[index].isResting || isPartlyApplied(index))
             && shards[index].appliedIndex.next != shards[index].haltIndex
             && shards[index].appliedIndex.next != shards[index].raft.unloadedIndexes.lowerBound
-            && (shards[index].appliedIndex.next != shards[index].splitIndex || maySplit(index))
+            && (shards[index].appliedIndex.next != shards[index].lifecycle.splitIndex
+                || maySplit(index))
     }
 
     /// Applies entries of one shard until they have cost `budget`.
@@ -181,8 +180,8 @@ extension Replicas {
             // The home core waits until a configuration is committed.
             shards[index].hasNews = true
         case .command where shards[index].kind == .directory:
-            applyToDirectory(entry, index)
-        case .command where entry.index == shards[index].splitIndex:
+            _ = shards[index].ownedMachine.directory.apply(entry.payload.array)
+        case .command where entry.index == shards[index].lifecycle.splitIndex:
             guard applySplit(entry, to: index, budget: budget, now: now, using: &services) else {
                 partlyApplied.append(applying)
                 return budget
@@ -212,9 +211,7 @@ extension Replicas {
             noteApplied(entry, of: shards[index].group)
         }
         if var batch = applying.batch.take() {
-            // A later batch has failed first if this leader was deposed in between.
-            shards[index].resolvedOperation = max(
-                shards[index].resolvedOperation, batch.lastOperation)
+            shards[index].resolve(through: batch.lastOperation)
             shards[index].resolvedIndex = entry.index
             if batch.hasEstimate {
                 memory.reservations.noteApplied()

@@ -1,6 +1,5 @@
 import Consensus
 import Journal
-import Keyspace
 import Primitives
 import Sessions
 import ShardState

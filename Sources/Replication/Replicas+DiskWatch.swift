@@ -196,8 +196,7 @@ extension Replicas {
                     services.fail(operation.ticket, noRoomError)
                 }
             }
-            shards[index].resolvedOperation = max(
-                shards[index].resolvedOperation, batch.lastOperation)
+            shards[index].resolve(through: batch.lastOperation)
         }
     }
 }

@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import Primitives
 import Sessions
 import ShardState
@@ -41,8 +40,7 @@ extension Replicas {
                     using: &services)
             }
         }
-        shards[index].resolvedOperation = max(
-            shards[index].resolvedOperation, batch.lastOperation)
+        shards[index].resolve(through: batch.lastOperation)
     }
 
     /// A request was certainly not done. One that was forwarded is sent again; another one is answered once it is
@@ -74,8 +72,7 @@ extension Replicas {
             let error = operation.isWrite ? CommandError.unknownFate : CommandError.lostRead
             services.fail(operation.ticket, error.text)
         }
-        shards[index].resolvedOperation = max(
-            shards[index].resolvedOperation, batch.lastOperation)
+        shards[index].resolve(through: batch.lastOperation)
     }
 
     /// Answers requests that have waited too long for their fate to be decided, or for a leader to be known.
@@ -98,10 +95,8 @@ extension Replicas {
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
         guard !shards[index].failedProposals.isEmpty else { return }
-        var proposals: [FailedProposal] = []
-        swap(&proposals, &shards[index].failedProposals)
         let group = shards[index].group
-        for proposal in proposals {
+        for proposal in exchange(&shards[index].failedProposals, with: []) {
             let isOwn = !hasGivenAway(proposal.slot, index)
             if shards[index].isLeader, isOwn {
                 services.fail(

@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import Primitives
 import Sessions
 import ShardState
@@ -38,9 +37,7 @@ extension Replicas {
         _ index: ShardIndex, before entry: LogEntry, _ unknown: String,
         using services: inout LoopServices
     ) {
-        shards[index].haltIndex = entry.index
-        shards[index].unknownPart = unknown
-        shards[index].viewTurn = 0
+        shards[index].halt(before: entry.index, unknownPart: unknown)
         services.outbox.log(
             .error,
             "group \(shards[index].group) is halted before entry \(entry.index), which a later release has "
@@ -66,8 +63,7 @@ extension Replicas {
                     .warning, "this node crashed while applying \(entryName)")
                 continue
             }
-            let earlier = shards[index].haltIndex
-            shards[index].haltIndex = earlier == .zero ? crash.index : min(earlier, crash.index)
+            shards[index].halt(before: crash.index)
             services.outbox.log(
                 .error,
                 "group \(crash.group) is halted before \(entryName): this node crashed \(count) times while "
@@ -92,7 +88,7 @@ extension Replicas {
             ? "applying it ended the process of node \(node) time and again"
             : "a later release than that of node \(node) has written it"
         return CommandError(
-            "MISCONF Shard \(shards[index].group) is halted at entry \(shards[index].haltIndex): "
+            "MISCONF Shard \(shards[index].group) is halted at entry \(shards[index].haltIndex ?? .zero): "
                 + "\(reason). Its keys can't be used; nothing was done.")
     }
 }

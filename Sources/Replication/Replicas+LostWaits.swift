@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import Keyspace
 import Primitives
 import Sessions
@@ -13,9 +12,7 @@ extension Replicas {
         let machine = shards[shard].ownedMachine
         guard machine.hasWaiters, services.settings.fault != .waitersOutliveTerm else { return }
         for number in machine.waiters.numbers {
-            drop(
-                WaitingPlace(shard: shard, number: number, isRead: false), now: now,
-                using: &services)
+            drop(number, isRead: false, on: shard, now: now, using: &services)
         }
     }
 
@@ -51,34 +48,27 @@ extension Replicas {
             for number in isRead ? local.waitingReads.numbers : machine.waiters.numbers {
                 let waiter = isRead ? local.waitingReads[number] : machine.waiters[number]
                 guard let slot = waiter?.slot, !machine.slots.serves(slot) else { continue }
-                drop(
-                    WaitingPlace(shard: shard, number: number, isRead: isRead), now: now,
-                    using: &services)
+                drop(number, isRead: isRead, on: shard, now: now, using: &services)
             }
         }
     }
 
     /// Ends the wait of a request that nothing has served.
     private mutating func drop(
-        _ place: WaitingPlace, now: Moment, using services: inout LoopServices
+        _ number: UInt64, isRead: Bool, on shard: ShardIndex, now: Moment,
+        using services: inout LoopServices
     ) {
-        func find(in queue: borrowing WaiterQueue) -> (SlotID, ReplyTicket)? {
-            guard let slot = queue[place.number]?.slot, let client = queue.client(of: place.number)
-            else { return nil }
-            return (slot, ReplyTicket(decoding: client))
+        func find(in queue: borrowing WaiterQueue) -> (SlotID?, ReplyTicket?) {
+            (queue[number]?.slot, queue.ticket(of: number))
         }
-        let local = shards[place.shard].local
+        let local = shards[shard].local
         let found =
-            place.isRead
-            ? find(in: local.waitingReads) : find(in: shards[place.shard].ownedMachine.waiters)
-        if place.isRead {
-            local.waitingReads.drop(place.number)
-        } else {
-            shards[place.shard].dropWaiter(place.number)
-        }
-        guard let (slot, ticket) = found else { return }
+            isRead ? find(in: local.waitingReads) : find(in: shards[shard].ownedMachine.waiters)
+        if isRead { local.waitingReads.drop(number) } else { shards[shard].dropWaiter(number) }
+        guard case (let slot?, let ticket?) = found else { return }
+        let place = WaitingPlace(shard: shard, number: number, isRead: isRead)
         noteEnd(of: place, for: ticket, using: &services)
-        failRequest(ticket, slot: slot, of: place.shard, now: now, using: &services)
+        failRequest(ticket, slot: slot, of: shard, now: now, using: &services)
     }
 
     package enum FormerWait {
@@ -88,12 +78,7 @@ extension Replicas {
         case notKnownYet
     }
 
-    /// Looks up a request that waited with an earlier leader.
-    ///
-    /// - Parameters:
-    ///   - number: The number under which it waited.
-    ///   - shard: The shard, which this node leads.
-    /// - Returns: What has become of it.
+    /// What has become of a request that waited with an earlier leader. This node must lead the shard.
     package func fate(ofWait number: UInt64, on shard: ShardIndex) -> FormerWait {
         let machine = shards[shard].ownedMachine
         if machine.waiters.wasDropped(number) { return .dropped }
@@ -107,9 +92,7 @@ extension Replicas {
         where !shards[shard].local.waitingReads.isEmpty && !shards[shard].isLeader {
             let local = shards[shard].local
             for number in local.waitingReads.numbers {
-                drop(
-                    WaitingPlace(shard: shard, number: number, isRead: true), now: now,
-                    using: &services)
+                drop(number, isRead: true, on: shard, now: now, using: &services)
             }
             local.waitingReads.removeAll()
         }
@@ -121,13 +104,8 @@ extension Replicas {
     ) {
         guard machine.hasWaiters else { return }
         for number in machine.waiters.numbers {
-            guard
-                let ticket = machine.waiters.client(of: number).map(ReplyTicket.init(decoding:))
-            else { continue }
-            noteEnd(
-                of: WaitingPlace(shard: shard, number: number, isRead: false), for: ticket,
-                using: &services)
-            services.fail(ticket, CommandError.unknownFate.text)
+            let place = WaitingPlace(shard: shard, number: number, isRead: false)
+            giveUpWait(at: place, in: machine, using: &services)
         }
         machine.waiters.removeAll()
     }

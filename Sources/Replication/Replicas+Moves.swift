@@ -14,7 +14,7 @@ extension Replicas {
         lastMoveAt = now.boot
         if awaitsChildren { followDirectory(now: now, using: &services) }
         for index in shards.indices where shards[index].isLeader {
-            watchHalves(of: index, milliseconds: elapsed)
+            splits.sampleLoad(of: index, shards[index].machine, milliseconds: elapsed)
             guard let next = nextConfiguration(of: index, now: now, using: &services) else {
                 continue
             }

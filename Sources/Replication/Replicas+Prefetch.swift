@@ -89,13 +89,7 @@ extension Replicas {
 
     /// Parses the next commands of an entry, and prefetches their keys. It ends before one of an unknown kind.
     ///
-    /// - Parameters:
-    ///   - payload: The entry's.
-    ///   - offset: Where the commands begin.
-    ///   - count: How many there are.
-    ///   - machine: The state that they are for.
-    ///   - ahead: Gets them.
-    ///   - table: The loop's.
+    /// `count` commands begin at `offset` of `payload`; they are parsed into `ahead`.
     @inline(never)
     func prefetchCommands(
         of payload: Span<UInt8>, from offset: Int, count: Int, on machine: StateMachine,

@@ -1,12 +1,9 @@
 import CatchUp
-import Commands
 import Consensus
-import Gossip
 import Journal
 import Keyspace
 import NodeProtocol
 import Primitives
-import RESP
 import Sessions
 import ShardState
 import Topology
@@ -88,8 +85,10 @@ extension Replicas {
         logLoader.add(recovered.deferred, of: last)
         shards[last].storedSnapshot = stored
         shards[last].recoveredIndex = raft.lastIndex
-        (shards[last].parent, shards[last].slotsSince) = (parent, shards[last].appliedIndex)
-        findSplit(after: shards[last].appliedIndex, of: last)
+        let applied = shards[last].appliedIndex
+        shards[last].slotsSince = applied
+        shards[last].findSplit(after: applied)
+        if let parent { splits.link(last, toParent: parent) }
         if recovered.group == .directory {
             reportFormerPeers(machine.directory, recovered.entries, using: &services)
         }
@@ -144,7 +143,6 @@ extension Replicas {
             Shard(
                 group: group, replica: replica, raft: raft,
                 machine: StateMachine(kind: group == .directory ? .directory : .shard),
-                appliedIndex: .zero, appliedTerm: .zero, appliedStamp: 0,
                 appliedConfiguration: configuration), now: now)
     }
 
@@ -178,10 +176,6 @@ extension Replicas {
         guard let index = shardIndexes[.directory] else { return false }
         publishDirectory(shards[index].ownedMachine.directory, using: &services)
         return true
-    }
-
-    mutating func applyToDirectory(_ entry: LogEntry, _ index: ShardIndex) {
-        _ = shards[index].ownedMachine.directory.apply(entry.payload.array)
     }
 
     /// Hosts the replicas that the directory wants here.
@@ -402,7 +396,9 @@ extension Replicas {
                 record(.entry(group, entry), index)
                 if group != .directory {
                     if EntryPayload.split(by: entry) != nil {
-                        noteSplit(at: entry.index, of: index)
+                        // A split can't be undone, so no power cut may undo it.
+                        journal.syncOpenBatch()
+                        shards[index].lifecycle.splitAppended(at: entry.index)
                     }
                 } else if entry.kind == .command,
                     (try? DirectoryCommand(decoding: entry.payload.array))?.changesReplicas == true
@@ -414,7 +410,7 @@ extension Replicas {
             waits.shardChanged()
             services.statistics.truncations += 1
             shards[index].mustCountHeldBytes = true
-            if shards[index].splitIndex > after { shards[index].splitIndex = .zero }
+            shards[index].lifecycle.logTruncated(after: after)
             record(.truncation(group, after: after), index)
         case .persistSnapshot(let metadata):
             shards[index].mustCountHeldBytes = true

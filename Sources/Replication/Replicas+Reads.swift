@@ -158,16 +158,8 @@ extension Replicas {
 
     /// Runs a read, and answers it if its reply is final.
     ///
-    /// - Parameters:
-    ///   - request: The request.
-    ///   - row: Its command's.
-    ///   - shard: The shard.
-    ///   - context: What the read may know.
-    ///   - reply: Where the reply goes.
-    ///   - session: Who asked; `nil` when the connection is gone.
-    ///   - isBound: Whether the read has a place in the log, so that the entry's stamp decides about all deadlines.
-    ///   - isFollowed: Whether another call is timed right behind this one; `nil` when the caller counts this one.
-    ///   - services: The loop's.
+    /// `session` is `nil` when the connection is gone. A read that `isBound` has a place in the log, so the entry's stamp decides
+    /// about all deadlines. `isFollowed`: whether another call is timed right behind this one; `nil` when the caller counts this one.
     /// - Returns: Whether it is answered. If not, it must wait as the context says, or for an entry that decides about
     ///   a deadline.
     @inline(__always)
@@ -300,10 +292,8 @@ extension Replicas {
         guard !shards[index].roundReads.isEmpty, shards[index].machine?.isReady == true,
             shards[index].appliedIndex >= shards[index].raft.readFloor
         else { return }
-        var reads: [RoundRead] = []
-        swap(&reads, &shards[index].roundReads)
         var isFirst = true
-        for read in reads {
+        for read in exchange(&shards[index].roundReads, with: []) {
             if read.round <= shards[index].confirmedRound, isFirst || !services.isTurnSpent {
                 isFirst = false
                 finish(read, of: index, now: now, using: &services)
@@ -347,9 +337,7 @@ extension Replicas {
     mutating func dropRoundReads(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        var reads: [RoundRead] = []
-        swap(&reads, &shards[index].roundReads)
-        for read in reads {
+        for read in exchange(&shards[index].roundReads, with: []) {
             if let session = services.connections.session(read.ticket.session) {
                 services.connections.endRoundRead(of: session)
             }

@@ -79,7 +79,10 @@ extension Replicas {
                         hindrance: $0.hindrance)
                 } : [])
         status.byteCount = state.memoryByteCount
-        status.halves = halves(of: index, byteCount: status.byteCount)
+        if shards[index].isLeader, !isSplitting(index), let machine = shards[index].machine {
+            status.halves = splits.halves(
+                of: index, machine, byteCount: status.byteCount, seed: turn)
+        }
         status.lastTerm = shards[index].raft.lastTerm
         status.requestCount = state.requestCount
         status.isBusy = shards[index].loan != nil
@@ -124,8 +127,7 @@ extension Replicas {
                 scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
             if !shards[shard].isReady { report.isLoading = true }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
-            report.queues.proposalByteCount +=
-                shards[shard].proposedByteCount + shards[shard].openByteCount
+            report.queues.proposalByteCount += shards[shard].inFlightByteCount
             if shards[shard].isLeader { addLed(shard, state, to: &report) }
         }
         for shard in shards.indices {

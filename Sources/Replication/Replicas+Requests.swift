@@ -106,14 +106,7 @@ extension Replicas {
 
     /// Takes a write into the shard's open batch, or answers it at once if it changes nothing.
     ///
-    /// - Parameters:
-    ///   - request: The request; not kept beyond the call.
-    ///   - row: Its command's, in the ``DispatchTable``.
-    ///   - location: Where its keys are.
-    ///   - shard: The shard, which this node leads.
-    ///   - requester: Who asked.
-    ///   - now: The time.
-    ///   - services: The loop's.
+    /// This node must lead the shard. `row` is the command's in the ``DispatchTable``.
     /// - Returns: `nil` while no leader of the shard can do it.
     @inline(never)
     package mutating func write(

@@ -1,10 +1,8 @@
 import Consensus
 import Journal
-import Keyspace
 import Primitives
 import Sessions
 import ShardState
-import Topology
 
 /// A replica that was here and must never be used again: it is quarantined, or another one took its
 /// place. An older state of the directory may still name it, and it would then be hosted with an empty log,
@@ -58,7 +56,7 @@ extension Replicas {
         dropPartlyApplied(of: index, using: &services)
         unsettled.removeAll { $0.shard == index }
         shards[index].hasRecordsToFlush = false
-        shards[index].isRetired = true
+        shards[index].lifecycle.retire()
         shards[index].raft = RaftGroup(
             group: group, replica: shards[index].replica,
             recovered: RaftGroup.Recovered(
@@ -71,7 +69,6 @@ extension Replicas {
         shards[index].payloads = ByteArena()
         shards[index].check = StateCheck()
         shards[index].differsAfter = nil
-        shards[index].splitIndex = .zero
         loseChildren(of: index, now: now, using: &services)
         forgetWaiters(of: index, in: shards[index].ownedMachine, using: &services)
         shards[index].local.audience.close(before: nil)

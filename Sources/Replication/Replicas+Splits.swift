@@ -1,6 +1,4 @@
 import Consensus
-import Journal
-import Keyspace
 import Primitives
 import Sessions
 import ShardState
@@ -9,10 +7,9 @@ import Topology
 /// A shard splits by one entry of its log (docs/decisions/0053). Each replica that applies it gives the upper slots to a
 /// replica of the child on the same loop, whose log goes on from that entry.
 extension Replicas {
-    /// Whether the shard takes no requests, since it isn't known here which of them will be a child's. No property of
-    /// ``Shard``, which would be copied for it.
+    /// Whether the shard takes no requests, since it isn't known here which of them will be a child's.
     package func isSplitting(_ index: ShardIndex) -> Bool {
-        shards[index].isAboutToSplit || shards[index].splitIndex != .zero
+        shards[index].lifecycle.splitIndex != nil || splits.isDraining(index)
     }
 
     // MARK: The leader
@@ -20,76 +17,29 @@ extension Replicas {
     /// Does the next step of the splits that the directory has planned, or that a log has.
     mutating func continueSplits(now: Moment, using services: inout LoopServices) {
         if let group = snapshots.writer.group, let index = shardIndexes[group],
-            shards[index].appliedIndex.next == shards[index].splitIndex,
-            shards[index].raft.commitIndex >= shards[index].splitIndex
+            shards[index].appliedIndex.next == shards[index].lifecycle.splitIndex,
+            shards[index].raft.commitIndex > shards[index].appliedIndex
         {
             snapshots.writer.drain(into: &snapshotEffects)
             handleSnapshotEffects(using: &services)
         }
-        for index in aboutToSplit {
-            (shards[index].isAboutToSplit, shards[index].viewTurn) = (false, 0)
-        }
-        aboutToSplit = []
-        for (group, split) in services.cluster.directory.splits {
-            guard let index = shardIndexes[group], mayPropose(split, to: index, now: now) else {
+        for index in splits.endDraining() { shards[index].viewTurn = 0 }
+        for (group, plan) in services.cluster.directory.splits where !isStopping {
+            guard let index = shardIndexes[group],
+                SplitCoordinator.mayPropose(plan, to: shards[index], now: now)
+            else { continue }
+            closeBatch(of: index, now: now, using: &services)
+            guard let split = splits.proposeOrDrain(plan, of: index, shards[index]) else {
+                shards[index].viewTurn = 0
                 continue
             }
-            closeBatch(of: index, now: now, using: &services)
-            if shards[index].roundReads.isEmpty, shards[index].open.isEmpty {
-                propose(split, to: index, now: now, using: &services)
-            } else {
-                (shards[index].isAboutToSplit, shards[index].viewTurn) = (true, 0)
-                aboutToSplit.append(index)
-            }
+            let payload = EntryPayload.of(split, level: shards[index].level)
+            _ = shards[index].raft.propose(payload, now: now, into: &raftEffects)
+            handleRaftEffects(of: index, now: now, using: &services)
         }
-    }
-
-    /// Clients wait from the proposal on: so nothing must be in the way of the entry.
-    private func mayPropose(_ split: ShardSplit, to index: ShardIndex, now: Moment) -> Bool {
-        guard let machine = shards[index].machine else { return false }
-        let raft = shards[index].raft
-        return raft.hasCommittedOwnTerm && shards[index].appliedIndex >= raft.readFloor
-            && machine.level >= ApplyLevel.splits && machine.slots.serves(split.firstSlot)
-            && shards[index].splitIndex == .zero && shards[index].longRequest == nil
-            && !shards[index].isHalted && !isStopping && !machine.isSnapshotUnderWay
-            && !raft.isTransferring && !raft.isChangingConfiguration && !raft.lacksRoom(now: now)
-            && raft.configuration.voters.allSatisfy { split.replica(on: $0.node) != nil }
-    }
-
-    private mutating func propose(
-        _ planned: ShardSplit, to index: ShardIndex, now: Moment, using services: inout LoopServices
-    ) {
-        // After a recovery the shard has fewer voters than were planned, and the child must do without the others too.
-        var split = planned
-        let voters = shards[index].raft.configuration.voters.map(\.node)
-        split.replicas.removeAll { !voters.contains($0.node) }
-        _ = shards[index].raft.propose(
-            EntryPayload.of(split, level: shards[index].level), now: now, into: &raftEffects
-        )
-        handleRaftEffects(of: index, now: now, using: &services)
     }
 
     // MARK: The entry
-
-    /// An entry that splits the shard has come into its log.
-    mutating func noteSplit(at entry: LogIndex, of index: ShardIndex) {
-        // It can't be undone, so no power cut may undo it.
-        journal.syncOpenBatch()
-        if shards[index].splitIndex == .zero { shards[index].splitIndex = entry }
-    }
-
-    /// Looks for ``Shard/splitIndex`` behind an entry.
-    mutating func findSplit(after last: LogIndex, of index: ShardIndex) {
-        guard shards[index].kind == .shard else { return }
-        (shards[index].splitIndex, shards[index].viewTurn) = (.zero, 0)
-        var next = last.next
-        while let entry = shards[index].entry(at: next) {
-            guard EntryPayload.split(by: entry) == nil else {
-                return shards[index].splitIndex = next
-            }
-            next = next.next
-        }
-    }
 
     /// Whether the entry can be applied now: no walk has the keys in hand, and the state isn't about to be replaced.
     @inline(never)
@@ -126,14 +76,14 @@ extension Replicas {
             local.audience.tellSplit(at: split.firstSlot, in: entry.term)
             bringForth(split, of: index, at: entry, now: now, using: &services)
             machine.dropHeir()
-            shards[index].halfRates = HalfRates()
+            splits.resetLoad(of: index)
             // Its last snapshot has the child's keys too.
             (shards[index].mustRenewSnapshot, shards[index].hasNews) = (true, true)
             snapshots.receiver.abandon(shards[index].group, into: &snapshotEffects)
             handleSnapshotEffects(using: &services)
             indexSlots(by: services.cluster)
         }
-        findSplit(after: entry.index, of: index)
+        shards[index].findSplit(after: entry.index)
         return true
     }
 
@@ -164,8 +114,8 @@ extension Replicas {
             shards[child].raft.beginLife(leadersStamp: stamp, now: now)
         }
         shards[parent].ownedMachine.endSplit(into: shards[child].ownedMachine)
-
-        (shards[child].parent, shards[child].slotsSince) = (parent, entry.index)
+        splits.link(child, toParent: parent)
+        shards[child].slotsSince = entry.index
         (shards[child].mustRenewSnapshot, shards[child].viewTurn) = (true, 0)
         handleRaftEffects(of: child, now: now, using: &services)
         services.statistics.splits += 1
@@ -181,13 +131,12 @@ extension Replicas {
 
     /// Whether the node has started again, and the replica's parent has yet to come to the entry.
     package func awaitsParent(_ index: ShardIndex) -> Bool {
-        shards[index].parent != nil && !shards[index].isReady
+        splits.hasParent(index) && !shards[index].isReady
     }
 
     /// Whether the replica's log and snapshot must stay as they are: a child could not be made again without them.
     func isNeededByChild(_ index: ShardIndex, using services: borrowing LoopServices) -> Bool {
-        services.settings.fault != .parentSnapshotEarly
-            && shards.indices.contains { shards[$0].parent == index }
+        services.settings.fault != .parentSnapshotEarly && splits.isParent(index)
     }
 
     /// The recovered replica whose log has the entry that a child's log goes on from.
@@ -204,12 +153,7 @@ extension Replicas {
     mutating func loseChildren(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        shards[index].parent = nil
-        for child in shards.indices where shards[child].parent == index {
-            guard awaitsParent(child) else {
-                shards[child].parent = nil
-                continue
-            }
+        for child in splits.remove(index) where !shards[child].isReady {
             quarantine(
                 shards[child].group,
                 reason: "its first state is lost with shard \(shards[index].group)", now: now,
@@ -219,8 +163,8 @@ extension Replicas {
 
     /// The journal was found damaged, and may have lost whole groups: those too that the recovered logs have made.
     mutating func loseChildrenToDamage(using services: inout LoopServices) {
-        for index in shards.indices where shards[index].splitIndex != .zero {
-            var next = shards[index].splitIndex
+        for index in shards.indices {
+            guard var next = shards[index].lifecycle.splitIndex else { continue }
             while let entry = shards[index].entry(at: next) {
                 next = next.next
                 guard let child = EntryPayload.split(by: entry)?.child, shardIndexes[child] == nil,

@@ -1,5 +1,4 @@
 import Consensus
-import Keyspace
 import NodeProtocol
 import Primitives
 import Sessions

@@ -17,24 +17,11 @@ import ShardState
 extension Replicas {
     // MARK: Begin
 
-    /// Makes a request wait that has just been tried.
-    ///
-    /// - Parameters:
-    ///   - wait: How it waits.
-    ///   - request: The request.
-    ///   - row: Its command's.
-    ///   - location: Where its keys are.
-    ///   - shard: The shard.
-    ///   - isRead: Whether it is a read.
-    ///   - ticket: Its reply; `nil` when it came to another replica.
-    ///   - tag: Its tag in the log.
-    ///   - now: The time.
-    ///   - services: The loop's.
+    /// Blocks a request that has just been tried. `ticket` is `nil` if it came to another replica.
     mutating func beginWait(
         _ wait: CommandReport.Wait, _ request: borrowing Request, row: Int,
         at location: KeyLocation, on shard: ShardIndex, isRead: Bool, for ticket: ReplyTicket?,
-        tag: RequestTag = .none,
-        now: Moment, using services: inout LoopServices
+        tag: RequestTag = .none, now: Moment, using services: inout LoopServices
     ) {
         let local = shards[shard].local
         let machine = shards[shard].ownedMachine
@@ -51,18 +38,12 @@ extension Replicas {
             guard isRead || shards[shard].appliedTerm == shards[shard].raft.term else { return }
             return endWait(at: place, .gone, now: now, using: &services)
         }
-        let client = ticket.encoded
         if isRead {
-            local.waitingReads.setClient(client.span, of: number)
+            local.waitingReads.setTicket(ticket, of: number)
         } else {
-            machine.waiters.setClient(client.span, of: number)
+            machine.waiters.setTicket(ticket, of: number)
         }
-        if wait.milliseconds > 0 {
-            let milliseconds = Int(min(wait.milliseconds, longestWait))
-            waitDeadlines.add(
-                WaitDeadlines.Deadline(
-                    time: now.boot.advanced(milliseconds: milliseconds), place: place))
-        }
+        blocked.add(place, milliseconds: wait.milliseconds, now: now.boot)
         add(.waits(ticket, request: wait.request, number: isRead ? nil : number))
         if services.connections.isCancelled(ticket) {
             return endWait(at: place, .gone, now: now, using: &services)
@@ -89,13 +70,7 @@ extension Replicas {
     }
 
     /// Serves the requests that waited for keys which have changed, and those that waited for what these change.
-    ///
-    /// - Parameters:
-    ///   - keys: The changed keys.
-    ///   - shard: The shard, whose log is being applied.
-    ///   - context: The entry's.
-    ///   - now: The time.
-    ///   - services: The loop's.
+    /// `context` is that of the entry being applied.
     mutating func serveWaiters(
         for keys: ChangedKeys, on shard: ShardIndex, context: inout ExecutionContext, now: Moment,
         using services: inout LoopServices
@@ -114,8 +89,10 @@ extension Replicas {
             lines: for line in machine.waiters.lines(waitingFor: changed.hashes[position]) {
                 var last: UInt64 = 0
                 while let number = machine.waiters.next(in: line, after: last) {
-                    guard servedCount < servedInTurn else {
-                        serveLater(changed.hashes[position], on: shard, using: &services)
+                    guard servedCount < BlockedClients.batchLimit else {
+                        // Another entry serves the rest. If it is lost, so is the term, which ends their waits.
+                        propose(
+                            .nextTurn, of: changed.hashes[position], to: shard, using: &services)
                         break lines
                     }
                     guard
@@ -134,101 +111,52 @@ extension Replicas {
         }
         for key in changed.hashes {
             for line in local.waitingReads.lines(waitingFor: key) {
-                serve(
-                    WaitingReads(shard: shard, line: line), context: context, now: now,
-                    using: &services)
+                guard let wakeup = blocked.wake(line, on: shard) else { continue }
+                run(wakeup, context: context, now: now, using: &services)
             }
         }
     }
 
-    /// Has another entry serve those who still wait for a key: others must not wait for thousands of them. If it is
-    /// lost, so is the term, which ends their waits.
-    private mutating func serveLater(
-        _ key: UInt64, on shard: ShardIndex, using services: inout LoopServices
-    ) {
-        guard shards[shard].isLeader else { return }
-        var bytes: [UInt8] = [WaitEnding.nextTurn.rawValue]
-        bytes.append(littleEndian: key)
-        appendCommand(bytes.span, at: .none, kind: .endWait, to: shard, using: &services)
-    }
-
-    /// Serves reads that wait for the same key. Thousands are served over several turns: others must not wait for
-    /// all of them.
-    ///
-    /// Reads of a line (``CommandReport/Wait/line``) wait for something that one of them is going to take. So the
-    /// first one is served, and the next with the next change, or after a while if there is still something.
-    private mutating func serve(
-        _ reads: WaitingReads, context: ExecutionContext, now: Moment,
+    /// Retries the reads that a wakeup selects for this turn.
+    private mutating func run(
+        _ wakeup: ReadWakeup, context: ExecutionContext, now: Moment,
         using services: inout LoopServices
     ) {
-        let isSame = { (other: WaitingReads) in
-            other.shard == reads.shard && other.line == reads.line
-        }
-        var reads = reads
-        if let index = unservedReads.firstIndex(where: isSame) {
-            guard unservedReads[index].pausedUntil > 0 else {
-                unservedReads[index].hasChanged = true
-                return
-            }
-            // There is one more to take: the next one in the line needn't wait for the end of the pause.
-            reads = unservedReads.remove(at: index)
-        }
-        let local = shards[reads.shard].local
-
-        reads.pausedUntil = 0
-        for _ in 0..<servedInTurn {
-            guard let number = local.waitingReads.next(in: reads.line, after: reads.last) else {
-                guard reads.hasChanged else { return }
-                // Not from the first one at once: those behind it must have had their turn.
-                reads = WaitingReads(shard: reads.shard, line: reads.line)
-                break
-            }
+        var wakeup = wakeup
+        let local = shards[wakeup.shard].local
+        while let number = wakeup.next(in: local.waitingReads) {
             let isPaced = local.waitingReads[number]?.line != 0
-            if isPaced, isLeft(number, of: local, services) {
-                reads.last = number
-                continue
+            if isPaced {
+                // A client that has left would take nothing.
+                guard let ticket = local.waitingReads.ticket(of: number),
+                    services.connections.session(ticket.session) != nil
+                else { continue }
             }
-            retryRead(number, on: reads.shard, context: context, now: now, using: &services)
+            retryRead(number, on: wakeup.shard, context: context, now: now, using: &services)
             if services.settings.fault == .oneWaitingReadServed { return }
-            reads.last = number
             guard isPaced else { continue }
-            if !local.waitingReads.has(number) {
-                reads.pausedUntil = context.present + wakingPause
-                break
-            }
-            guard reads.hasChanged else { return }
-            reads = WaitingReads(shard: reads.shard, line: reads.line)
+            wakeup.pace(wasServed: !local.waitingReads.has(number), at: context.present)
         }
-        unservedReads.append(reads)
+        blocked.postpone(wakeup)
     }
 
-    /// Whether nobody waits any more for the reply to a read.
-    private func isLeft(
-        _ number: UInt64, of local: LocalShardState, _ services: borrowing LoopServices
-    ) -> Bool {
-        guard let client = local.waitingReads.client(of: number) else { return true }
-        return services.connections.session(ReplyTicket(decoding: client).session) == nil
-    }
-
-    /// Goes on where the last turn stopped.
-    package mutating func serveUnservedReads(now: Moment, using services: inout LoopServices) {
-        if unservedReads.isEmpty { return }
-        var taken: [WaitingReads] = []
-        swap(&taken, &unservedReads)
-        for reads in taken {
-            let present = shards[reads.shard].stamp(now: now)
-            guard reads.pausedUntil <= present, shards[reads.shard].loan == nil else {
-                unservedReads.append(reads)
+    /// Continues the wakeups that earlier turns have postponed.
+    package mutating func resumeWakeups(now: Moment, using services: inout LoopServices) {
+        guard blocked.hasWakeups else { return }
+        for wakeup in blocked.takeWakeups() {
+            let present = shards[wakeup.shard].stamp(now: now)
+            guard wakeup.isDue(at: present), shards[wakeup.shard].loan == nil else {
+                blocked.postpone(wakeup)
                 continue
             }
             let context = services.executor.readContext(
-                at: .none, index: shards[reads.shard].appliedIndex.next,
-                appliedStamp: shards[reads.shard].appliedStamp, present: present)
-            serve(reads, context: context, now: now, using: &services)
+                at: .none, index: shards[wakeup.shard].appliedIndex.next,
+                appliedStamp: shards[wakeup.shard].appliedStamp, present: present)
+            run(wakeup, context: context, now: now, using: &services)
         }
     }
 
-    /// The same for all that waited for a database's keys, which are gone.
+    /// Retries all requests that are blocked in a database that was emptied.
     private mutating func serveWaiters(
         of database: DatabaseID, on shard: ShardIndex, context: inout ExecutionContext, now: Moment,
         using services: inout LoopServices
@@ -257,7 +185,7 @@ extension Replicas {
         let local = shards[shard].local
         let machine = shards[shard].ownedMachine
         guard let waiter = machine.waiters[number] else { return ChangedKeys() }
-        let ticket = machine.waiters.client(of: number).map(ReplyTicket.init(decoding:))
+        let ticket = machine.waiters.ticket(of: number)
         context.begin(
             in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
         // It is a part of the write that serves it.
@@ -276,8 +204,7 @@ extension Replicas {
         if case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame) {
             row = runWrite(
                 Request(bytes: bytes, frame: frame), row: -1, on: machine, context: &context,
-                for: session,
-                using: &services)
+                for: session, using: &services)
         } else {
             services.connections.writer.error(unreadableRequestText)
         }
@@ -317,7 +244,7 @@ extension Replicas {
     ) {
         let local = shards[shard].local
         guard let waiter = local.waitingReads[number],
-            let ticket = local.waitingReads.client(of: number).map(ReplyTicket.init(decoding:))
+            let ticket = local.waitingReads.ticket(of: number)
         else { return }
         let location = KeyLocation(slot: waiter.slot, database: waiter.database)
         var context = context
@@ -336,7 +263,7 @@ extension Replicas {
         _ number: UInt64, on shard: ShardIndex, using services: inout LoopServices
     ) {
         let local = shards[shard].local
-        let ticket = local.waitingReads.client(of: number).map(ReplyTicket.init(decoding:))
+        let ticket = local.waitingReads.ticket(of: number)
         local.waitingReads.remove(number)
         noteEnd(
             of: WaitingPlace(shard: shard, number: number, isRead: true), for: ticket,
@@ -353,19 +280,7 @@ extension Replicas {
         {
             services.connections[session].waitingPlace = nil
         }
-        guard waitDeadlines.noteEnd() else { return }
-        var deadlines = WaitDeadlines()
-        swap(&deadlines, &waitDeadlines)
-        deadlines.removeEnded { isWaiting($0) }
-        swap(&deadlines, &waitDeadlines)
-    }
-
-    /// While the state is lent, a write counts as waiting: to log the end of a wait that is over is harmless.
-    private func isWaiting(_ place: WaitingPlace) -> Bool {
-        let local = shards[place.shard].local
-        return place.isRead
-            ? local.waitingReads.has(place.number)
-            : shards[place.shard].machine?.waiters.has(place.number) ?? true
+        blocked.noteEnd { shards[$0.shard].isWaiting($0) }
     }
 
     /// Ends a wait before the request is served. One that takes something from others ends by an entry, since it
@@ -374,33 +289,33 @@ extension Replicas {
         at place: WaitingPlace, _ ending: WaitEnding, now: Moment,
         using services: inout LoopServices
     ) {
-        guard isWaiting(place) else { return }
-        let shard = place.shard
+        let (shard, number) = (place.shard, place.number)
+        guard shards[shard].isWaiting(place) else { return }
         if place.isRead {
-            return endRead(place, ending, now: now, using: &services)
+            let local = shards[shard].local
+            let (ticket, waiter) = (
+                local.waitingReads.ticket(of: number), local.waitingReads[number]
+            )
+            local.waitingReads.remove(number)
+            answerUnblocked(ticket, waiter, place, ending, using: &services)
+            guard ending == .timeOut, let waiter, let ticket else { return }
+            readNow(waiter, on: shard, for: ticket, now: now, using: &services)
+        } else if services.settings.fault == .waitEndsUnlogged, shards[shard].isLeader {
+            shards[shard].machine?.waiters.remove(number)
+        } else {
+            propose(ending, of: number, to: shard, using: &services)
         }
-        // If another replica leads, its first entry has ended the wait, or will.
-        guard shards[shard].isLeader else { return }
-        if services.settings.fault == .waitEndsUnlogged {
-            shards[shard].machine?.waiters.remove(place.number)
-            return
-        }
-        var bytes: [UInt8] = [ending.rawValue]
-        bytes.append(littleEndian: place.number)
-        appendCommand(bytes.span, at: .none, kind: .endWait, to: shard, using: &services)
     }
 
-    private mutating func endRead(
-        _ place: WaitingPlace, _ ending: WaitEnding, now: Moment, using services: inout LoopServices
+    private mutating func propose(
+        _ ending: WaitEnding, of number: UInt64, to shard: ShardIndex,
+        using services: inout LoopServices
     ) {
-        let local = shards[place.shard].local
-        let waiter = local.waitingReads[place.number]
-        let client = local.waitingReads.client(of: place.number)
-        local.waitingReads.remove(place.number)
-        answerUnblocked(client, waiter, place, ending, using: &services)
-        guard ending == .timeOut, let waiter, let ticket = client.map(ReplyTicket.init(decoding:))
-        else { return }
-        readNow(waiter, on: place.shard, for: ticket, now: now, using: &services)
+        // If another replica leads, its first entry has ended the wait, or will.
+        guard shards[shard].isLeader else { return }
+        var bytes = [ending.rawValue]
+        bytes.append(littleEndian: number)
+        appendCommand(bytes.span, at: .none, kind: .endWait, to: shard, using: &services)
     }
 
     /// Asks again for a read whose time is over, as one that doesn't wait. Another node may lead by now, and have
@@ -454,7 +369,7 @@ extension Replicas {
             return serveWaiters(
                 for: keys, on: shard, context: &context, now: now, using: &services)
         }
-        let (client, waiter) = (machine.waiters.client(of: number), machine.waiters[number])
+        let (ticket, waiter) = (machine.waiters.ticket(of: number), machine.waiters[number])
         if ending == .gone {
             shards[shard].dropWaiter(number)
         } else if let tag = waiter?.tag {
@@ -465,7 +380,7 @@ extension Replicas {
             }
         }
         answerUnblocked(
-            client, waiter, WaitingPlace(shard: shard, number: number, isRead: false), ending,
+            ticket, waiter, WaitingPlace(shard: shard, number: number, isRead: false), ending,
             using: &services)
         serveWaiters(for: keys, on: shard, context: &context, now: now, using: &services)
     }
@@ -487,10 +402,10 @@ extension Replicas {
     }
 
     private mutating func answerUnblocked(
-        _ client: [UInt8]?, _ waiter: WaiterQueue.Waiter?, _ place: WaitingPlace,
+        _ ticket: ReplyTicket?, _ waiter: WaiterQueue.Waiter?, _ place: WaitingPlace,
         _ ending: WaitEnding, using services: inout LoopServices
     ) {
-        guard let ticket = client.map(ReplyTicket.init(decoding:)) else { return }
+        guard let ticket else { return }
         noteEnd(of: place, for: ticket, using: &services)
         if ending == .gone { add(.notDone(ticket)) }
         guard ending == .error else { return }
@@ -524,41 +439,30 @@ extension Replicas {
     /// Ends the waits whose time is over.
     mutating func endOverdueWaits(now: Moment, using services: inout LoopServices) {
         logCancellations(now: now, using: &services)
-        while let deadline = waitDeadlines.takeDue(now: now.boot) {
-            let place = deadline.place
-            guard isWaiting(place) else { continue }
-            if !deadline.isLate {
-                endWait(at: place, .timeOut, now: now, using: &services)
-            } else if !wasRecentlyLent(place.shard, now: now, services),
-                !services.stalls.isRecovering(now: now.boot)
-            {
-                giveUpWait(at: place, using: &services)
-                continue
-            }
-            if !place.isRead {
-                waitDeadlines.add(
-                    WaitDeadlines.Deadline(
-                        time: now.boot.advanced(
-                            milliseconds: services.settings.unknownMilliseconds),
-                        place: place, isLate: true))
+        let graceEnd = now.boot.advanced(milliseconds: services.settings.unknownMilliseconds)
+        while let timeout = blocked.nextTimeout(
+            now: now.boot, graceEnd: graceEnd, isBlocked: { shards[$0.shard].isWaiting($0) })
+        {
+            switch timeout {
+            case .expired(let place): endWait(at: place, .timeOut, now: now, using: &services)
+            case .unresolved(let place)
+            where wasRecentlyLent(place.shard, now: now, services)
+                || services.stalls.isRecovering(now: now.boot):
+                blocked.grantGrace(to: place, until: graceEnd)
+            case .unresolved(let place):
+                // This replica hears nothing of what is committed.
+                giveUpWait(at: place, in: shards[place.shard].ownedMachine, using: &services)
             }
         }
     }
 
-    /// Answers a client whose wait should have ended and did not: this replica hears nothing of what is committed.
-    private mutating func giveUpWait(at place: WaitingPlace, using services: inout LoopServices) {
-        let machine = shards[place.shard].ownedMachine
-        guard let ticket = machine.waiters.client(of: place.number).map(ReplyTicket.init(decoding:))
-        else { return }
+    /// Tells a blocked write's client that its outcome is unknown.
+    mutating func giveUpWait(
+        at place: WaitingPlace, in machine: StateMachine, using services: inout LoopServices
+    ) {
+        guard let ticket = machine.waiters.ticket(of: place.number) else { return }
         machine.waiters.forgetClient(of: place.number)
         noteEnd(of: place, for: ticket, using: &services)
         services.fail(ticket, CommandError.unknownFate.text)
     }
 }
-
-/// How long who was served may take to take something, in milliseconds.
-private let wakingPause: Int64 = 2
-/// Requests that are served for the same reason before others have their turn.
-private let servedInTurn = 500
-/// A longer time-out is taken for this one: thirty years.
-private let longestWait: Int64 = 30 * 365 * 86_400_000

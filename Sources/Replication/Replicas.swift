@@ -34,10 +34,7 @@ package struct Replicas: ~Copyable {
     var haveQuarantinesChanged = false
     /// `WAIT`s of this node's clients.
     package var waits = ReplicaWaits()
-    /// Reads whose key has changed and that are still to be served.
-    var unservedReads: [WaitingReads] = []
-    /// Of requests that wait to be served.
-    var waitDeadlines = WaitDeadlines()
+    var blocked = BlockedClients()
     /// See ``ReplicaEvent``.
     private(set) var events: [ReplicaEvent] = []
     /// Up to which size hashes are kept in one block (`CONFIG SET hash-max-listpack-…`).
@@ -82,6 +79,7 @@ package struct Replicas: ~Copyable {
     var diskRequestsBegan = Deque<Instant>()
     package var diskWatch: DiskWatch
     package var memory = MemoryWatch()
+    package var evictor = Evictor()
     package var scriptHeadroom = ScriptHeadroom()
     var unsettled = Deque<UnsettledPersistence>()
     package var isStopping = false
@@ -105,9 +103,7 @@ package struct Replicas: ~Copyable {
 
     // Splits.
 
-    package var splitLimits = SplitLimits()
-    /// The shards with ``Shard/isAboutToSplit``.
-    var aboutToSplit: [ShardIndex] = []
+    package var splits = SplitCoordinator()
     /// Whether the directory wants a replica of a child here that its parent has yet to make.
     var awaitsChildren = false
 
@@ -363,20 +359,24 @@ package struct Replicas: ~Copyable {
 
     package mutating func add(_ event: ReplicaEvent) { events.append(event) }
 
-    package mutating func takeEvents() -> [ReplicaEvent] {
-        var taken: [ReplicaEvent] = []
-        swap(&taken, &events)
-        return taken
-    }
+    package mutating func takeEvents() -> [ReplicaEvent] { exchange(&events, with: []) }
 
     package mutating func noteApplied(_ entry: LogEntry, of group: GroupID) {
         applied.append(AppliedEntry(entry, of: group))
     }
 
-    package mutating func takeApplied() -> [AppliedEntry] {
-        var taken: [AppliedEntry] = []
-        swap(&taken, &applied)
-        return taken
+    package mutating func takeApplied() -> [AppliedEntry] { exchange(&applied, with: []) }
+
+    /// The first invariant of a replica that does not hold. The simulator asks between turns.
+    package func brokenInvariant(of index: ShardIndex) -> String? {
+        let isRetired = shards[index].isRetired
+        if isRetired == (shardIndexes[shards[index].group] == index) {
+            return "a replica is either retired or indexed by its group"
+        }
+        if isRetired, splits.hasParent(index) || splits.isParent(index) {
+            return "a retired replica has neither parent nor child"
+        }
+        return shards[index].brokenInvariant
     }
 }
 

@@ -141,23 +141,24 @@ package struct RaftView: Sendable {
 }
 
 /// A replica that this loop hosts: its log, its state, and what its clients wait for.
+///
+/// ``brokenInvariant`` lists its invariants.
 package struct Shard: ~Copyable {
     private let addressOnly = AddressOnly()
     package let group: GroupID
     package let replica: ReplicaID
     package var raft: RaftGroup
-    /// Whether the replica must not be used any more; it keeps its index, since others refer to it.
-    package var isRetired = false
+    var lifecycle = ShardLifecycle.active
     /// `nil` while a worker thread has it; there is a ``loan`` then.
     package private(set) var machine: StateMachine?
     package private(set) var loan: Loan?
     package let local = LocalShardState()
     /// See ``LoanPacing``.
     var isResting = false
-    package var appliedIndex: LogIndex
-    package var appliedTerm: Term
+    package var appliedIndex = LogIndex.zero
+    package var appliedTerm = Term.zero
     /// The stamp of the last applied entry: what expiry is decided by.
-    package var appliedStamp: Int64
+    package var appliedStamp: Int64 = 0
     /// The configuration at ``appliedIndex``.
     var appliedConfiguration: Configuration
     /// The last term in which this replica tried to hand over before it leaves the group.
@@ -171,18 +172,18 @@ package struct Shard: ~Copyable {
     /// Where the payloads of the log's entries go.
     var payloads = ByteArena()
     var proposed: [ProposedBatch] = []
-    var firstProposed = 0
+    private(set) var firstProposed = 0
     var proposedByteCount = 0
     /// A request whose parts are still to be proposed.
     package var longRequest: LongRequest?
     /// The number of the last operation whose reply has been decided.
-    var resolvedOperation: UInt64 = 0
+    private(set) var resolvedOperation: UInt64 = 0
     /// The entry of the last batch that was decided or given up: an operation whose reply has been
     /// decided is in it or before it, or nowhere.
     var resolvedIndex = LogIndex.zero
     package var lastOperation: UInt64 = 0
     /// The last blocking request that was cancelled, perhaps before it was applied.
-    var cancelledOperation: UInt64 = 0
+    private(set) var cancelledOperation: UInt64 = 0
     var roundReads: [RoundRead] = []
     /// The last round of heartbeats that confirmed reads.
     var confirmedRound: UInt64 = 0
@@ -209,22 +210,15 @@ package struct Shard: ~Copyable {
     var stateCheckAt = Instant.zero
     /// The entry after which a majority has another state than this replica.
     var differsAfter: LogIndex?
-    /// The entry before which the replica stops applying its log; 0 for none.
-    var haltIndex = LogIndex.zero
+    /// The entry before which the replica stops applying its log.
+    private(set) var haltIndex: LogIndex?
     /// What the replica can't read there; `nil` if the entry has crashed the process.
-    var unknownPart: String?
+    private(set) var unknownPart: String?
     /// Set when something that `groupStatus` reports has changed.
     package var hasNews = true
 
-    /// The first entry of the log that splits the shard and isn't applied yet; 0 for none.
-    var splitIndex = LogIndex.zero
-    /// Whether the leader proposes one as soon as the reads are answered that wait for a round.
-    var isAboutToSplit = false
-    /// The replica whose log has this one's first state, while it has no snapshot of its own.
-    var parent: ShardIndex?
     /// The slots have been the same since this entry, at the latest.
     var slotsSince = LogIndex.zero
-    var halfRates = HalfRates()
 
     /// What routing asks of ``raft``, as of turn ``viewTurn``.
     package var view = RaftView()
@@ -232,6 +226,26 @@ package struct Shard: ~Copyable {
     var viewTurn: UInt64 = 0
 
     package var isLeader: Bool { raft.role == .leader }
+    package var isRetired: Bool { if case .retired = lifecycle { true } else { false } }
+
+    /// The first invariant that does not hold. Takes time in proportion to the batches in flight.
+    var brokenInvariant: String? {
+        if (machine == nil) == (loan == nil) { return "the state is either owned or lent" }
+        if resolvedOperation > lastOperation { return "only accepted operations are resolved" }
+        if proposedByteCount != proposed.reduce(0, { $0 + $1.batch.byteCount }) {
+            return "proposedByteCount is the size of the batches in flight"
+        }
+        guard let index = lifecycle.splitIndex else { return nil }
+        let split = entry(at: index).flatMap { EntryPayload.split(by: $0) }
+        return index > appliedIndex && split != nil
+            ? nil : "a splitting replica has an unapplied split entry"
+    }
+
+    /// Records that a batch's replies are decided. If the leader was deposed, a later batch may have failed first.
+    @inline(__always)
+    mutating func resolve(through operation: UInt64) {
+        resolvedOperation = max(resolvedOperation, operation)
+    }
 
     /// Whether writes wait for a cancelled blocking request to be applied. Only then can its end enter the log ahead of them.
     package var holdsWrites: Bool { resolvedOperation < cancelledOperation }
@@ -242,7 +256,32 @@ package struct Shard: ~Copyable {
     }
 
     /// Whether the replica is stopped before an entry that has crashed this node repeatedly, or that it can't read.
-    package var isHalted: Bool { appliedIndex < haltIndex }
+    package var isHalted: Bool { appliedIndex < haltIndex ?? .zero }
+
+    /// Stops applying before `index`, unless an earlier halt is still ahead.
+    mutating func halt(before index: LogIndex, unknownPart: String? = nil) {
+        assert(appliedIndex < index, "entry \(index) is already applied")
+        haltIndex = isHalted ? haltIndex.map { min($0, index) } : index
+        (self.unknownPart, viewTurn) = (unknownPart, 0)
+    }
+
+    /// Derives ``lifecycle`` from the entries after `last`.
+    mutating func findSplit(after last: LogIndex) {
+        guard kind == .shard else { return }
+        lifecycle.endSplit()
+        viewTurn = 0
+        var next = last.next
+        while let entry = entry(at: next) {
+            if EntryPayload.split(by: entry) != nil { return lifecycle.splitAppended(at: next) }
+            next = next.next
+        }
+    }
+
+    /// Whether this leader has applied all earlier terms, and neither a transfer nor full disks would hold up an entry.
+    func canPropose(now: Moment) -> Bool {
+        raft.hasCommittedOwnTerm && appliedIndex >= raft.readFloor && !raft.isTransferring
+            && !raft.lacksRoom(now: now)
+    }
 
     /// Whether it is the replica of a shard that exists. One of a child may be hosted while that is only planned.
     package var isOfShard: Bool {
@@ -374,6 +413,9 @@ package struct Shard: ~Copyable {
     /// What the open batch counts for in limits.
     var openByteCount: Int { payload.count &+ open.byteCount }
 
+    /// The same for all batches that are not applied yet.
+    var inFlightByteCount: Int { proposedByteCount + openByteCount }
+
     func openCommands(of kind: EntryCommandKind) -> [[UInt8]] {
         EntryPayload.commands(of: kind, in: payload.span)
     }
@@ -418,6 +460,12 @@ package struct Shard: ~Copyable {
     @inline(__always)
     func keepReceipt(_ writer: borrowing ReplyWriter, for tag: RequestTag) {
         if tag.isSet { local.receipts.add(replyIn: writer, for: tag, at: appliedIndex.next) }
+    }
+
+    /// While the state is lent, a write counts as waiting: to log the end of a wait that is over is harmless.
+    func isWaiting(_ place: WaitingPlace) -> Bool {
+        place.isRead
+            ? local.waitingReads.has(place.number) : machine?.waiters.has(place.number) ?? true
     }
 
     /// Ends a wait without any effect, in the entry being applied.

@@ -1,5 +1,4 @@
 import Journal
-import Keyspace
 import Lua
 import NodeProtocol
 import Primitives

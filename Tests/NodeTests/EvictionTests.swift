@@ -422,7 +422,7 @@ private final class Cache {
     @Test("less than one large key is asked of one shard, not of each") func largeKeys() {
         let spread = [KeyWorth(worth: 0, keyCount: 10, byteCount: 1e9)]
         for seed in 0..<20 as Range<UInt64> {
-            let parts = Replicas.divide(
+            let parts = Evictor.divide(
                 1600, among: Array(repeating: spread, count: 16), beside: [], isByWorth: true,
                 seed: seed)
             #expect(parts.filter { $0 > 0 } == [1600])

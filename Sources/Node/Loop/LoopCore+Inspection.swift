@@ -63,6 +63,11 @@ extension LoopCore {
     /// The group at `position`; `nil` when its replica was given up.
     package func inspect(at position: Int) -> GroupInspection? { inspect(ShardIndex(position)) }
 
+    /// The first invariant of the replica at `position` that does not hold.
+    package func brokenInvariant(at position: Int) -> String? {
+        replicas.brokenInvariant(of: ShardIndex(position))
+    }
+
     private func inspect(_ shard: ShardIndex) -> GroupInspection? {
         guard !replicas.shards[shard].isRetired else { return nil }
         return GroupInspection(
@@ -94,8 +99,7 @@ extension LoopCore {
 
     /// The same for the keys that evictions have named.
     package mutating func takeEvictions() -> [AppliedEviction] {
-        defer { replicas.memory.appliedEvictions = [] }
-        return replicas.memory.appliedEvictions
+        replicas.evictor.takeHistory()
     }
 
     /// What the applied data of this loop's replicas takes in memory.

@@ -185,7 +185,7 @@ package struct LoopCore: ~Copyable {
         services.executor.calls.pause()
         takeReplicaEvents(now: now)
         // Before the next long command takes the state again.
-        replicas.serveUnservedReads(now: now, using: &services)
+        replicas.resumeWakeups(now: now, using: &services)
         continueParts(now: now)
         resendRefused(now: now)
         resumeSuspended(now: now)

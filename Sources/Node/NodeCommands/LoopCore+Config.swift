@@ -353,7 +353,7 @@ extension LoopCore {
                 byteLimit: number("stream-node-max-bytes")))
         replicas.adopt(administration.parameters.compactLimits)
         replicas.snapshots.sender.moveByteCount = number("cluster-move-rate")
-        replicas.splitLimits = SplitLimits(
+        replicas.splits.setLimits(
             byteCount: number("cluster-split-size"), requestRate: number("cluster-split-requests"))
         replicas.adopt(
             EventClasses(services.cluster.directory.parameters["notify-keyspace-events"] ?? ""))

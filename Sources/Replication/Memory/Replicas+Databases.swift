@@ -44,9 +44,10 @@ extension Replicas {
     ) {
         let local = shards[index].local
         let machine = shards[index].ownedMachine
+        let canAgree = shards[index].raft.leader != nil && memory.node.hasPresentRules
         let mayEvict =
             machine.level >= ApplyLevel.eviction && !shards[index].isHalted
-            && !isOutvoted(on: database, at: position, of: index, now: now)
+            && !evictor.isOutvoted(at: position, of: shards[index], canAgree: canAgree, now: now)
         let policy = mayEvict ? memory.rules[database].policy : .none
         let halfLife =
             isCache(database, of: index) ? local.memory.pace.halfLife(of: policy) : .standard
@@ -120,12 +121,7 @@ extension DatabaseMemory {
 
     /// Whether the quota has room for a write.
     ///
-    /// - Parameters:
-    ///   - byteCount: What the write will take.
-    ///   - used: What the database takes.
-    ///   - patience: For how many milliseconds writes may wait.
-    ///   - now: The time.
-    /// - Returns: The answer.
+    /// `used` is the size of the database. Writes may wait for `patience` milliseconds.
     mutating func room(for byteCount: Int, used: Int, patience: Int, now: Instant) -> Room {
         let (free, coming) = (allowance.left(used: used), coming.total)
         if byteCount < free - coming { return .there }

@@ -25,7 +25,7 @@ extension Replicas {
     package mutating func adopt(memoryLimit limit: Int, _ rules: EvictionRules) {
         guard limit != memory.limit || rules != memory.rules else { return }
         (memory.allowance, memory.rules) = (Allowance(limit: limit), rules)
-        (memory.consentDue, memory.outvoted) = (.zero, nil)
+        evictor.adopt(rules)
         for index in shards.indices {
             let local = shards[index].local
             for database in local.memory.databases.keys {
@@ -80,7 +80,7 @@ extension Replicas {
             services.outbox.postToOtherLoops(.memory(memory.own))
         }
         noteScarceMemory(now: now.boot, using: &services)
-        warnOfBeingOutvoted(using: &services)
+        services.warnOfRules(evictor.takeOutvotedWarning())
     }
 
     /// Whether this loop has the directory's replica, and goes by all that its leader has committed.
@@ -102,9 +102,7 @@ extension Replicas {
         local.memory.replacedByteCount = min(local.memory.replacedByteCount, garbage)
         garbage -= local.memory.replacedByteCount
         // On its way to become data.
-        let coming =
-            shards[index].proposedByteCount + shards[index].openByteCount
-            + machine.requestInParts.byteCount
+        let coming = shards[index].inFlightByteCount + machine.requestInParts.byteCount
         memory.own.used += machine.memoryByteCount + garbage + coming
         memory.own.garbage += garbage
         if local.memory.reservations.byteCount > 0 {
@@ -140,9 +138,7 @@ extension Replicas {
 
     /// The same by the sizes at the hand-over to a worker.
     private mutating func countLent(_ index: ShardIndex) -> Int {
-        let (state, coming) = (
-            shards[index].summary, shards[index].proposedByteCount + shards[index].openByteCount
-        )
+        let (state, coming) = (shards[index].summary, shards[index].inFlightByteCount)
         let garbage = max(0, state.garbageByteCount - shards[index].local.memory.replacedByteCount)
         memory.own.used += state.memoryByteCount + garbage + coming
         memory.own.garbage += garbage
@@ -170,13 +166,7 @@ extension Replicas {
 
     /// Whether a write may go into the log, once ``RaftView/certainRoom`` hasn't said so.
     ///
-    /// - Parameters:
-    ///   - byteCount: What it will take: its request and `growth`.
-    ///   - growth: What it makes beyond its request.
-    ///   - database: That of its keys.
-    ///   - index: The shard, which this node leads.
-    ///   - now: The time.
-    ///   - services: The loop's.
+    /// `byteCount` is the request's size plus `growth`. This node must lead the shard.
     /// - Returns: The worse of what the nodes and the database's quota say.
     @inline(never)
     mutating func room(
@@ -331,7 +321,7 @@ extension Replicas {
     /// What the shard's admitted writes bring that are not applied yet.
     private func pendingByteCount(of index: ShardIndex) -> Int {
         let applying = partlyApplied.first { $0.shard == index }?.batch?.byteCount ?? 0
-        return applying + shards[index].proposedByteCount + shards[index].openByteCount
+        return applying + shards[index].inFlightByteCount
             + shards[index].ownedMachine.requestInParts.byteCount
     }
 
@@ -373,7 +363,7 @@ extension Replicas {
                     + "limits.max-memory) is \(memory.limit) bytes. At the limit, shards with a replica on this node "
                     + "refuse writes that need more"
             )
-            warnOfKeeping(now: now, using: &services)
+            services.warnOfRules(evictor.stricterRulesWarning(now: now))
         } else if memory.isScarce, memory.obtainable > memory.limit / 7 {
             memory.isScarce = false
             services.outbox.log(.info, "memory is no longer nearly full")

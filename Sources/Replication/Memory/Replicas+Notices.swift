@@ -165,7 +165,7 @@ extension Replicas {
             try shards[index].machine?.readUses(
                 records, of: database, now: shards[index].stamp(now: now))
             if endsRound { local.memory.toldRoundCount += 1 }
-        case .consent(let consent): memory.consents[node] = (consent, now.boot)
+        case .consent(let consent): evictor.receive(consent, from: node, now: now.boot)
         case .scriptHeadroom(let byteCount): scriptHeadroom.note(byteCount, of: node)
         }
     }

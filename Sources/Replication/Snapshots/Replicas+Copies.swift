@@ -55,14 +55,7 @@ extension Replicas {
 
     /// Answers a part of a snapshot of the shard, or null while that is to be taken.
     ///
-    /// - Parameters:
-    ///   - shard: The shard; this node need not lead it.
-    ///   - index: With offset 0 an entry that the snapshot must hold; else the snapshot's own.
-    ///   - offset: Where in the file the part begins.
-    ///   - requester: Who asked.
-    ///   - now: The time.
-    ///   - services: The loop's.
-    /// - Returns: What became of the request.
+    /// This node need not lead the shard. At file offset 0, `index` is an entry that the snapshot must hold; else the snapshot's own.
     package mutating func readSnapshot(
         of shard: ShardIndex, _ index: LogIndex, offset: Int, for requester: Requester, now: Moment,
         using services: inout LoopServices

@@ -136,7 +136,7 @@ extension Replicas {
         shards[index].storedSnapshot = snapshot
         // One from before a split has the child's keys too.
         shards[index].mustRenewSnapshot = snapshot.metadata.index < shards[index].slotsSince
-        shards[index].parent = nil
+        splits.unlink(index)
     }
 
     // MARK: Files

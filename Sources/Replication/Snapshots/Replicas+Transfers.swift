@@ -226,7 +226,7 @@ extension Replicas {
             giveUp(on: batch, of: index, using: &services)
         }
         handleRaftEffects(of: index, now: now, using: &services)
-        findSplit(after: metadata.index, of: index)
+        shards[index].findSplit(after: metadata.index)
         if machine.kind == .directory { publishDirectory(machine.directory, using: &services) }
     }
 }

@@ -1,4 +1,4 @@
-import HeapModule
+import Keyspace
 import Primitives
 import RESP
 import ShardState
@@ -18,23 +18,6 @@ package struct WaitingPlace: Equatable, Sendable {
     }
 }
 
-/// Reads that wait for the same key, of which some are served.
-package struct WaitingReads {
-    package let shard: ShardIndex
-    package let line: UInt64
-    /// The number of the last one that was tried.
-    package var last: UInt64 = 0
-    /// Whether the key has changed again, so that all must be tried once more.
-    package var hasChanged = false
-    /// Before this time, in milliseconds since the epoch, no other one is tried; 0: at once.
-    package var pausedUntil: Int64 = 0
-
-    package init(shard: ShardIndex, line: UInt64) {
-        self.shard = shard
-        self.line = line
-    }
-}
-
 /// Why a request waits no longer, though nothing has served it. Written to the log: append only.
 package enum WaitEnding: UInt8, Sendable {
     /// Its time is over: it is answered as if it had not asked to wait.
@@ -48,72 +31,27 @@ package enum WaitEnding: UInt8, Sendable {
     case nextTurn = 3
 }
 
-/// When the time of waiting requests is over.
-package struct WaitDeadlines: ~Copyable {
-    package struct Deadline: Comparable {
-        package let time: Instant
-        package let place: WaitingPlace
-        /// Whether the leader should have ended the wait before.
-        package var isLate = false
-
-        package init(time: Instant, place: WaitingPlace, isLate: Bool = false) {
-            self.time = time
-            self.place = place
-            self.isLate = isLate
-        }
-
-        package static func < (left: Self, right: Self) -> Bool { left.time < right.time }
-    }
-
-    private var deadlines = Heap<Deadline>()
-    /// How many waits have ended whose deadlines may still be here.
-    private var endedCount = 0
-
-    package init() {}
-
-    package mutating func add(_ deadline: Deadline) { deadlines.insert(deadline) }
-
-    /// Hands out a deadline that has come.
-    package mutating func takeDue(now: Instant) -> Deadline? {
-        guard let first = deadlines.min, first.time <= now else { return nil }
-        return deadlines.removeMin()
-    }
-
-    /// A wait has ended, perhaps before its time.
-    ///
-    /// - Returns: Whether ended waits take more memory here than the others, and ``removeEnded(_:)`` is due.
-    package mutating func noteEnd() -> Bool {
-        endedCount += 1
-        return endedCount > 64 && endedCount > deadlines.count / 2
-    }
-
-    /// - Parameter isWaiting: Whether a request still waits.
-    package mutating func removeEnded(_ isWaiting: (WaitingPlace) -> Bool) {
-        endedCount = 0
-        deadlines = Heap(deadlines.unordered.filter { isWaiting($0.place) })
-    }
-}
-
-extension ReplyTicket {
-    /// For a ``WaiterQueue``, which keeps bytes.
-    package var encoded: [UInt8] {
+extension WaiterQueue {
+    /// Stores the ticket for a request's reply. The queue keeps only bytes.
+    package mutating func setTicket(_ ticket: ReplyTicket, of number: UInt64) {
         var bytes: [UInt8] = []
-        bytes.append(littleEndian: UInt32(session.index.rawValue))
-        bytes.append(littleEndian: session.generation)
-        bytes.append(littleEndian: sequence)
-        bytes.append(version.rawValue)
-        return bytes
+        bytes.append(littleEndian: UInt32(ticket.session.index.rawValue))
+        bytes.append(littleEndian: ticket.session.generation)
+        bytes.append(littleEndian: ticket.sequence)
+        bytes.append(ticket.version.rawValue)
+        setClient(bytes.span, of: number)
     }
 
-    /// What ``encoded`` gave.
-    package init(decoding bytes: [UInt8]) {
+    /// `nil` if the request came to another replica, or has been answered.
+    package func ticket(of number: UInt64) -> ReplyTicket? {
+        guard let bytes = client(of: number) else { return nil }
         var reader = ByteReader(bytes)
         guard let index = try? reader.read(UInt32.self, "session"),
             let generation = try? reader.read(UInt32.self, "generation"),
             let sequence = try? reader.read(UInt64.self, "sequence"),
             let version = (try? reader.read(UInt8.self, "version")).flatMap(RESPVersion.init)
         else { preconditionFailure("a ticket of \(bytes.count) bytes") }
-        self.init(
+        return ReplyTicket(
             session: SessionReference(index: SessionIndex(Int(index)), generation: generation),
             sequence: sequence, version: version)
     }

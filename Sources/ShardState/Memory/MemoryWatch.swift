@@ -73,11 +73,6 @@ package struct MemoryWatch: Sendable {
     package var riseMilliseconds = 0
     /// What was applied at the last counts, as far as each is less than all later ones.
     private var lows: Deque<(at: Instant, byteCount: Int)> = []
-    /// What other nodes have last said that they let go, and when this one says it next.
-    package var consents = SortedMap<NodeID, (consent: EvictionConsent, at: Instant)>()
-    package var consentDue = Instant.zero
-    /// The first database whose policy the others haven't agreed to.
-    package var outvoted: (database: DatabaseID, isLogged: Bool)?
     /// Whether memory was counted in this turn: then writes that wait for room are tried again.
     package var isJustCounted = false
     /// Whether an eviction was applied or asked for in this turn, and whether one was applied.
@@ -85,15 +80,11 @@ package struct MemoryWatch: Sendable {
     package var hasFreed = false
     /// When leaders were last told what is wanted and what is obtainable.
     package var noticedAt = Instant.zero
-    package var generator = SeededGenerator(seed: 0)
     /// Whether the log says that it is nearly full.
     package var isScarce = false
-    package var hasWarnedOfEviction = false
     /// How many writes were refused by the last report, and when the last one was first reported.
     package var refusalCount = 0
     package var refusedAt: Instant?
-    /// Only while ``LoopSettings/tracksHistory`` is set.
-    package var appliedEvictions: [AppliedEviction] = []
 
     package init() {}
 

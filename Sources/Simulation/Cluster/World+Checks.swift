@@ -27,6 +27,9 @@ extension World {
                 if isNew { noteNew(shown) }
                 check(shown, of: process.nodeID, life.node)
             }
+            if let invariant = host.core.brokenInvariant(at: place) {
+                violate("node \(life.node + 1) breaks an invariant: \(invariant)")
+            }
         }
         var touched: [GroupID] = []
         for entry in host.core.takeApplied() where !isInDoubt(entry.group, on: life.node) {
