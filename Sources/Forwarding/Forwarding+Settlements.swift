@@ -106,7 +106,7 @@ extension Forwarding {
     // MARK: Verdicts
 
     @inline(never)
-    package mutating func receive(
+    mutating func receive(
         _ part: ReceiptPart, for key: ChannelKey, from node: NodeID, now: Moment,
         _ services: borrowing LoopServices
     ) {
@@ -119,7 +119,7 @@ extension Forwarding {
     }
 
     @inline(never)
-    package mutating func apply(
+    mutating func apply(
         _ verdict: Verdict, to key: ChannelKey, now: Moment, using services: inout LoopServices
     ) {
         guard let session = client(key, services),

@@ -47,7 +47,7 @@ extension Forwarding {
         cancelWait(in: channel, of: session, using: &services)
     }
 
-    package func cancelWait(
+    func cancelWait(
         in channel: Int, of session: SessionIndex, using services: inout LoopServices
     ) {
         let target = clients[session].channels[channel].target

@@ -15,17 +15,17 @@ import Topology
 /// is ``IncomingChannels``.
 package struct Forwarding: ~Copyable {
     /// The unanswered requests and the channels of a client of this loop.
-    package struct Client {
-        package var requests = UnansweredRequests()
-        package var channels: [OutgoingChannel] = []
+    struct Client {
+        var requests = UnansweredRequests()
+        var channels: [OutgoingChannel] = []
 
-        package func channel(to group: GroupID) -> Int? {
+        func channel(to group: GroupID) -> Int? {
             channels.firstIndex { $0.group == group }
         }
     }
 
     private let addressOnly = AddressOnly()
-    package var clients = TypedArray<SessionIndex, Client>()
+    var clients = TypedArray<SessionIndex, Client>()
     /// Clients with requests that were refused and are to be sent again.
     private var resending: [SessionReference] = []
     var lastOverdueCheckAt = Instant.zero
@@ -342,7 +342,7 @@ package struct Forwarding: ~Copyable {
         services.endReply(reply)
     }
 
-    package func client(_ key: ChannelKey, _ services: borrowing LoopServices) -> SessionIndex? {
+    func client(_ key: ChannelKey, _ services: borrowing LoopServices) -> SessionIndex? {
         guard let session = services.connections.session(key.connection) else { return nil }
         return services.connections[session].usesForwarding ? session : nil
     }
@@ -574,7 +574,7 @@ package struct Forwarding: ~Copyable {
     }
 
     /// For a reply that is encoded already, or an error.
-    package func ticket(
+    func ticket(
         for record: Int, of session: SessionIndex, _ services: borrowing LoopServices
     )
         -> ReplyTicket
@@ -584,7 +584,7 @@ package struct Forwarding: ~Copyable {
             sequence: clients[session].requests[record].sequence, version: .two)
     }
 
-    package func fail(
+    func fail(
         _ record: Int, of session: SessionIndex, _ error: CommandError,
         using services: inout LoopServices
     ) {

@@ -12,14 +12,14 @@ package struct ForwardedRequest: Sendable {
     package var version: RESPVersion
     package var occasion: ForwardOccasion
     /// See ``Session/touchesKeys``.
-    package var touchesKeys = true
+    package var touchesKeys: Bool
     package var tracking: AttemptTracking?
     /// Only while it is kept.
     package var bytes: [UInt8] = []
 
     package init(
         number: UInt32, target: KeyLocation, version: RESPVersion, occasion: ForwardOccasion,
-        touchesKeys: Bool = true, tracking: AttemptTracking? = nil, bytes: [UInt8] = []
+        touchesKeys: Bool, tracking: AttemptTracking?
     ) {
         self.number = number
         self.target = target
@@ -27,7 +27,6 @@ package struct ForwardedRequest: Sendable {
         self.occasion = occasion
         self.touchesKeys = touchesKeys
         self.tracking = tracking
-        self.bytes = bytes
     }
 }
 

@@ -3,11 +3,11 @@ import Sessions
 import ShardState
 
 /// What a standalone client asks of one shard.
-package struct OutgoingChannel {
-    package let group: GroupID
-    package private(set) var target: ForwardTarget
+struct OutgoingChannel {
+    let group: GroupID
+    private(set) var target: ForwardTarget
     /// See ``ForwardFrame``.
-    package private(set) var attempt: UInt32 = 0
+    private(set) var attempt: UInt32 = 0
     /// The number of the attempt's next request.
     private var next: UInt32 = 0
     /// Whether another loop or node was sent a write.
@@ -17,7 +17,7 @@ package struct OutgoingChannel {
     /// Since when the end of a blocked request may have been lost with a link of the leader.
     var doubtedSince: Instant?
     /// Whether the attempt is over: what is not answered must be sent in another one.
-    package var isOver = false
+    var isOver = false
     /// A target that has refused is not tried again before then.
     var retryAt = Instant.zero
     /// Whether it will only refuse because the node is to ask others, of which it has told.
@@ -27,7 +27,7 @@ package struct OutgoingChannel {
     /// The chunks of a reply that have come.
     var partialReply: [UInt8] = []
     /// Set with the first request to another node, from ``ApplyLevel/failover`` on.
-    package var pin: AttemptPin?
+    var pin: AttemptPin?
     var settlement: Settlement?
     /// When the leader last reconnected. Replies to earlier requests may have been lost with its link.
     var relinkedAt = Instant.zero
@@ -52,12 +52,12 @@ package struct OutgoingChannel {
         }
     }
 
-    package init(group: GroupID, target: ForwardTarget) {
+    init(group: GroupID, target: ForwardTarget) {
         self.group = group
         self.target = target
     }
 
-    package mutating func begin(to target: ForwardTarget) {
+    mutating func begin(to target: ForwardTarget) {
         self.target = target
         attempt += 1
         next = 0

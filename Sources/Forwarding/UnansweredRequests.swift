@@ -6,7 +6,7 @@ import ShardState
 /// The requests of a standalone client whose replies have not come: they are kept to be sent again if a shard
 /// certainly did not do them.
 package struct UnansweredRequests: Sendable {
-    package enum State: Equatable, Sendable {
+    enum State: Equatable, Sendable {
         /// It was not done and waits for a leader since then.
         case refused(since: Instant)
         /// A shard of this loop has it.
@@ -27,21 +27,21 @@ package struct UnansweredRequests: Sendable {
         /// When it was refused first. A leader that can't serve anybody takes it and refuses it again and again.
         fileprivate(set) var firstRefusedAt: Instant?
         /// An index of its shard that was committed before it was last sent.
-        package fileprivate(set) var since = LogIndex.zero
+        fileprivate(set) var since = LogIndex.zero
         /// How often it was lost with the leader that had it.
         var lossCount = 0
         /// Since when it has waited to be served, perhaps by several leaders.
         fileprivate(set) var waitsSince: Instant?
         /// Whether the leader that has it has said that it waits.
-        package fileprivate(set) var waits = false
+        fileprivate(set) var waits = false
         /// Under which number it waits there, if it takes something from others.
-        package fileprivate(set) var waitNumber: UInt64?
+        fileprivate(set) var waitNumber: UInt64?
         /// See ``Requester/formerWait``.
         package fileprivate(set) var formerWait: UInt64?
         /// Where ``bytes`` has the request, counted from the first that was ever kept; empty for one of ``long``.
         fileprivate var bytes: Range<Int>
         /// The request's.
-        package let byteCount: Int
+        let byteCount: Int
 
         var isRefused: Bool {
             if case .refused = state { true } else { false }
@@ -57,21 +57,19 @@ package struct UnansweredRequests: Sendable {
     /// Bytes that were kept once and are in ``bytes`` no more.
     private var droppedByteCount = 0
 
-    package init() {}
-
     /// The records, oldest first; some may be answered.
-    package var indices: Range<Int> { first..<all.count }
+    var indices: Range<Int> { first..<all.count }
 
-    package subscript(index: Int) -> Record { all[index] }
+    subscript(index: Int) -> Record { all[index] }
 
-    package func request(_ record: Record) -> [UInt8] {
+    func request(_ record: Record) -> [UInt8] {
         if let request = long[record.sequence] { return request }
         let range = record.bytes
         return Array(
             bytes[range.lowerBound - droppedByteCount..<range.upperBound - droppedByteCount])
     }
 
-    package mutating func set(_ state: State, at index: Int) {
+    mutating func set(_ state: State, at index: Int) {
         if case .refused(let since) = state, all[index].firstRefusedAt == nil {
             all[index].firstRefusedAt = since
         }
@@ -80,7 +78,7 @@ package struct UnansweredRequests: Sendable {
     }
 
     /// A split has given the request's slot to another shard.
-    package mutating func set(group: GroupID, at index: Int) { all[index].group = group }
+    mutating func set(group: GroupID, at index: Int) { all[index].group = group }
 
     /// A refused request waits for something else than a leader: its time begins anew.
     mutating func restartWait(at index: Int, now: Instant) {
@@ -95,7 +93,7 @@ package struct UnansweredRequests: Sendable {
     ///   - number: Its number in the shard's queue; `nil` for a read.
     ///   - index: The record's, the last one: a client that waits asks for nothing else.
     ///   - now: The time.
-    package mutating func noteWaiting(
+    mutating func noteWaiting(
         _ request: Span<UInt8>, as number: UInt64?, at index: Int, now: Instant
     ) {
         all[index].waits = true
@@ -111,7 +109,7 @@ package struct UnansweredRequests: Sendable {
         all[index].bytes = start..<start + request.count
     }
 
-    package mutating func set(since: LogIndex, at index: Int) { all[index].since = since }
+    mutating func set(since: LogIndex, at index: Int) { all[index].since = since }
 
     /// The request is lost with the leader that had it; `isSettled` if it is known to have had no effect.
     mutating func noteLoss(at index: Int, isSettled: Bool = false) {
@@ -121,7 +119,7 @@ package struct UnansweredRequests: Sendable {
     }
 
     /// The record of the reply `sequence`.
-    package func index(of sequence: UInt64) -> Int? {
+    func index(of sequence: UInt64) -> Int? {
         guard first < all.count, sequence <= all[all.count - 1].sequence else { return nil }
         var low = first
         var high = all.count
@@ -144,7 +142,7 @@ package struct UnansweredRequests: Sendable {
     ///   - version: The protocol of its reply.
     ///   - state: Who has it.
     ///   - head: The number of the oldest pending reply: requests before it are forgotten.
-    package mutating func append(
+    mutating func append(
         _ request: Span<UInt8>, in array: [UInt8] = [], sequence: UInt64, group: GroupID,
         location: KeyLocation,
         isWrite: Bool, version: RESPVersion, state: State, head: UInt64
@@ -161,7 +159,7 @@ package struct UnansweredRequests: Sendable {
 
     /// Forgets the requests before the reply `head`.
     @inline(__always)
-    package mutating func forget(before head: UInt64) {
+    mutating func forget(before head: UInt64) {
         if first < all.count, all[first].sequence < head { forgetAnswered(before: head) }
     }
 

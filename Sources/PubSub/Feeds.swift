@@ -11,16 +11,16 @@ package struct Feeds {
     package struct Feed {
         /// Where it is open; `nil` while it isn't.
         package fileprivate(set) var target: ForwardTarget?
-        package var end: FeedEnd
+        var end: FeedEnd
         /// Whether the leader has answered.
-        package var isStarted = false
+        var isStarted = false
         /// The term from which on the feed must be told, after one has ended.
         var nextTerm: Term?
         /// Up to which ``Feeds/lastNumber`` the leader has all that the loop wants, and up to which it is asked for that.
         var syncedNumber: UInt64 = 0
         fileprivate var askedNumber: UInt64 = 0
         /// The last change that precedes the next message. Unlike ``syncedNumber``, it outlasts a gap, and a child inherits it.
-        package var position: UInt64 = 0
+        var position: UInt64 = 0
         /// See ``FeedRecord/Kind/confirmable``.
         var confirmableNumber = UInt64.max
         fileprivate var needsSync = false
@@ -46,7 +46,7 @@ package struct Feeds {
     private var lastChunks: [(target: ForwardTarget, chunk: FeedChunk)] = []
 
     package var groups: [GroupID] { feeds.keys }
-    package var isEmpty: Bool { feeds.isEmpty }
+    var isEmpty: Bool { feeds.isEmpty }
 
     func has(_ group: GroupID) -> Bool { feeds.index(of: group) != nil }
 
@@ -77,7 +77,7 @@ package struct Feeds {
     /// Has the leaders answer once all is in force that they were told.
     ///
     /// - Returns: The number that their ``Feed/syncedNumber`` will reach.
-    package mutating func sync(_ groups: [GroupID]) -> UInt64 {
+    mutating func sync(_ groups: [GroupID]) -> UInt64 {
         lastNumber += 1
         for group in groups { self[group].needsSync = true }
         hasUnsent = true
@@ -91,7 +91,7 @@ package struct Feeds {
     }
 
     /// Opens the feed at a leader, with the topics that concern it and how many clients listen to each.
-    package mutating func open(
+    mutating func open(
         _ group: GroupID, at target: ForwardTarget,
         topics: [(kind: TopicKind, name: [UInt8], count: Int)], isLate: Bool, now: Instant
     ) {
@@ -108,7 +108,7 @@ package struct Feeds {
     }
 
     /// Closes the feed, to be opened again. `isRefused` if the leader knows of it no more.
-    package mutating func close(_ group: GroupID, isRefused: Bool, now: Instant) {
+    mutating func close(_ group: GroupID, isRefused: Bool, now: Instant) {
         if !isRefused {
             tell(group, .leave)
             if let target = self[group].target, let chunk = self[group].end.takeChunk() {
@@ -122,7 +122,7 @@ package struct Feeds {
         self[group].retryAt = now.advanced(milliseconds: FeedTimes.retry)
     }
 
-    package mutating func remove(_ group: GroupID, now: Instant) {
+    mutating func remove(_ group: GroupID, now: Instant) {
         close(group, isRefused: false, now: now)
         feeds[group] = nil
     }

@@ -1,4 +1,3 @@
-import Commands
 import Primitives
 import RESP
 import Sessions
@@ -7,7 +6,7 @@ import ShardState
 /// The clients of a node that have said `MONITOR`.
 package struct Monitors {
     /// Those of this loop.
-    package fileprivate(set) var clients: [SessionIndex] = []
+    fileprivate(set) var clients: [SessionIndex] = []
     /// The other loops that have some.
     fileprivate(set) var loops: [Int] = []
 

@@ -32,7 +32,7 @@ package struct RedirectSenders {
         if streams[target]?.clientCount == 0 { streams[target] = nil }
     }
 
-    package mutating func add(_ keys: Tracker.Invalidation, for target: UInt64) {
+    mutating func add(_ keys: Tracker.Invalidation, for target: UInt64) {
         guard let place = streams.index(of: target) else { return }
         if let keys {
             streams[valueAt: place].next.keys? += keys
@@ -62,7 +62,7 @@ package struct RedirectSenders {
     }
 
     /// Takes a peer's answer, and returns whether it shows that the target has disconnected.
-    package mutating func noteAnswer(
+    mutating func noteAnswer(
         about target: UInt64, from peer: NodeID, isFound: Bool, now: Instant
     )
         -> Bool
@@ -85,7 +85,7 @@ package struct RedirectReceivers {
         UInt64, (target: ConnectionID, next: UInt64, heardAt: Instant)
     >()
 
-    package var isEmpty: Bool { streams.isEmpty }
+    var isEmpty: Bool { streams.isEmpty }
 
     package func target(of notice: RedirectNotice) -> ConnectionID? {
         streams[notice.stream]?.target

@@ -67,7 +67,7 @@ extension Subscribers {
     // MARK: Changes
 
     /// A key has changed; `writer` is as in ``FeedRecord/Kind/changed``.
-    package mutating func invalidate(
+    mutating func invalidate(
         _ key: Span<UInt8>, in database: DatabaseID, of group: GroupID, writer: UInt64,
         using services: inout LoopServices
     ) {

@@ -54,7 +54,7 @@ package struct Subscribers: ~Copyable {
     private(set) var topics = Topics<Topic>()
     package var clients = TypedArray<SessionIndex, Client>()
     /// How many clients listen to anything.
-    package private(set) var clientCount = 0
+    private(set) var clientCount = 0
     /// How many topics concern all shards.
     private(set) var wideTopicCount = 0
     package var changes = SubscriptionChanges()
@@ -66,7 +66,7 @@ package struct Subscribers: ~Copyable {
         hardByteCount: 32 << 20, softByteCount: 8 << 20, softSeconds: 60)
 
     /// Memory for the messages that are being delivered, for what each of them begins with, and for where.
-    package var encoded = ByteBuffer()
+    var encoded = ByteBuffer()
     var encodedBeginning = ByteBuffer()
     var starts: [Int] = []
     var lastLimitCheckAt = Instant.zero

@@ -8,22 +8,22 @@ import ShardState
 /// A change takes effect in each shard's feed separately, when ``Feeds/Feed/position`` reaches its number. It is confirmed once
 /// all its shards have answered. Messages that arrive in between are held behind the confirmation.
 package struct SubscriptionChanges {
-    package struct Change {
-        package let ticket: ReplyTicket
-        package let kind: TopicKind
-        package let isAdding: Bool
-        package let askedAt: Instant
+    struct Change {
+        let ticket: ReplyTicket
+        let kind: TopicKind
+        let isAdding: Bool
+        let askedAt: Instant
         /// The topics that it adds or removes.
-        package var names = NameTable<Void>()
+        var names = NameTable<Void>()
         /// Empty for `OK`.
         var confirmation: [UInt8] = []
         var heldMessages: [UInt8] = []
-        package var groups: [GroupID] = []
-        package var number: UInt64 = 0
+        var groups: [GroupID] = []
+        var number: UInt64 = 0
         /// Whether it has waited for a leader, while other nodes' clients may have published.
         fileprivate var isLate = false
 
-        package init(ticket: ReplyTicket, kind: TopicKind, isAdding: Bool, askedAt: Instant) {
+        init(ticket: ReplyTicket, kind: TopicKind, isAdding: Bool, askedAt: Instant) {
             (self.ticket, self.kind, self.isAdding, self.askedAt) = (
                 ticket, kind, isAdding, askedAt
             )
@@ -44,11 +44,11 @@ package struct SubscriptionChanges {
     /// The change that each waiting publisher follows.
     private var awaited = SortedMap<SessionIndex, UInt64>()
 
-    package var isEmpty: Bool { clients.isEmpty }
+    var isEmpty: Bool { clients.isEmpty }
 
     package func count(of index: SessionIndex) -> Int { queue(of: index).count }
 
-    package mutating func append(_ change: Change) {
+    mutating func append(_ change: Change) {
         let index = change.ticket.session.index
         if isEmpty { awaited = SortedMap() }
         while queues.count <= index.rawValue { queues.append([]) }
@@ -56,7 +56,7 @@ package struct SubscriptionChanges {
         queues[index.rawValue].append(change)
     }
 
-    package mutating func removeAll(of index: SessionIndex) -> [Change] {
+    mutating func removeAll(of index: SessionIndex) -> [Change] {
         guard count(of: index) > 0 else { return [] }
         clients.removeAll { $0 == index }
         return exchange(&queues[index.rawValue], with: [])
@@ -78,7 +78,7 @@ package struct SubscriptionChanges {
         return answered
     }
 
-    package func clients(waitingFor milliseconds: Int, now: Instant) -> [SessionIndex] {
+    func clients(waitingFor milliseconds: Int, now: Instant) -> [SessionIndex] {
         clients.filter { now.milliseconds(since: queue(of: $0)[0].askedAt) >= milliseconds }
     }
 
@@ -104,12 +104,12 @@ package struct SubscriptionChanges {
     }
 
     /// The client's oldest change of a topic.
-    package func first(of index: SessionIndex, _ kind: TopicKind, _ name: [UInt8]) -> Change? {
+    func first(of index: SessionIndex, _ kind: TopicKind, _ name: [UInt8]) -> Change? {
         queue(of: index).first { $0.concerns(kind, name) }
     }
 
     /// Whether a member of a topic is subscribed to it at `position` of a feed.
-    package func isSubscribed(
+    func isSubscribed(
         _ index: SessionIndex, _ kind: TopicKind, _ name: [UInt8], at position: UInt64
     ) -> Bool {
         // The changes of one topic alternate.

@@ -9,11 +9,11 @@ package struct Tracker {
     package typealias Invalidation = [[UInt8]]?
 
     /// Where a client of RESP2 gets invalidations.
-    package static let channel = Array("__redis__:invalidate".utf8)
+    static let channel = Array("__redis__:invalidate".utf8)
 
     package var options: TrackingOptions
     /// Who gets the invalidations instead.
-    package var redirect: NodeConnection?
+    var redirect: NodeConnection?
     /// The ID of that client, if it is on another node or proxy.
     var remoteTarget: UInt64? { redirect == nil ? options.redirect : nil }
     package var isRedirectBroken = false
@@ -61,14 +61,14 @@ package struct Tracker {
 package struct TrackedKeys {
     /// The readers of each key, sorted. They may be gone.
     private var tables = SortedMap<GroupID, NameTable<[SessionReference]>>()
-    package private(set) var keyCount = 0
+    private(set) var keyCount = 0
     private(set) var readerCount = 0
     /// This loop's share of `tracking-table-max-keys`.
     package var keyLimit = Int.max
     /// Goes round, to choose the keys that make room.
     private var hand = 0
     /// The clients that are tracked, sorted.
-    package var clients: [SessionIndex] = []
+    var clients: [SessionIndex] = []
     /// Those with something in ``Tracker/unsent``.
     var owed: [SessionIndex] = []
     /// The keys that have changed in this turn, by the prefixes that clients listen to.
@@ -77,7 +77,7 @@ package struct TrackedKeys {
     func has(_ group: GroupID) -> Bool { tables[group].map { !$0.isEmpty } ?? false }
 
     /// - Returns: Whether the key is new.
-    package mutating func add(_ key: Span<UInt8>, of group: GroupID, reader: SessionReference)
+    mutating func add(_ key: Span<UInt8>, of group: GroupID, reader: SessionReference)
         -> Bool
     {
         let (place, isNew) = tables[group, default: NameTable()].insert(key, [])
@@ -96,7 +96,7 @@ package struct TrackedKeys {
     }
 
     /// Forgets a key, and hands out its readers.
-    package mutating func remove(_ key: Span<UInt8>, of group: GroupID) -> [SessionReference] {
+    mutating func remove(_ key: Span<UInt8>, of group: GroupID) -> [SessionReference] {
         guard let table = tables.index(of: group), let readers = tables[valueAt: table].remove(key)
         else { return [] }
         keyCount -= 1
@@ -105,7 +105,7 @@ package struct TrackedKeys {
     }
 
     /// Forgets the keys of a shard, and hands them out.
-    package mutating func removeAll(of group: GroupID) -> [NameTable<[SessionReference]>.Item] {
+    mutating func removeAll(of group: GroupID) -> [NameTable<[SessionReference]>.Item] {
         let items = tables[group]?.items ?? []
         tables[group] = nil
         keyCount -= items.count

@@ -148,8 +148,10 @@ import Testing
         incoming.hear(from: origin, incarnation: 5, using: &services)
         var session: SessionIndex?
         for number in numbers {
-            let request = ForwardedRequest(
-                number: number, target: location, version: .two, occasion: .first, bytes: bytes)
+            var request = ForwardedRequest(
+                number: number, target: location, version: .two, occasion: .first,
+                touchesKeys: true, tracking: nil)
+            request.bytes = bytes
             let own = incoming.session(
                 key, attempt: attempt, of: origin, now: ComponentRig.now, using: &services)
             session =
