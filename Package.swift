@@ -166,7 +166,7 @@ let package = Package(
             "ScatterGather",
             [
                 "Primitives", "Commands", "Keyspace", "NodeProtocol", "RESP", "Sessions",
-                "ShardState", "Telemetry", "Topology",
+                "ShardState", "Telemetry", "Topology", deque,
             ]),
         core(
             "Node",

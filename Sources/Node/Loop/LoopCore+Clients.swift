@@ -41,26 +41,13 @@ extension LoopCore {
         return index
     }
 
-    /// Opens a session for the subrequests of a client's command.
-    mutating func openSplit(for client: SessionReference, now: Moment) -> SessionIndex {
-        let index = open(.split, now: now)
-        adoptTouching(of: client, in: index)
-        return index
-    }
-
-    /// Has a session's subrequests count as uses of their keys if the client's requests do.
-    mutating func adoptTouching(of client: SessionReference, in index: SessionIndex) {
-        let touchesKeys = services.touchesKeys(services.connections.session(client))
-        services.connections[index].touchesKeys = touchesKeys
-    }
-
     /// The connection is gone; what it asked for may still be done.
     package mutating func clientClosed(_ id: ConnectionID, now: Moment) {
         guard let index = services.connections.session(id) else { return }
         endInput(of: index, now: now)
         endParts(of: key(of: index))
         endFsyncWait(services.connections[index].waitNumber)
-        dropSplits(of: index)
+        close(carriers: gathers.disconnect(index, services.connections))
         subscribers.forget(index, using: &services)
         if services.connections[index].usesForwarding {
             forwarding.close(index, using: &services)
@@ -95,9 +82,11 @@ extension LoopCore {
 
     /// Forgets what was to be done for a connection that is gone.
     mutating func endParts(of connection: NodeConnection) {
-        gathers.removeUnfinished(of: connection)
+        deferredParts.removeAll { part in
+            if case .scan(let walk) = part.task { walk.connection == connection } else { false }
+        }
         for number in replicas.removeWaits(of: connection) {
-            finish(gathers.finishPart(number, .done, using: &services))
+            finishPart(number)
         }
     }
 
@@ -257,7 +246,7 @@ extension LoopCore {
         if services.connections[index].usesForwarding {
             forwarding.cancelWait(of: index, using: &services)
         }
-        endSplits(of: index, .gone, now: now)
+        unblockFanOuts(of: index, .gone, now: now)
         replicas.endCancelledWaits(now: now, using: &services)
     }
 

@@ -172,7 +172,7 @@ extension LoopCore {
     package var isJournalOpen: Bool { replicas.journal.isOpen }
 
     /// How many parts of commands over all of the node's shards are still to be done.
-    package var unfinishedPartCount: Int { gathers.unfinishedCount }
+    package var unfinishedPartCount: Int { gathers.queryCount + deferredParts.count }
 
     /// Takes note of how long a turn took, without the time in which the loop waited for events.
     package mutating func noteTurn(nanoseconds: UInt64, processorNanoseconds: UInt64) {

@@ -481,16 +481,11 @@ extension LoopCore {
             replicas.endWaits(of: NodeConnection(loop: loop, connection: connection))
             takeReplicaEvents(now: now)
         case .query(let number, let query):
-            answerPart(of: gathers.begin(query, number: number, of: loop), query, now: now)
+            let own = gathers.begin(
+                query, for: .loop(loop, number: number), asksOtherLoops: false, using: &services)
+            answerPart(of: own, query, now: now)
         case .answer(let number, let result, let failure, let mayBeDone):
-            if let failure {
-                finish(
-                    gathers.partFailed(number, failure, mayBeDone: mayBeDone, using: &services))
-            } else if mayBeDone {
-                finish(gathers.partDone(number, using: &services))
-            } else {
-                finish(gathers.finishPart(number, result, using: &services))
-            }
+            finishPart(number, result, failure: failure, mayBeDone: mayBeDone)
         case .scan(let walk): `continue`(.scan(walk), now: now)
         case .invalidation(let keys, let target, let tracked):
             if !subscribers.receive(keys, for: target, using: &services) {

@@ -6,7 +6,7 @@ import ScatterGather
 import Sessions
 import ShardState
 
-/// Commands that all loops, or several shards, do a part of (``Gathers``).
+/// Begins fan-outs, performs the effects of ``ScatterGather``, and does this event loop's part of each query.
 extension LoopCore {
     // MARK: Queries
 
@@ -19,7 +19,8 @@ extension LoopCore {
         }
         let ticket = services.connections.reserveReply(for: Requester(index))
         let asksOthers = !(query.isOfEachPrimary && services.connections[index].seesOneLoop)
-        let number = gathers.begin(query, for: ticket, asksOthers: asksOthers, using: &services)
+        let number = gathers.begin(
+            query, for: .client(ticket), asksOtherLoops: asksOthers, using: &services)
         if case .replicas = query { services.connections[index].waitNumber = number }
         if services.connections[index].isStandaloneClient { askPeers(query, number, now: now) }
         answerPart(of: number, query, now: now)
@@ -101,15 +102,20 @@ extension LoopCore {
             result = .done
         case .keyCountInSlot(let slot) where replicas.isLent(slot),
             .keysInSlot(let slot, _) where replicas.isLent(slot):
-            return gathers.keep(UnfinishedPart(task: .query(number, query), since: now.boot))
+            return deferredParts.append(DeferredPart(task: .query(number, query), since: now.boot))
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }
-        finish(gathers.finishPart(number, result, using: &services))
+        finishPart(number, result)
     }
 
-    /// Answers a client whose query is finished.
-    mutating func finish(_ query: Gathers.Finished?) {
+    /// Records a part's result, and answers the client if that completes its query.
+    mutating func finishPart(
+        _ number: UInt64, _ result: QueryResult = .done, failure: String? = nil,
+        mayBeDone: Bool = false
+    ) {
+        let query = gathers.finishPart(
+            number, result, failure: failure, mayBeDone: mayBeDone, using: &services)
         guard let query else { return }
         if query.query.isWait,
             let index = services.connections.session(query.ticket.session)
@@ -118,9 +124,8 @@ extension LoopCore {
         }
         if finishListening(query) { return }
         let reply = services.connections.beginReply(query.ticket)
-        if let failure = query.failure {
-            services.connections.writer.error(
-                query.mayBeDone ? CommandError.partlyDone.text : failure)
+        if let error = query.error {
+            services.connections.writer.error(error)
         } else {
             write(query.result, of: query.query)
         }
@@ -135,15 +140,14 @@ extension LoopCore {
             case .waits(let ticket, let request, let number):
                 requestWaits(ticket, request ?? [], number, now: now)
             case .waited(let number, let followerCount?):
-                finish(gathers.finishPart(number, .least(followerCount), using: &services))
+                finishPart(number, .least(followerCount))
             case .waited(let number, nil): fail(number, .unblocked)
             case .announces(let announcement): announcements.add(announcement)
             case .settled(let attempts): settler.noteApplied(attempts)
-            case .saved(let number): finish(gathers.finishPart(number, .done, using: &services))
-            case .shardDone(let number): finish(gathers.partDone(number, using: &services))
+            case .saved(let number): finishPart(number)
+            case .shardDone(let number): finishPart(number, mayBeDone: true)
             case .shardFailed(let number, let text, let mayBeDone):
-                finish(
-                    gathers.partFailed(number, text, mayBeDone: mayBeDone, using: &services))
+                finishPart(number, failure: text, mayBeDone: mayBeDone)
             }
         }
     }
@@ -206,47 +210,39 @@ extension LoopCore {
         guard services.connections[index].hasNoPendingReplies else {
             return .wait(.replies)
         }
-        let scatter = SlotScatter(request, keys: keys, wordCount: command.keys.step)
-        let rule: Split.Rule =
-            switch splitting {
-            case .values: .values(scatter.order)
-            case .sum: command.kind.isWrite ? .changes : .sum
-            case .allOK: .allOK
-            }
-        let ticket = services.connections.reserveReply(for: Requester(index))
-        let session = gathers.takeIdleSession(services.connections) ?? open(.split, now: now)
-        adoptTouching(of: ticket.session, in: session)
-        gathers.add(
-            Split(
-                sessions: [services.connections.reference(to: session)], ticket: ticket, rule: rule,
-                row: row, reusesSession: true))
-        services.connections[session].version = ticket.version
-        services.connections[session].input = scatter.requests
-        services.connections[session].begin(subrequestsAt: scatter.locations)
-        useInput(of: session, now: now)
-        return .acceptedThenWait
+        let plan = ScatterPlan(
+            request, keys: keys, wordCount: command.keys.step, splitting,
+            isWrite: command.kind.isWrite)
+        return scatter(plan, row: row, for: index, now: now)
     }
 
-    /// Runs `subrequests` as one command of a client without pending replies.
-    mutating func split(
-        _ subrequests: [Subrequest], _ rule: Split.Rule, row: Int, for client: SessionIndex,
+    /// Runs a plan as one command of a client without pending replies. The command is counted when it is answered.
+    mutating func scatter(
+        _ plan: consuming ScatterPlan, row: Int, retry: FanOut.Retry? = nil,
+        for client: SessionIndex,
         now: Moment
     ) -> Disposition {
         let ticket = services.connections.reserveReply(for: Requester(client))
-        ask(subrequests, rule, version: ticket.version, row: row, for: ticket, now: now)
-        // The command is counted once all subrequests are done.
-        return services.connections[client].hasNoPendingReplies
-            ? .accepted : .acceptedThenWait
+        let fanOut = FanOut(ticket, row: row, retry: retry)
+        perform(gathers.scatter(plan, for: fanOut, now: now, using: &services), now: now)
+        return services.connections[client].hasNoPendingReplies ? .accepted : .acceptedThenWait
     }
 
-    /// The same, where what is asked next depends on the replies.
-    mutating func take(
-        _ step: PartitionStep, row: Int, for client: SessionIndex, now: Moment
+    /// Begins a command in which each round depends on the previous one's replies.
+    mutating func scatter(
+        _ step: PartitionStep, row: Int, retry: FanOut.Retry, for requester: Requester, now: Moment
     ) -> Disposition {
-        let ticket = services.connections.reserveReply(for: Requester(client))
-        let work = PartitionWork(step: step, request: [], location: .none, keyIndex: 0)
-        take(work, of: Split(sessions: [], ticket: ticket, rule: .same, row: row), now: now)
-        return .acceptedThenWait
+        let ticket = services.connections.reserveReply(for: requester)
+        let fanOut = FanOut(ticket, row: row, retry: retry)
+        perform(gathers.take(step, for: fanOut, now: now, using: &services), now: now)
+        if case .pass = step { return .accepted }
+        return requester.sequence == nil ? .acceptedThenWait : .accepted
+    }
+
+    /// Keeps a request that must reach all shards.
+    func retryAfterShardSplit(_ request: borrowing Request) -> FanOut.Retry {
+        .afterShardSplit(
+            [UInt8](copying: request.bytes), shardCount: services.cluster.directory.shards.count)
     }
 
     /// Delivers the cached scripts that a client's next request needs to the shards of `slots`.
@@ -273,92 +269,12 @@ extension LoopCore {
         guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
         let items = scriptCache.beginDelivery(
             of: needed, to: groups, for: client, into: &services.outbox)
-        let step = ScriptDelivery(items, allShards: shardLocations.map(\.slot)).step(to: slots[...])
-        take(
-            PartitionWork(step: step, request: [], location: .none, keyIndex: 0),
-            of: Split(
-                sessions: [], ticket: ReplyTicket(deliveryFor: client), rule: .same, row: row),
-            now: now)
+        let delivery = ScriptDelivery(items, allShards: services.cluster.shardSlots)
+        let step = delivery.step(to: slots[...])
+        let fanOut = FanOut(ReplyTicket(deliveryFor: client), row: row)
+        perform(gathers.take(step, for: fanOut, now: now, using: &services), now: now)
         return .wait(.turn)
     }
-
-    /// Sends subrequests in a session of their own.
-    mutating func ask(
-        _ subrequests: [Subrequest], _ rule: Split.Rule, version: RESPVersion, row: Int,
-        for ticket: ReplyTicket, now: Moment
-    ) {
-        let index = openSplit(for: ticket.session, now: now)
-        gathers.add(
-            Split(
-                sessions: [services.connections.reference(to: index)], ticket: ticket, rule: rule,
-                row: row))
-        send(subrequests, version: version, in: index, now: now)
-    }
-
-    private mutating func send(
-        _ subrequests: [Subrequest], version: RESPVersion, in index: SessionIndex, now: Moment
-    ) {
-        services.connections[index].version = version
-        for subrequest in subrequests {
-            services.connections[index].input.append(request: subrequest.words)
-        }
-        services.connections[index].begin(subrequestsAt: subrequests.map(\.location))
-        useInput(of: index, now: now)
-    }
-
-    /// Answers the commands whose subrequests are all done, or sends the next ones.
-    ///
-    /// - Returns: Whether there were some.
-    mutating func finishSplits(now: Moment) -> Bool {
-        let answered = services.connections.takeAnswered()
-        for session in answered {
-            if announcements.takeReplies(of: session, now: now.boot, using: &services) { continue }
-            if gathers.pipelines.carriesRequests(session) {
-                passReplies(from: session, now: now)
-                continue
-            }
-            guard let split = gathers.takeDoneSplit(in: session, services.connections) else {
-                continue
-            }
-            if case .partitions(let work) = split.rule {
-                `continue`(work, of: split, from: session, now: now)
-                continue
-            }
-            services.executor.calls.pause()
-            services.executor.calls.begin()
-            let replies = SubrequestReplies(services.connections[session].output.take())
-            let nanoseconds = services.connections[session].subrequests?.nanoseconds ?? 0
-            let isReusable = split.reusesSession && replies.areSmallSuccesses
-            if !isReusable || !gathers.keepIdle(split.sessions[0]) { close(split.sessions) }
-            if askShardsAgain(for: split, now: now) { continue }
-            finishWatch(split, replies)
-            endSplit(split, nanoseconds) { replies.write(by: split.rule, into: &$0) }
-        }
-        return !answered.isEmpty
-    }
-
-    private mutating func endSplit(
-        _ split: Split, _ nanoseconds: UInt64, _ write: (inout ReplyWriter) -> Void
-    ) {
-        let reply = services.connections.beginReply(split.ticket)
-        let errorCount = services.connections.writer.errorCount
-        write(&services.connections.writer)
-        services.executor.calls.executed(
-            split.row, failed: services.connections.writer.errorCount != errorCount,
-            inSubrequests: nanoseconds &+ services.executor.calls.executedSubrequest())
-        services.endReply(reply)
-    }
-
-    private mutating func close(_ sessions: [SessionReference]) {
-        for session in sessions {
-            guard let index = services.connections.session(session) else { continue }
-            dropSplits(of: index)
-            forwarding.close(index, using: &services)
-            services.connections.remove(index)
-        }
-    }
-
-    // MARK: Sharded streams
 
     /// Does a command on a sharded stream for whoever asks, by asking its partitions.
     ///
@@ -378,7 +294,7 @@ extension LoopCore {
         let index = requester.session
         let client = services.connections.reference(to: index)
         // What one client asks of the stream is done in its order.
-        if requester.sequence != nil, gathers.hasSplit(of: client) { return .wait(.turn) }
+        if requester.sequence != nil, gathers.hasRound(of: client) { return .wait(.turn) }
         let use = services.executor.table.rows[row].shardedUse
         let version = services.connections[index].version
         let step: PartitionStep
@@ -397,192 +313,67 @@ extension LoopCore {
         if case .answer(.error(let text)) = step {
             return services.refuse(requester, CommandError(text))
         }
-        let work = PartitionWork(
-            step: step, request: [UInt8](copying: request.bytes), location: location,
-            keyIndex: keyIndex)
-        if case .pass(let part, let otherwise) = step {
-            if gathers.hasSplit(of: client) { return .wait(.replies) }
+        if let reason = gathers.waitReason(before: step, of: requester, services.connections) {
+            return .wait(reason)
+        }
+        if case .pass = step {
             if services.connections[index].hasNoPendingReplies {
                 services.connections[index].forwardedByteCount = 0
             }
             services.connections[index].forwardedByteCount += request.bytes.count
-            let ticket = services.connections.reserveReply(for: requester)
-            pass(
-                part,
-                PartitionPipelines.Request(
-                    ticket: ticket, row: row, work: work, otherwise: otherwise), now: now)
-            return .accepted
         }
-        if requester.sequence == nil {
-            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-        } else if !gathers.pipelines.isIdle(of: client) {
-            return .wait(.turn)
-        }
-        let ticket = services.connections.reserveReply(for: requester)
-        take(work, of: Split(sessions: [], ticket: ticket, rule: .same, row: row), now: now)
-        return requester.sequence == nil ? .acceptedThenWait : .accepted
+        let retry = FanOut.Retry.asOrdinaryKey(
+            [UInt8](copying: request.bytes), keyIndex: keyIndex, at: location)
+        return scatter(step, row: row, retry: retry, for: requester, now: now)
     }
 
-    /// Sends a request to the only partition that it concerns, behind those that the client has sent before.
-    private mutating func pass(
-        _ part: PartitionRequest, _ request: PartitionPipelines.Request, now: Moment
-    ) {
-        let client = request.ticket.session
-        let session: SessionIndex
-        let known = gathers.pipelines.session(of: client)
-        if let known = known.flatMap({ services.connections.session($0) }) {
-            session = known
-        } else {
-            session = open(.split, now: now)
-            gathers.pipelines.open(services.connections.reference(to: session), for: client)
+    /// Passes on the replies that carriers have received, and returns whether there were any.
+    mutating func gatherReplies(now: Moment) -> Bool {
+        let answered = services.connections.takeAnswered()
+        for carrier in answered { gatherReplies(of: carrier, now: now) }
+        return !answered.isEmpty
+    }
+
+    @inline(never)
+    private mutating func gatherReplies(of carrier: SessionIndex, now: Moment) {
+        if announcements.takeReplies(of: carrier, now: now.boot, using: &services) { return }
+        guard var replies = gathers.takeReplies(of: carrier, using: &services) else { return }
+        close(carriers: replies.spentCarriers)
+        while let effect = gathers.advance(&replies, now: now, using: &services) {
+            perform(effect, now: now)
         }
-        gathers.pipelines.add(request)
-        services.connections[session].version = request.ticket.version
-        adoptTouching(of: client, in: session)
-        use(part.words, of: session, now: now)
-    }
-
-    /// Answers clients with what partitions have answered.
-    private mutating func passReplies(from session: SessionIndex, now: Moment) {
-        let output = services.connections[session].output.take()
-        var start = 0
-        while start < output.count, let request = gathers.pipelines.takeFirst(in: session) {
-            let end = SubrequestReplies.end(of: output, at: start)
-            let reply = output.span.extracting(start..<end)
-            let split = Split(
-                sessions: [], ticket: request.ticket, rule: .same, row: request.row)
-            if ShardedStream.isOfGonePartition(reply) {
-                var work = request.work
-                work.step = request.otherwise()
-                take(work, of: split, now: now)
-            } else {
-                endSplit(split, 0) { $0.raw(reply) }
-            }
-            start = end
-        }
-        if let left = gathers.pipelines.closeIfLeft(session) { close([left]) }
-    }
-
-    /// Goes on with a command when partitions have answered.
-    private mutating func `continue`(
-        _ work: PartitionWork, of split: Split, from session: SessionIndex, now: Moment
-    ) {
-        var work = work
-        let reference = services.connections.reference(to: session)
-        let output = services.connections[session].output.take()
-        work.nanoseconds &+= services.connections[session].subrequests?.nanoseconds ?? 0
-        close(split.sessions)
-        let limit = services.settings.replyByteCount
-        // What was taken from the partitions would be lost.
-        guard
-            output.count <= limit || split.ticket.isOfDelivery
-                || services.executor.table.rows[split.row].handsOut
-        else {
-            return endSplit(split, work.nanoseconds) {
-                $0.error(CommandError.replyTooLong(limit).text)
-            }
-        }
-        work.step = work.next(
-            output, from: split.sessions.firstIndex(of: reference) ?? 0, now: now.boot)
-        take(work, of: split, now: now)
-    }
-
-    /// Does the next step of a command on a sharded stream.
-    private mutating func take(_ work: PartitionWork, of split: Split, now: Moment) {
-        let isCancelled =
-            services.executor.table.rows[split.row].isBlocking
-            && services.connections.isCancelled(split.ticket)
-        switch work.step {
-        // A cancelled read must take no further entries.
-        case .ask where isCancelled, .awaitOne where isCancelled, .startAgain where isCancelled:
-            services.withdraw(split.ticket)
-        case .ask(let requests, let then):
-            guard !requests.isEmpty else {
-                var work = work
-                work.step = then([], now.boot.wholeMilliseconds)
-                return take(work, of: split, now: now)
-            }
-            ask(
-                requests.map(Subrequest.init), .partitions(work), version: .three, row: split.row,
-                for: split.ticket, now: now)
-        case .awaitOne(let requests, _):
-            awaitOne(of: requests.map(Subrequest.init), work, of: split, now: now)
-        case .answer(let reply) where split.ticket.isOfDelivery:
-            scriptCache.finishDelivery(for: split.ticket.session, isComplete: reply == .integer(1))
-        case .answer(let reply):
-            guard let step = stepForChildren(of: split, answering: reply) else {
-                return endSplit(split, work.nanoseconds) { $0.write(reply) }
-            }
-            var work = work
-            work.step = step
-            take(work, of: split, now: now)
-        case .end(let request):
-            ask(
-                [Subrequest(request)], .same, version: split.ticket.version, row: split.row,
-                for: split.ticket, now: now)
-        case .pass: preconditionFailure("a partition is to do all of a command that has begun")
-        case .startAgain:
-            var frame = RequestFrame()
-            guard let row = services.executor.parseKept(work.request.span, into: &frame) else {
-                preconditionFailure("a request that was kept can't be read")
-            }
-            let request = Request(bytes: work.request.span, frame: frame)
-            let mayWait = services.executor.table.mayWait(request, row)
-            services.cluster.shardedStreams.forget(request[work.keyIndex])
-            if mayWait { noteWaiting(split.ticket) }
-            let words = (0..<request.count).map { request.copy($0) }
-            ask(
-                [Subrequest(location: work.location, words: words)], .same,
-                version: split.ticket.version, row: split.row, for: split.ticket, now: now)
-        }
-    }
-
-    /// Sends requests that may wait, each in a session of its own, as a client's can wait for one only.
-    private mutating func awaitOne(
-        of requests: [Subrequest], _ work: PartitionWork, of split: Split, now: Moment
-    ) {
-        guard services.connections.session(split.ticket.session) != nil else { return }
-        let sessions = requests.map { _ in openSplit(for: split.ticket.session, now: now) }
-        gathers.add(
-            Split(
-                sessions: sessions.map { services.connections.reference(to: $0) },
-                ticket: split.ticket, rule: .partitions(work), row: split.row))
-        noteWaiting(split.ticket)
-        for (session, request) in zip(sessions, requests) {
-            send([request], version: .three, in: session, now: now)
-        }
-    }
-
-    /// Takes note that a client's request may take as long as it likes, so that the client's end is seen.
-    private mutating func noteWaiting(_ ticket: ReplyTicket) {
-        guard let client = services.connections.session(ticket.session) else { return }
-        services.connections.noteWaiting(client, for: ticket.sequence, into: &services.outbox)
-    }
-
-    /// Forgets what a connection that is gone has waited for.
-    mutating func dropSplits(of index: SessionIndex) {
-        let client = services.connections.reference(to: index)
-        if let session = gathers.pipelines.leave(client) { close([session]) }
-        for split in gathers.takeWaitingSplits(of: client) { close(split.sessions) }
     }
 
     /// Ends the wait of a connection's command on a sharded stream.
-    mutating func endSplits(of index: SessionIndex, _ ending: WaitEnding, now: Moment) {
-        let client = services.connections.reference(to: index)
-        for split in gathers.takeWaitingSplits(of: client) {
-            close(split.sessions)
+    mutating func unblockFanOuts(of index: SessionIndex, _ ending: WaitEnding, now: Moment) {
+        for fanOut in gathers.cancelBlocked(of: services.connections.reference(to: index)) {
+            close(carriers: fanOut.carriers)
             replicas.endCancelledWaits(now: now, using: &services)
-            guard ending != .gone else {
-                services.withdraw(split.ticket)
-                continue
-            }
-            endSplit(split, 0) { writer in
-                if ending == .error {
-                    writer.error(CommandError.unblockedByClient.text)
-                } else {
-                    writer.nullArray()
-                }
-            }
+            fanOut.unblock(ending, using: &services)
+        }
+    }
+
+    mutating func close(carriers: [SessionReference]) {
+        for carrier in carriers {
+            guard let index = services.connections.session(carrier) else { continue }
+            close(carriers: gathers.disconnect(index, services.connections))
+            forwarding.close(index, using: &services)
+            services.connections.remove(index)
+        }
+    }
+
+    private mutating func perform(_ effect: ScatterGather.Effect?, now: Moment) {
+        switch effect {
+        case .run(let carriers, let areNew):
+            for carrier in carriers where areNew { forwarding.open(carrier.index) }
+            for carrier in carriers { useInput(of: carrier.index, now: now) }
+        case .append(let words, let carrier, let isNew):
+            if isNew { forwarding.open(carrier) }
+            use(words, of: carrier, now: now)
+        case .close(let carriers): close(carriers: carriers)
+        case .scriptsDelivered(let client, let isComplete):
+            scriptCache.finishDelivery(for: client, isComplete: isComplete)
+        case nil: break
         }
     }
 }

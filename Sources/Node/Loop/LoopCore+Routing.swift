@@ -288,7 +288,7 @@ extension LoopCore {
     ) -> Disposition? {
         // It is sent again, and what the client has asked before, partitions may still have to do.
         if requester.sequence != nil,
-            gathers.hasSplit(of: services.connections.reference(to: requester.session))
+            gathers.hasRound(of: services.connections.reference(to: requester.session))
         {
             return .wait(.turn)
         }

@@ -25,7 +25,8 @@ package struct LoopCore: ~Copyable {
     var forwarding = Forwarding()
     var incoming = IncomingChannels()
     var settler = Settler()
-    var gathers = Gathers()
+    var gathers = ScatterGather()
+    var deferredParts: [DeferredPart] = []
     var peerQueries = PeerQueries()
     var fsyncWaits = FsyncWaits()
     var scriptCache = ScriptCache()
@@ -136,8 +137,8 @@ package struct LoopCore: ~Copyable {
         continueParts(now: now)
         resendRefused(now: now)
         resumeSuspended(now: now)
-        // A client's next requests may have waited for a command that was split, or for a confirmation.
-        while finishSplits(now: now) || exchangeMessages(now: now) {
+        // A client's next requests may have waited for a fan-out, or for a confirmation.
+        while gatherReplies(now: now) || exchangeMessages(now: now) {
             resendRefused(now: now)
             resumeSuspended(now: now)
         }

@@ -401,7 +401,7 @@ extension LoopCore {
         if let place = services.connections[index].waitingPlace {
             replicas.endWait(at: place, ending, now: now, using: &services)
         }
-        endSplits(of: index, ending, now: now)
+        unblockFanOuts(of: index, ending, now: now)
         takeReplicaEvents(now: now)
     }
 

@@ -168,43 +168,45 @@ extension LoopCore {
     }
 
     /// Does a part now, or as soon as it can be done.
-    mutating func `continue`(_ task: UnfinishedPart.Task, now: Moment) {
-        `continue`(UnfinishedPart(task: task, since: now.boot), now: now)
+    mutating func `continue`(_ task: DeferredPart.Task, now: Moment) {
+        `continue`(DeferredPart(task: task, since: now.boot), now: now)
     }
 
     /// Tries again what could not be done before.
     mutating func continueParts(now: Moment) {
-        let parts = gathers.takeUnfinished()
-        guard !parts.isEmpty else { return }
-        for part in parts { `continue`(part, now: now) }
-        if services.isTurnSpent { gathers.rotateUnfinished() }
+        guard !deferredParts.isEmpty else { return }
+        for part in exchange(&deferredParts, with: []) { `continue`(part, now: now) }
+        // Another part comes first in the next turn.
+        if services.isTurnSpent, deferredParts.count > 1 {
+            deferredParts.append(deferredParts.removeFirst())
+        }
     }
 
-    private mutating func `continue`(_ part: UnfinishedPart, now: Moment) {
+    private mutating func `continue`(_ part: DeferredPart, now: Moment) {
         let waited = now.boot.milliseconds(since: max(part.since, replicas.lastLentAt))
         let isOverdue = waited >= services.settings.parkMilliseconds
         switch part.task {
         case .query(let number, let query): answerPart(of: number, query, now: now)
         case .keyCount(let number):
             if let count = replicas.keyCount(since: part.since, now: now, using: &services) {
-                finish(gathers.finishPart(number, .count(count), using: &services))
+                finishPart(number, .count(count))
             } else if isOverdue {
                 services.statistics.refusals += 1
                 fail(number, leaderlessError)
             } else {
-                gathers.keep(part)
+                deferredParts.append(part)
             }
         case .flush(let number):
             if !replicas.lacksLeader(services.cluster) {
                 let shardCount = replicas.flushShards(for: number, now: now, using: &services)
-                for _ in 0..<shardCount { gathers.addPart(to: number) }
+                gathers.addParts(shardCount, to: number)
                 takeReplicaEvents(now: now)
-                finish(gathers.finishPart(number, .done, using: &services))
+                finishPart(number)
             } else if isOverdue {
                 services.statistics.refusals += 1
                 fail(number, leaderlessError)
             } else {
-                gathers.keep(part)
+                deferredParts.append(part)
             }
         case .scan(var walk):
             switch replicas.advance(&walk, since: part.since, now: now, using: &services) {
@@ -213,8 +215,8 @@ extension LoopCore {
             case .blocked where isOverdue:
                 services.statistics.refusals += 1
                 answer(walk, leaderlessError)
-            case .turnSpent: gathers.keep(UnfinishedPart(task: .scan(walk), since: now.boot))
-            case .blocked: gathers.keep(UnfinishedPart(task: .scan(walk), since: part.since))
+            case .turnSpent: deferredParts.append(DeferredPart(task: .scan(walk), since: now.boot))
+            case .blocked: deferredParts.append(DeferredPart(task: .scan(walk), since: part.since))
             }
         }
     }
@@ -224,7 +226,7 @@ extension LoopCore {
     }
 
     mutating func fail(_ number: UInt64, _ error: CommandError) {
-        finish(gathers.partFailed(number, error.text, mayBeDone: false, using: &services))
+        finishPart(number, failure: error.text)
     }
 
     private mutating func answer(_ walk: ScanWalk, _ error: CommandError?) {
@@ -259,54 +261,20 @@ extension LoopCore {
             return .wait(.replies)
         }
         do throws(CommandError) {
-            let (subrequests, rule) = try parts(of: command, request)
+            let plan = try ScatterPlan(command, request, using: &services)
             // Until the shards are known there is none to ask.
-            guard !subrequests.isEmpty else {
+            guard !plan.locations.isEmpty else {
                 return waitForLeader(.directory, for: Requester(index), now: now)
             }
-            if subrequests.contains(where: \.location.database.isSharded) {
-                noteCoverage(of: request, from: index)
-            }
+            let isSharded = plan.locations.contains(where: \.database.isSharded)
+            let retry = isSharded ? retryAfterShardSplit(request) : nil
             if command == .flushall || command == .flushdb {
                 services.logFlush(command, by: index, now: now)
             }
-            return split(subrequests, rule, row: row, for: index, now: now)
+            return scatter(plan, row: row, retry: retry, for: index, now: now)
         } catch {
             return services.refuse(Requester(index), error)
         }
-    }
-
-    private mutating func parts(
-        of command: SessionCommand, _ request: borrowing Request
-    ) throws(CommandError) -> (subrequests: [Subrequest], rule: Split.Rule) {
-        var words: [[UInt8]] = []
-        for position in 0..<request.count { words.append(request.copy(position)) }
-        var locations = command == .scan ? [] : shardLocations
-        let rule: Split.Rule
-        switch command {
-        case .flushall:
-            try DatabaseCommands.checkFlushMode(request)
-            locations =
-                numberedLocations + (services.cluster.plainDatabaseZero.isSharded ? locations : [])
-            words[0] = Array("FLUSHDB".utf8)
-            rule = .allOK
-        case .flushdb:
-            try DatabaseCommands.checkFlushMode(request)
-            rule = .allOK
-        case .scan:
-            let slots = range(of: try ScanRequest(parsing: request).cursor.slot)
-            locations = [KeyLocation(slot: slots.upperBound, database: .sharded)]
-            rule = .page(slots)
-        case .keys: rule = .concatenation
-        case .randomkey: rule = .oneOf(SeededGenerator(seed: services.generator.next()))
-        default: rule = .sum
-        }
-        let subrequests = locations.flatMap { location in
-            let subrequest = Subrequest(location: location, words: words)
-            guard case .oneOf = rule else { return [subrequest] }
-            return [Subrequest(location: location, words: [Array("DBSIZE".utf8)]), subrequest]
-        }
-        return (subrequests, rule)
     }
 
     /// Sends `FLUSHDB` to the one shard that it concerns.
@@ -320,86 +288,6 @@ extension LoopCore {
             services.logFlush(.flushdb, by: requester.session, now: now)
         }
         return disposition
-    }
-
-    /// `FLUSHALL` without one database. Database 0 is not sharded.
-    mutating func flushAll(
-        except database: DatabaseID, row: Int, for index: SessionIndex, now: Moment
-    ) -> Disposition {
-        let others = numberedLocations.filter { $0.database != database }
-        return split(
-            others.map { Subrequest(location: $0, words: [Array("FLUSHDB".utf8)]) }, .allOK,
-            row: row, for: index, now: now)
-    }
-
-    /// Keeps a client's next request, which must reach all shards.
-    mutating func noteCoverage(of request: borrowing Request, from index: SessionIndex) {
-        gathers.coverages[index] = Coverage(
-            client: services.connections.reference(to: index),
-            sequence: services.connections[index].replies.next,
-            request: [UInt8](copying: request.bytes),
-            shardCount: services.cluster.directory.shards.count)
-    }
-
-    /// The request of a command whose subrequests are done, if a shard has split since they were made.
-    private mutating func requestThatMissedShards(_ split: Split) -> [UInt8]? {
-        let (index, count) = (split.ticket.session.index, services.cluster.directory.shards.count)
-        guard let coverage = gathers.coverages[index], coverage.client == split.ticket.session,
-            coverage.sequence == split.ticket.sequence
-        else { return nil }
-        guard coverage.shardCount != count else {
-            gathers.coverages[index] = nil
-            return nil
-        }
-        gathers.coverages[index]?.shardCount = count
-        return coverage.request
-    }
-
-    /// Begins a command on all shards again if one of them has split meanwhile.
-    ///
-    /// - Returns: Whether it has.
-    mutating func askShardsAgain(for split: Split, now: Moment) -> Bool {
-        var frame = RequestFrame()
-        guard let bytes = requestThatMissedShards(split),
-            let row = services.executor.parseKept(bytes.span, into: &frame),
-            case .session(let command) = services.executor.table.rows[row].kind,
-            !split.rule.mayWait,
-            let (subrequests, rule) = try? parts(
-                of: command, Request(bytes: bytes.span, frame: frame))
-        else { return false }
-        ask(
-            subrequests, rule, version: split.ticket.version, row: split.row, for: split.ticket,
-            now: now)
-        return true
-    }
-
-    /// Where each of the databases 0 to 15 is.
-    private var numberedLocations: [KeyLocation] {
-        (0..<DatabaseID.wholeCount).compactMap { number in
-            DatabaseID.whole(number).slot.map {
-                KeyLocation(slot: $0, database: .whole(number))
-            }
-        }
-    }
-
-    /// The last slot of each shard. A split gives that one away, so a request for it can't be done by a shard that has lost
-    /// keys of which this loop knows nothing.
-    var shardLocations: [KeyLocation] {
-        services.cluster.directory.shards.keys.compactMap { group in
-            services.cluster.directory.slots(of: group).last.map {
-                KeyLocation(slot: SlotID($0.upperBound), database: .sharded)
-            }
-        }
-    }
-
-    /// The range of slots around `slot` that its shard has.
-    private func range(of slot: SlotID) -> ClosedRange<SlotID> {
-        guard let group = services.cluster.directory.shard(of: slot),
-            let range = services.cluster.directory.slots(of: group).first(where: {
-                $0.contains(slot.rawValue)
-            })
-        else { return slot...slot }
-        return SlotID(range.lowerBound)...SlotID(range.upperBound)
     }
 
     // MARK: Scripts
@@ -458,7 +346,7 @@ extension LoopCore {
                 services.endReply(reply)
                 return .executed
             }
-            let slots = shardLocations.map(\.slot)
+            let slots = services.cluster.shardSlots
             guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
             let own = services.connections[index].database.slot
             if command.fullName == "script|exists" {
@@ -475,29 +363,13 @@ extension LoopCore {
             let asked = services.connections[index].isStandaloneClient ? nil : ownID(for: index)
             switch try StorePlan(request, command, slots: slots, own: own, asked: asked) {
             case .one(let part):
-                return split([Subrequest(part)], .same, row: row, for: index, now: now)
+                return scatter(ScatterPlan([part], .same), row: row, for: index, now: now)
             case .steps(let step):
-                noteCoverage(of: request, from: index)
-                return take(step, row: row, for: index, now: now)
+                let retry = retryAfterShardSplit(request)
+                return scatter(step, row: row, retry: retry, for: Requester(index), now: now)
             }
         } catch {
             return services.refuse(requester, error)
         }
-    }
-
-    /// What is still to be done for `SCRIPT`, `FUNCTION` or `PUBSUB` if a shard has split meanwhile.
-    mutating func stepForChildren(of split: Split, answering reply: Reply) -> PartitionStep? {
-        var frame = RequestFrame()
-        guard let bytes = requestThatMissedShards(split),
-            services.executor.parseKept(bytes.span, into: &frame) != nil
-        else { return nil }
-        let (command, slots) = (
-            services.executor.table.commands[split.row], shardLocations.map(\.slot)
-        )
-        let request = Request(bytes: bytes.span, frame: frame)
-        guard command.fullName.hasPrefix("pubsub") else {
-            return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
-        }
-        return (try? Census(request)).map { step(of: $0) }
     }
 }

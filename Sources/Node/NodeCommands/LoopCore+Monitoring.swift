@@ -271,7 +271,7 @@ extension LoopCore {
                 continue
             }
             let count = peerQueries.scatter(part, for: number, now: now.boot, using: &services)
-            for _ in 0..<count { gathers.addPart(to: number) }
+            gathers.addParts(count, to: number)
         }
     }
 
@@ -281,10 +281,11 @@ extension LoopCore {
     {
         switch try peerQueries.receive(frame, from: peer, now: now, using: &services) {
         case .asked(let query, let asker):
-            let number = gathers.begin(query.nodeQuery, for: asker, using: &services)
+            let number = gathers.begin(
+                query.nodeQuery, for: .peer(asker), asksOtherLoops: true, using: &services)
             let count = peerQueries.relay(
                 query, of: asker, for: number, now: now.boot, using: &services)
-            for _ in 0..<count { gathers.addPart(to: number) }
+            gathers.addParts(count, to: number)
             answerPart(of: number, query.nodeQuery, now: now)
         case .answered(let outcome): conclude(outcome)
         case nil: break
@@ -304,8 +305,7 @@ extension LoopCore {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
         } else if case .invalidate(let notice) = outcome.query {
             guard outcome.gather == 0 else {
-                return finish(
-                    gathers.finishPart(outcome.gather, outcome.result ?? .done, using: &services))
+                return finishPart(outcome.gather, outcome.result ?? .done)
             }
             guard case .count(let count)? = outcome.result else { return }
             subscribers.noteAnswer(
@@ -315,8 +315,8 @@ extension LoopCore {
                 outcome.gather,
                 CommandError("ERR client \(id) was not found, but a node or proxy did not answer"))
         } else {
-            if outcome.role == .fallback { gathers.addPart(to: outcome.gather) }
-            finish(gathers.finishPart(outcome.gather, outcome.result ?? .done, using: &services))
+            if outcome.role == .fallback { gathers.addParts(1, to: outcome.gather) }
+            finishPart(outcome.gather, outcome.result ?? .done)
         }
     }
 
@@ -327,9 +327,10 @@ extension LoopCore {
         -> Disposition
     {
         let ticket = services.connections.reserveReply(for: Requester(index))
-        let number = gathers.begin(.fsyncs(wish), for: ticket, asksOthers: false, using: &services)
+        let number = gathers.begin(
+            .fsyncs(wish), for: .client(ticket), asksOtherLoops: false, using: &services)
         if wish.count <= wish.certainCount {
-            finish(gathers.finishPart(number, .count(wish.certainCount), using: &services))
+            finishPart(number, .count(wish.certainCount))
         } else {
             services.connections[index].waitNumber = number
             fsyncWaits.begin(wish, number: number, groups: groups, now: now.boot)
@@ -341,7 +342,7 @@ extension LoopCore {
     /// Answers the polling wait of this number, if there is one, with what it has confirmed so far.
     mutating func endFsyncWait(_ number: UInt64?) {
         guard let number, let count = fsyncWaits.end(number) else { return }
-        finish(gathers.finishPart(number, .count(count), using: &services))
+        finishPart(number, .count(count))
     }
 }
 

@@ -121,9 +121,8 @@ extension LoopCore {
             // No client expects `MOVED` for it.
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
             let words = [request.copy(0), request.copy(1), request.copy(2)]
-            return split(
-                [Subrequest(location: location, words: words)], .same, row: row, for: index,
-                now: now)
+            let plan = ScatterPlan(words, at: [location], .same)
+            return scatter(plan, row: row, for: index, now: now)
         }
         let disposition = send(request, row, isWrite: true, at: location, for: requester, now: now)
         if isOwn {
@@ -235,19 +234,11 @@ extension LoopCore {
                 return run(.census(census), for: index, now: now)
             }
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-            noteCoverage(of: request, from: index)
-            return take(
-                step(of: census), row: row, for: index, now: now)
+            let (step, retry) = (census.step(services), retryAfterShardSplit(request))
+            return scatter(step, row: row, retry: retry, for: Requester(index), now: now)
         } catch {
             return services.refuse(requester, error)
         }
-    }
-
-    /// Asks the owners of the channels that `PUBSUB` concerns.
-    func step(of census: Census) -> PartitionStep {
-        census.step(
-            slots: shardLocations.map(\.slot),
-            hub: services.channelOwners.usesHub ? ChannelOwners.hubSlot : nil)
     }
 
     // MARK: Tracking
@@ -306,7 +297,7 @@ extension LoopCore {
     /// Has a client begin to listen, if its query was for that.
     ///
     /// - Returns: Whether the query's reply is taken care of.
-    mutating func finishListening(_ query: Gathers.Finished) -> Bool {
+    mutating func finishListening(_ query: FinishedQuery) -> Bool {
         if case .monitor = query.query {
             subscribers.startMonitoring(
                 services.connections.session(query.ticket.session), using: &services)

@@ -407,7 +407,7 @@ extension LoopCore {
                 return services.refuse(requester, denial.lateError(for: request))
             }
             if case .flushAll(_, let database) = step {
-                return flushAll(except: database, row: row, for: index, now: now)
+                return scatter(.flushAll(except: database), row: row, for: index, now: now)
             }
             let errorCount = services.connections.writer.errorCount
             services.beginCall(row)
@@ -542,19 +542,9 @@ extension LoopCore {
         let keys = (1..<request.count).map { request.copy($0) }
         var slotWord: [UInt8] = []
         slotWord.append(littleEndian: slot.rawValue)
-        let lookUp = Subrequest(
-            location: location,
-            words: [Array(TransactionRequest.Name.watch.rawValue.utf8), slotWord] + keys)
-        return split([lookUp], .watch(keys, at: location), row: row, for: index, now: now)
-    }
-
-    /// Takes note of the keys that a `WATCH` has looked up, unless that has failed.
-    mutating func finishWatch(_ split: borrowing Split, _ replies: borrowing SubrequestReplies) {
-        guard case .watch(let keys, let location) = split.rule,
-            replies.error(isWrite: false) == nil,
-            let index = services.connections.session(split.ticket.session)
-        else { return }
-        services.connections[index].transaction.watch(keys, at: location, replies.string.span)
+        let words = [Array(TransactionRequest.Name.watch.rawValue.utf8), slotWord] + keys
+        let plan = ScatterPlan(words, at: [location], .watch(keys, at: location))
+        return scatter(plan, row: row, for: index, now: now)
     }
 }
 

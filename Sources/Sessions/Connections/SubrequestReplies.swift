@@ -3,7 +3,7 @@ import Keyspace
 import Primitives
 import RESP
 
-/// The replies in the output of a split's session.
+/// The replies in the output of a session that carries subrequests.
 package struct SubrequestReplies {
     package let output: [UInt8]
     /// Where each is, in order.

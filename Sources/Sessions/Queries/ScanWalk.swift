@@ -11,9 +11,9 @@ package struct ScanWalk: Sendable {
     package let sequence: UInt64
     package let version: RESPVersion
     package let filter: ScanFilter
-    package var purpose = Purpose.scan
+    package var purpose: Purpose
     /// See ``Session/seesOneLoop``.
-    package var staysOnLoop = false
+    package let staysOnLoop: Bool
     /// What is left of the page.
     package var budget: ScanBudget
     /// Where to go on; `nil` at the end.
@@ -22,8 +22,7 @@ package struct ScanWalk: Sendable {
 
     package init(
         connection: NodeConnection, sequence: UInt64, version: RESPVersion, filter: ScanFilter,
-        purpose: Purpose = Purpose.scan, staysOnLoop: Bool = false, budget: ScanBudget,
-        cursor: ScanCursor? = nil
+        purpose: Purpose, staysOnLoop: Bool, budget: ScanBudget, cursor: ScanCursor
     ) {
         self.connection = connection
         self.sequence = sequence

@@ -1,0 +1,137 @@
+import Commands
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// A client's command that runs as one or more rounds of subrequests.
+package struct FanOut {
+    /// The client's request, where the command may have to be planned again.
+    package enum Retry {
+        /// The command must reach every shard, and was planned for so many.
+        case afterShardSplit([UInt8], shardCount: Int)
+        /// The key may turn out not to hold the sharded stream that the command was planned for.
+        case asOrdinaryKey([UInt8], keyIndex: Int, at: KeyLocation)
+    }
+
+    let ticket: ReplyTicket
+    /// The command's row in the ``DispatchTable``.
+    let row: Int
+    private var retry: Retry?
+    /// The current round's carrier. If there are several, each has one blocking subrequest and the first reply wins.
+    package internal(set) var carriers: [SessionReference] = []
+    var merger = ReplyMerger.same
+    private(set) var reusesCarrier = false
+    /// How long the subrequests have taken on this event loop.
+    var nanoseconds: UInt64 = 0
+
+    package init(_ ticket: ReplyTicket, row: Int, retry: Retry? = nil) {
+        (self.ticket, self.row, self.retry) = (ticket, row, retry)
+    }
+
+    var client: SessionReference { ticket.session }
+
+    /// Makes `plan` the current round, and its subrequests the carrier's input.
+    mutating func load(
+        _ plan: ScatterPlan, into carrier: SessionIndex, using services: inout LoopServices
+    ) -> SessionReference {
+        (merger, reusesCarrier) = (plan.merger, plan.reusesCarrier)
+        let version: RESPVersion = if case .step = merger { .three } else { ticket.version }
+        configure(carrier, version: version, using: &services)
+        services.connections[carrier].input = plan.requests
+        services.connections[carrier].begin(subrequestsAt: plan.locations)
+        return services.connections.reference(to: carrier)
+    }
+
+    /// Subrequests count as uses of their keys if the client's requests do.
+    func configure(
+        _ carrier: SessionIndex, version: RESPVersion, using services: inout LoopServices
+    ) {
+        let touchesKeys = services.touchesKeys(services.connections.session(client))
+        services.connections[carrier].touchesKeys = touchesKeys
+        services.connections[carrier].version = version
+    }
+
+    /// Marks the client as blocked, so that its disconnect is noticed.
+    func noteBlocked(using services: inout LoopServices) {
+        guard let index = services.connections.session(client) else { return }
+        services.connections.noteWaiting(index, for: ticket.sequence, into: &services.outbox)
+    }
+
+    // MARK: Replies
+
+    /// Writes the client's reply and counts the command.
+    func answer(using services: inout LoopServices, _ write: (inout ReplyWriter) -> Void) {
+        let reply = services.connections.beginReply(ticket)
+        let errorCount = services.connections.writer.errorCount
+        write(&services.connections.writer)
+        services.executor.calls.executed(
+            row, failed: services.connections.writer.errorCount != errorCount,
+            inSubrequests: nanoseconds &+ services.executor.calls.executedSubrequest())
+        services.endReply(reply)
+    }
+
+    func answer(merging replies: SubrequestReplies, using services: inout LoopServices) {
+        if case .watch(let keys, let location) = merger, replies.error(isWrite: false) == nil,
+            let index = services.connections.session(client)
+        {
+            services.connections[index].transaction.watch(keys, at: location, replies.string.span)
+        }
+        answer(using: &services) { merger.write(replies, into: &$0) }
+    }
+
+    /// Concludes a fan-out that ``ScatterGather/cancelBlocked(of:)`` has returned.
+    package consuming func unblock(_ ending: WaitEnding, using services: inout LoopServices) {
+        nanoseconds = 0
+        switch ending {
+        case .gone: services.withdraw(ticket)
+        case .error: answer(using: &services) { $0.error(CommandError.unblockedByClient.text) }
+        case .timeOut, .nextTurn: answer(using: &services) { $0.nullArray() }
+        }
+    }
+
+    // MARK: Retries
+
+    /// A new plan for a command on all shards, if one of them has split since the last plan.
+    mutating func planAfterShardSplit(using services: inout LoopServices) -> ScatterPlan? {
+        guard let bytes = requestThatMissedShards(services), !merger.mayBlock else { return nil }
+        var frame = RequestFrame()
+        guard let row = services.executor.parseKept(bytes.span, into: &frame),
+            case .session(let command) = services.executor.table.rows[row].kind
+        else { return nil }
+        return try? ScatterPlan(command, Request(bytes: bytes.span, frame: frame), using: &services)
+    }
+
+    /// The remaining work of `SCRIPT`, `FUNCTION` or `PUBSUB`, if a shard has split since the last plan.
+    mutating func stepAfterShardSplit(
+        answering reply: Reply, _ services: borrowing LoopServices
+    ) -> PartitionStep? {
+        var frame = RequestFrame()
+        guard let bytes = requestThatMissedShards(services),
+            services.executor.parseKept(bytes.span, into: &frame) != nil
+        else { return nil }
+        let request = Request(bytes: bytes.span, frame: frame)
+        let (command, slots) = (services.executor.table.commands[row], services.cluster.shardSlots)
+        if command.fullName.hasPrefix("pubsub") { return try? Census(request).step(services) }
+        return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
+    }
+
+    /// Forgets the sharded stream, and plans to send the client's request to its key unchanged.
+    func planForOrdinaryKey(using services: inout LoopServices) -> ScatterPlan {
+        var frame = RequestFrame()
+        guard case .asOrdinaryKey(let bytes, let keyIndex, let location) = retry,
+            let row = services.executor.parseKept(bytes.span, into: &frame)
+        else { preconditionFailure("a request that was kept can't be read") }
+        let request = Request(bytes: bytes.span, frame: frame)
+        services.cluster.shardedStreams.forget(request[keyIndex])
+        if services.executor.table.mayWait(request, row) { noteBlocked(using: &services) }
+        return ScatterPlan((0..<request.count).map { request.copy($0) }, at: [location], .same)
+    }
+
+    private mutating func requestThatMissedShards(_ services: borrowing LoopServices) -> [UInt8]? {
+        guard case .afterShardSplit(let request, let plannedCount) = retry else { return nil }
+        let count = services.cluster.directory.shards.count
+        retry = .afterShardSplit(request, shardCount: count)
+        return count == plannedCount ? nil : request
+    }
+}

@@ -1,0 +1,137 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// One round of subrequests, and how their replies are merged.
+package struct ScatterPlan {
+    /// The subrequests as a RESP pipeline, and where each one goes.
+    private(set) var requests: [UInt8] = []
+    package private(set) var locations: [KeyLocation] = []
+    let merger: ReplyMerger
+    /// Whether the round may use an idle carrier, and leave its own to a later command.
+    private(set) var reusesCarrier = false
+
+    /// The same request for each location.
+    package init(_ words: [[UInt8]], at locations: [KeyLocation], _ merger: ReplyMerger) {
+        (self.locations, self.merger) = (locations, merger)
+        for _ in locations { requests.append(request: words) }
+    }
+
+    package init(_ parts: [PartitionRequest], _ merger: ReplyMerger) {
+        (locations, self.merger) = (parts.map { KeyLocation(sharded: $0.slot) }, merger)
+        for part in parts { requests.append(request: part.words) }
+    }
+
+    /// A multi-key command as one request for each slot.
+    ///
+    /// `keys` are the positions of the keys in `request`; each begins `wordCount` words that belong together.
+    package init(
+        _ request: borrowing Request, keys: [Int], wordCount: Int,
+        _ splitting: DispatchTable.Splitting,
+        isWrite: Bool
+    ) {
+        // The position in the command of each key of the pipeline.
+        var order: [Int] = []
+        order.reserveCapacity(keys.count)
+        locations.reserveCapacity(keys.count)
+        requests.reserveCapacity(request.bytes.count + 20 * keys.count)
+        // Until its request is written, a key has its slot in the upper bits.
+        for number in keys.indices {
+            order.append(Int(SlotID(key: request[keys[number]]).rawValue) << 32 | number)
+        }
+        order.sort()
+        var start = 0
+        while start < order.count {
+            let slot = order[start] >> 32
+            var end = start + 1
+            while end < order.count, order[end] >> 32 == slot { end += 1 }
+            locations.append(KeyLocation(sharded: SlotID(UInt16(slot))))
+            requests.append(header: "*", Int64(1 + (end - start) * wordCount))
+            requests.append(bulk: request[0])
+            for place in start..<end {
+                order[place] &= 0xFFFF_FFFF
+                for offset in 0..<wordCount {
+                    requests.append(bulk: request[keys[order[place]] + offset])
+                }
+            }
+            start = end
+        }
+        reusesCarrier = true
+        switch splitting {
+        case .values: merger = .values(order)
+        case .sum: merger = isWrite ? .changes : .sum
+        case .allOK: merger = .allOK
+        }
+    }
+
+    /// A command without keys on the sharded database, or `FLUSHALL`.
+    package init(
+        _ command: SessionCommand, _ request: borrowing Request, using services: inout LoopServices
+    ) throws(CommandError) {
+        let words = (0..<request.count).map { request.copy($0) }
+        let shards = command == .scan ? [] : services.cluster.shardSlots.map(KeyLocation.init)
+        switch command {
+        case .flushall:
+            try DatabaseCommands.checkFlushMode(request)
+            let all = Self.databases + (services.cluster.plainDatabaseZero.isSharded ? shards : [])
+            self.init([Array("FLUSHDB".utf8)] + words[1...], at: all, .allOK)
+        case .flushdb:
+            try DatabaseCommands.checkFlushMode(request)
+            self.init(words, at: shards, .allOK)
+        case .scan:
+            let slots = services.cluster.range(of: try ScanRequest(parsing: request).cursor.slot)
+            self.init(words, at: [KeyLocation(sharded: slots.upperBound)], .page(slots))
+        case .keys: self.init(words, at: shards, .concatenation)
+        case .randomkey:
+            self.init([], .oneOf(SeededGenerator(seed: services.generator.next())))
+            for shard in shards {
+                requests.append(request: [Array("DBSIZE".utf8)])
+                requests.append(request: words)
+                locations += [shard, shard]
+            }
+        default: self.init(words, at: shards, .sum)
+        }
+    }
+
+    /// `FLUSHALL` without one database. Database 0 is not sharded.
+    package static func flushAll(except database: DatabaseID) -> Self {
+        Self([Array("FLUSHDB".utf8)], at: databases.filter { $0.database != database }, .allOK)
+    }
+
+    /// Where each of the databases 0 to 15 is.
+    private static var databases: [KeyLocation] {
+        (0..<DatabaseID.wholeCount).compactMap { number in
+            DatabaseID.whole(number).slot.map { KeyLocation(slot: $0, database: .whole(number)) }
+        }
+    }
+}
+
+extension Census {
+    /// Asks the owners of the channels that `PUBSUB` concerns.
+    package func step(_ services: borrowing LoopServices) -> PartitionStep {
+        step(
+            slots: services.cluster.shardSlots,
+            hub: services.channelOwners.usesHub ? ChannelOwners.hubSlot : nil)
+    }
+}
+
+extension ClusterView {
+    /// The last slot of each shard. A split gives that one away, so a request for it can't be done by a shard that has lost
+    /// keys of which this loop knows nothing.
+    package var shardSlots: [SlotID] {
+        directory.shards.keys.compactMap { group in
+            directory.slots(of: group).last.map { SlotID($0.upperBound) }
+        }
+    }
+
+    /// The range of slots around `slot` that its shard has.
+    fileprivate func range(of slot: SlotID) -> ClosedRange<SlotID> {
+        guard let group = directory.shard(of: slot),
+            let range = directory.slots(of: group).first(where: { $0.contains(slot.rawValue) })
+        else { return slot...slot }
+        return SlotID(range.lowerBound)...SlotID(range.upperBound)
+    }
+}
