@@ -141,20 +141,20 @@ let package = Package(
             "CatchUp",
             [
                 "Primitives", "Consensus", "Journal", "Keyspace", "NodeProtocol", "Sessions",
-                "ShardState", "Topology", deque,
+                "ShardState", deque,
             ]),
         inlinedCore(
             "Replication",
             [
-                "Primitives", "CatchUp", "Commands", "Consensus", "Gossip", "Journal", "Keyspace",
-                "Lua", "NodeProtocol", "RESP", "Sessions", "ShardState", "Telemetry", "Topology",
+                "Primitives", "CatchUp", "Commands", "Consensus", "Journal", "Keyspace",
+                "NodeProtocol", "RESP", "Sessions", "ShardState", "Telemetry", "Topology",
                 deque, heap,
             ]),
         inlinedCore(
             "Forwarding",
             [
-                "Primitives", "Commands", "Consensus", "Keyspace", "NodeProtocol", "RESP",
-                "Sessions", "ShardState", "Topology",
+                "Primitives", "Commands", "Keyspace", "NodeProtocol", "RESP",
+                "Sessions", "ShardState",
             ]),
         inlinedCore(
             "PubSub",
@@ -166,7 +166,7 @@ let package = Package(
             "ScatterGather",
             [
                 "Primitives", "Commands", "Keyspace", "NodeProtocol", "RESP", "Sessions",
-                "ShardState", "Telemetry", "Topology", deque,
+                "ShardState", "Telemetry", deque,
             ]),
         core(
             "Node",

@@ -1,5 +1,4 @@
 import DequeModule
-import Journal
 import Keyspace
 import Primitives
 import ShardState

@@ -1,4 +1,3 @@
-import Journal
 import Primitives
 
 /// The disk space that is reserved for snapshots, so that a log can be compacted when the disk is full.

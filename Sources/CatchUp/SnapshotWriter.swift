@@ -1,4 +1,3 @@
-import Journal
 import NodeProtocol
 import Primitives
 import ShardState

@@ -5,7 +5,6 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
-import Topology
 
 /// Forwards requests of standalone clients: they may ask any node for any key, and the node passes the
 /// request on to the leader of the key's shard. A client of the cluster listener may ask any loop of the leader's node.

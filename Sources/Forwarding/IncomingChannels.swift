@@ -1,4 +1,3 @@
-import Consensus
 import NodeProtocol
 import Primitives
 import RESP

@@ -1,7 +1,6 @@
 import Primitives
 import Sessions
 import ShardState
-import Topology
 
 /// A shard's word, in its feed, that it has told all of some slots.
 struct SplitMark {

@@ -1,4 +1,3 @@
-import Consensus
 import Journal
 import Primitives
 import Sessions

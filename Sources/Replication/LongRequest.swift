@@ -1,4 +1,3 @@
-import Consensus
 import Keyspace
 import Primitives
 import Sessions

@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import Primitives
 import Sessions
 import ShardState

@@ -1,9 +1,7 @@
 import Commands
-import Consensus
 import Keyspace
 import NodeProtocol
 import Primitives
-import RESP
 import Sessions
 import ShardState
 

@@ -1,4 +1,3 @@
-import Consensus
 import Primitives
 import Sessions
 

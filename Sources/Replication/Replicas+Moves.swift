@@ -2,7 +2,6 @@ import Consensus
 import Primitives
 import Sessions
 import ShardState
-import Topology
 
 /// Moves a shard's replicas to the nodes that the directory wants. The leader does it step by step: a new
 /// replica is a learner first; then one joint change makes it a voter and removes the leaving one. The next

@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import DequeModule
 import Keyspace
 import Primitives

@@ -8,7 +8,6 @@ import Primitives
 import Sessions
 import ShardState
 import Telemetry
-import Topology
 
 /// The replicas that a loop hosts: their Raft groups, their states, and the journal that keeps them on disk.
 ///

@@ -1,5 +1,4 @@
 import Journal
-import Lua
 import NodeProtocol
 import Primitives
 import Sessions

@@ -1,6 +1,5 @@
 import Primitives
 import Sessions
-import Topology
 
 /// The `WAITAOF`s of a loop and its `WAIT`s for remote leaders, by their gathers' numbers. Each polls the nodes until enough replicas of its shards have fsynced
 /// all that was committed when it began.

@@ -1,7 +1,6 @@
 import NodeProtocol
 import Primitives
 import Sessions
-import Topology
 
 /// Sends ``PeerQuery``s and matches their answers. They need no leader or quorum, and each ends with an answer or a timeout.
 ///

@@ -1,4 +1,3 @@
-import Consensus
 import Forwarding
 package import NodeProtocol
 package import Primitives

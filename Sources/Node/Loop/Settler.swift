@@ -1,6 +1,4 @@
-import Consensus
 import Forwarding
-import Keyspace
 import Primitives
 import Replication
 import Sessions

@@ -1,5 +1,3 @@
-import Commands
-import Keyspace
 import NodeProtocol
 import Primitives
 import Replication

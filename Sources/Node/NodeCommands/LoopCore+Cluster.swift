@@ -1,10 +1,8 @@
 import Commands
-import Keyspace
 import Primitives
 import RESP
 import Sessions
 import ShardState
-import Topology
 
 extension LoopCore {
     /// `CLUSTER` and its subcommands (Redis Cluster specification; redis.io command pages).

@@ -3,7 +3,6 @@ import Keyspace
 package import NodeProtocol
 package import Primitives
 import RESP
-import Replication
 import Sessions
 import ShardState
 import Topology

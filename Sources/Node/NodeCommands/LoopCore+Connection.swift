@@ -1,6 +1,4 @@
 import Commands
-import Consensus
-import Keyspace
 import NodeProtocol
 import Primitives
 import RESP

@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import Primitives
 import RESP
 import Sessions

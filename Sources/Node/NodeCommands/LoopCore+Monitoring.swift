@@ -1,5 +1,4 @@
 import Commands
-import Consensus
 import NodeProtocol
 import Primitives
 import RESP

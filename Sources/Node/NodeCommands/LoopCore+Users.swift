@@ -5,7 +5,6 @@ import RESP
 import Sessions
 import ShardState
 import Telemetry
-import Topology
 
 /// Who a connection is, what it may do, and `ACL`. Rights are checked once, on the client's node (docs/decisions/0055).
 extension LoopCore {

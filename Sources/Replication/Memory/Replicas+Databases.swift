@@ -1,6 +1,4 @@
 import Commands
-import Consensus
-import Keyspace
 import Primitives
 import RESP
 import Sessions

@@ -1,5 +1,3 @@
-import Commands
-import Consensus
 import Primitives
 import Sessions
 import ShardState

@@ -1,5 +1,3 @@
-import Consensus
-import Keyspace
 import NodeProtocol
 import Primitives
 import Sessions

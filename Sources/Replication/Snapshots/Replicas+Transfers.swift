@@ -1,5 +1,4 @@
 import CatchUp
-import Consensus
 import Journal
 import Primitives
 import Sessions
