@@ -37,7 +37,7 @@ package struct Forwarding: ~Copyable {
     /// To be handed to ``Announcements``.
     package var cutOffMessages: [Announcement] = []
     /// The last applied index that each shard's leader has reported.
-    private var positions = SortedMap<GroupID, LogIndex>()
+    private(set) var positions = SortedMap<GroupID, LogIndex>()
     private var pinCount: UInt64 = 0
 
     package init() {}
@@ -244,7 +244,7 @@ package struct Forwarding: ~Copyable {
     ) throws(DecodingFailure) -> [FeedChunk] {
         var reader = try ForwardReader(frame.body)
         var news: [FeedChunk] = []
-        while let item = try reader.next() {
+        while let item = try nextItem(of: frame.body.span, &reader, now: now, using: &services) {
             switch item {
             case .news(let place): news.append(place.chunk(in: frame.body))
             case .reply(let key, let number, let before, let after, let bytes):

@@ -27,6 +27,14 @@ package struct ForwardedRequest: Sendable {
         self.touchesKeys = touchesKeys
         self.tracking = tracking
     }
+
+    package init(_ item: ForwardFrame.OrdinaryRequest, bytes: [UInt8] = []) {
+        self.init(
+            number: item.number.number, target: item.location, version: item.version,
+            occasion: item.isSubrequest ? .subrequest : .first, touchesKeys: item.touchesKeys,
+            tracking: item.unanswered.map { AttemptTracking(unanswered: $0) })
+        self.bytes = bytes
+    }
 }
 
 /// What standalone clients of other loops and nodes ask of the shards that this loop leads.
@@ -51,10 +59,17 @@ package struct IncomingChannels: ~Copyable {
         /// The parts of the next one that have come, if it is long.
         var nextParts = RequestInParts()
 
+        @inline(__always)
+        private func isNext(_ number: ForwardNumber) -> Bool {
+            number.attempt == address.attempt && number.number == next && refusedFrom == nil
+                && requests.isEmpty && !isAbandoned
+        }
+
+        /// Mutating, so that the channel isn't copied for the call.
+        mutating func term(ifNext number: ForwardNumber) -> Term? { isNext(number) ? term : nil }
+
         mutating func takeAtOnce(_ number: ForwardNumber, now: Instant) -> Bool {
-            guard number.attempt == address.attempt, number.number == next, refusedFrom == nil,
-                requests.isEmpty, !isAbandoned
-            else { return false }
+            guard isNext(number) else { return false }
             (next, lastUsedAt) = (next + 1, now)
             return true
         }
@@ -118,6 +133,11 @@ package struct IncomingChannels: ~Copyable {
         -> Bool
     {
         channels[session]?.takeAtOnce(number, now: now.boot) ?? false
+    }
+
+    /// The term that the channel's attempt is bound to, if ``takeAtOnce(_:in:now:)`` would take the request.
+    package mutating func term(ifNext number: ForwardNumber, in session: SessionIndex) -> Term? {
+        channels[session]?.term(ifNext: number)
     }
 
     /// Takes a request into its channel's queue, or refuses it. One without bytes has come in parts.

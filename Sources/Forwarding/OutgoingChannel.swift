@@ -45,9 +45,9 @@ struct OutgoingChannel {
         /// Whether it is cheaper to wait for their replies than to execute them on all replicas.
         func isLong(byteLimit: Int) -> Bool { count > 128 || byteCount > byteLimit }
 
-        mutating func add(sequence: UInt64, byteCount: Int) {
+        mutating func add(sequence: UInt64, count: Int = 1, byteCount: Int) {
             if isEmpty { firstSequence = sequence }
-            count &+= 1
+            self.count &+= count
             self.byteCount &+= byteCount
         }
     }
@@ -65,6 +65,23 @@ struct OutgoingChannel {
         deposedSince = nil
         (pin, settlement, readsSinceWrite) = (nil, nil, ReadRun())
         partialReply = []
+    }
+
+    /// Numbers a run of requests, of which the first gets the reply `sequence`.
+    ///
+    /// - Returns: `nil`, and nothing is changed, if the run would begin an attempt or need shadow reads.
+    mutating func number(_ run: borrowing RequestRun, to target: ForwardTarget, sequence: UInt64)
+        -> ForwardNumber?
+    {
+        guard !isOver, self.target == target, next > 0, !run.isWrite || readsSinceWrite.isEmpty
+        else { return nil }
+        if run.isWrite {
+            hasWrittenElsewhere = true
+        } else if pin != nil {
+            readsSinceWrite.add(sequence: sequence, count: run.count, byteCount: run.byteCount)
+        }
+        defer { next += UInt32(run.count - 1) }
+        return nextNumber()
     }
 
     mutating func nextNumber() -> ForwardNumber {

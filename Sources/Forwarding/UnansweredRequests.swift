@@ -157,6 +157,37 @@ package struct UnansweredRequests: Sendable {
                 bytes: start..<droppedByteCount + bytes.count, byteCount: request.count))
     }
 
+    /// Keeps a run of requests that were just sent. `sequence` and `number` are those of the first.
+    mutating func append(
+        _ run: borrowing RequestRun, _ requests: Span<UInt8>, sequence: UInt64,
+        number: ForwardNumber, group: GroupID, version: RESPVersion, since: LogIndex, now: Instant
+    ) {
+        var (start, number) = (droppedByteCount + bytes.count, number)
+        bytes.append(copying: requests)
+        all.append(addingCapacity: run.count) { records in
+            for index in 0..<run.count {
+                let (slot, byteCount) = run[index]
+                records.append(
+                    Record(
+                        sequence: sequence &+ UInt64(index), group: group,
+                        location: KeyLocation(slot: slot, database: run.database),
+                        isWrite: run.isWrite, version: version, state: .sent(number, at: now),
+                        since: since, bytes: start..<start &+ byteCount, byteCount: byteCount))
+                start &+= byteCount
+                number.number &+= 1
+            }
+        }
+    }
+
+    /// Whether there is such a record, and it was sent to `group` as `number` for the reply `sequence`.
+    @inline(__always)
+    func isSent(_ index: Int, as number: ForwardNumber, to group: GroupID, for sequence: UInt64)
+        -> Bool
+    {
+        guard index < all.count, case .sent(number, _) = all[index].state else { return false }
+        return all[index].group == group && all[index].sequence == sequence
+    }
+
     /// Forgets the requests before the reply `head`.
     @inline(__always)
     mutating func forget(before head: UInt64) {

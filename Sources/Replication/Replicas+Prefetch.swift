@@ -34,6 +34,7 @@ extension Replicas {
                 outline = Outline(request)
                 let facts = recent.facts
                 (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
+                hints.isSimple = facts.isSimple
                 if facts.isOnlyLogged { hasOnlyLogged = true }
             } else {
                 outline = Outline(of: rest, by: parser)
@@ -57,6 +58,34 @@ extension Replicas {
         }
         keys.prefetch()
         return hasOnlyLogged
+    }
+
+    /// The same for the forwarded requests from `offset` on, of any clients, as far as they are for this event loop.
+    package func prefetchKeys(
+        ofFrame frame: Span<UInt8>, from offset: Int, into ahead: inout RequestsAhead<RequestHints>,
+        using services: borrowing LoopServices
+    ) {
+        var keys = KeysAhead()
+        var (offset, recent) = (offset, RecentCommands())
+        let parser = RequestParser(limits: .unlimited)
+        ahead.removeAll()
+        while !ahead.isFull, let item = ForwardFrame.OrdinaryRequest(at: offset, of: frame),
+            let shard = shard(of: item.location.slot), shards[shard].group == item.channel.group
+        {
+            offset = item.bytes.upperBound
+            let rest = frame.extracting(droppingFirst: item.bytes.lowerBound)
+            let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
+            var hints = RequestHints()
+            if parsed.byteCount == item.bytes.count, recent.facts.isSimple {
+                (hints.row, hints.isSimple) = (recent.facts.row, true)
+                if !recent.facts.isOnlyLogged {
+                    let request = ahead.request(parsed, in: rest)
+                    keys.append(prefetchTable(of: request[1], at: item.location))
+                }
+            }
+            ahead.append(parsed, hints)
+        }
+        keys.prefetch()
     }
 
     /// Prefetches the key of a write that came outside a pipeline, long before it is applied.
@@ -164,7 +193,10 @@ extension Replicas {
 
     @inline(__always)
     private func prefetchTable(of name: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
-        guard let shard = readyShard(of: location.slot) else { return KeyAhead() }
+        // A follower forwards the request.
+        guard let shard = readyShard(of: location.slot), shards[shard].view.isLeader else {
+            return KeyAhead()
+        }
         return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
     }
 

@@ -17,6 +17,15 @@ extension Replicas {
         return shards[shard].view
     }
 
+    /// Whether `group` has the slot, and is led by this event loop in `term`.
+    package mutating func leads(_ slot: SlotID, in group: GroupID, term: Term, now: Moment) -> Bool
+    {
+        guard let shard = shard(of: slot) else { return false }
+        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        return shards[shard].view.isLeader && shards[shard].view.term == term
+            && shards[shard].group == group
+    }
+
     /// Whether this node leads the shard, and no request has to be looked at for its keys.
     @inline(__always)
     package mutating func servesAnyKey(_ shard: ShardIndex, now: Moment) -> Bool {

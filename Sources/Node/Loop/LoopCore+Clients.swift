@@ -387,4 +387,83 @@ extension LoopCore {
                 + "\(wanted + plan.reservedCount) (ulimit -n, or LimitNOFILE= in systemd), or lower "
                 + "limits.max-clients")
     }
+
+    // MARK: Requests that had to wait
+
+    /// Tries again what had to wait.
+    mutating func resumeSuspended(now: Moment) {
+        let suspended = services.connections.takeSuspended()
+        guard !suspended.isEmpty else { return }
+        services.statistics.resumptions += suspended.count
+        var waiting: [SessionIndex] = []
+        for index in suspended {
+            guard services.connections[index].isOpen,
+                let reason = services.connections[index].waitReason
+            else { continue }
+            guard isOver(reason, for: index, now: now) else {
+                // The connections know when another reason is over, and list the session again.
+                if reason.isPolled { waiting.append(index) }
+                continue
+            }
+            services.connections[index].waitReason = nil
+            services.connections[index].blocking.end()
+            switch services.connections[index].origin {
+            case .client, .split: useInput(of: index, now: now)
+            case .channel: useForwarded(of: index, now: now)
+            }
+            services.connections.resumeInput(of: index, into: &services.outbox)
+        }
+        services.connections.keepSuspended(waiting)
+    }
+
+    /// Whether a long reply to a channel is still on its way: more of them would fill the memory.
+    func isSendingReply(to index: SessionIndex) -> Bool {
+        guard services.outbox.hasLongItems,
+            case .channel(let address) = services.connections[index].origin
+        else { return false }
+        return services.outbox.isSendingReply(to: address)
+    }
+
+    private func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool {
+        switch reason {
+        case .backlog(let group):
+            replicas.shardIndexes[group].map {
+                !replicas.shards[$0].isLeader
+                    || !replicas.shards[$0].holdsWrites
+                        && replicas.hasRoom($0, for: 0, limit: services.settings.proposalByteCount)
+            } ?? true
+        case .longRequest(let group):
+            replicas.shardIndexes[group].map { replicas.shards[$0].longRequest == nil } ?? true
+        case .busy(let group):
+            replicas.shardIndexes[group].map {
+                !replicas.shards[$0].isLeader
+                    || replicas.shards[$0].loan?.refusesRequests(
+                        afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot
+                    ) != false
+            } ?? true
+        case .memory: replicas.memory.isJustCounted
+        case .longReply: !isSendingReply(to: index)
+        case .turn: !services.isTurnSpent
+        case .leader, .round, .replies, .output, .pendingReplies, .pause:
+            services.connections.isOver(reason, for: index, now: now)
+        }
+    }
+
+    /// Refuses a command that some node may not know, unless the cluster is just getting its level.
+    mutating func waitForLevel(
+        _ level: UInt16, of row: Int, for requester: Requester, now: Moment
+    ) -> Disposition {
+        // Another node has seen the level already, or this one knows no cluster yet.
+        guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
+        else { return waitForLeader(.directory, for: requester, now: now) }
+        let command = services.executor.table.commands[row]
+        let waited = services.connections.waitedMilliseconds(
+            requester.session, for: .leader(.directory), now: now)
+        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: level) {
+            return .wait(.leader(.directory))
+        }
+        return services.refuse(
+            requester,
+            CommandError("ERR " + services.cluster.levelText(level, for: "'\(command.fullName)'")))
+    }
 }

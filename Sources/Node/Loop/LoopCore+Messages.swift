@@ -58,9 +58,17 @@ extension LoopCore {
         }
         var reader = try ForwardReader(frame.body)
         let origin = ForwardOrigin.Key(node: node, loop: reader.loop)
-        let header = ForwardFrame.begin(loop: reader.loop, incarnation: reader.incarnation)
+        let incarnation = reader.incarnation
+        var header: [UInt8] { ForwardFrame.begin(loop: origin.loop, incarnation: incarnation) }
         incoming.hear(from: origin, incarnation: reader.incarnation, using: &services)
-        while let item = try reader.next() {
+        while true {
+            if services.settings.takesShortWay,
+                ForwardFrame.OrdinaryRequest(at: reader.offset, of: frame.body.span) != nil
+            {
+                try reader.skip(
+                    to: receiveRuns(at: reader.offset, of: frame.body.span, from: origin, now: now))
+            }
+            guard let item = try reader.next() else { break }
             switch item {
             case .request(
                 let key, let number, let target, let version, let occasion, let touchesKeys,
@@ -149,6 +157,66 @@ extension LoopCore {
                 services.statistics.badFrames += 1
             }
         }
+    }
+
+    /// The fast path for a frame's requests: each is parsed once, keys are prefetched together, and a channel is looked up once for a run.
+    ///
+    /// - Returns: The offset of the first item that needs the general path.
+    @inline(never)
+    private mutating func receiveRuns(
+        at offset: Int, of frame: Span<UInt8>, from origin: ForwardOrigin.Key, now: Moment
+    ) -> Int {
+        var ahead = RequestsAhead(blank: RequestHints())
+        var offset = offset
+        var last: (channel: ChannelKey, session: SessionIndex)?
+        var next = ForwardFrame.OrdinaryRequest(at: offset, of: frame)
+        while let item = next {
+            if ahead.isUsedUp {
+                replicas.prefetchKeys(ofFrame: frame, from: offset, into: &ahead, using: services)
+            }
+            guard let (parsed, hints) = ahead.next() else { break }
+            offset = item.bytes.upperBound
+            next = ForwardFrame.OrdinaryRequest(at: offset, of: frame)
+            let bytes = frame.extracting(item.bytes)
+            let index =
+                if let last, last.channel == item.channel { last.session } else {
+                    incoming.session(
+                        item.channel, attempt: item.number.attempt, of: origin, now: now,
+                        using: &services)
+                }
+            last = nil
+            guard hints.isSimple, bytes.count <= services.settings.partByteCount,
+                services.connections[index].waitReason == nil,
+                !services.isTurnSpent, !services.outbox.hasLongItems,
+                !services.connections.hasCancelledWaits,
+                let term = incoming.term(ifNext: item.number, in: index),
+                replicas.leads(item.location.slot, in: item.channel.group, term: term, now: now),
+                incoming.takeAtOnce(item.number, in: index, now: now)
+            else {
+                receive(
+                    ForwardedRequest(item), bytes, attempt: item.number.attempt, in: index, now: now
+                )
+                continue
+            }
+            services.connections[index].beginAdmission(
+                of: item, isWrite: services.executor.table.rows[Int(hints.row)].kind.isWrite)
+            services.connections.areKeysPrefetched = true
+            let disposition = executeInPlace(
+                ahead.request(parsed, in: bytes),
+                for: Requester(index, sequence: item.number.sequence), hints,
+                isFollowed: next?.channel == item.channel, now: now)
+            services.connections.areKeysPrefetched = false
+            services.connections[index].unloggedReplies.endAdmission()
+            if case .wait(let reason) = disposition {
+                services.connections.suspend(index, until: reason, now: now)
+                incoming.putBack(
+                    [ForwardedRequest(item, bytes: [UInt8](copying: bytes))], to: index,
+                    using: &services)
+            } else {
+                last = (item.channel, index)
+            }
+        }
+        return offset
     }
 
     @inline(never)

@@ -197,7 +197,7 @@ extension LoopCore {
                 services.connections.areKeysPrefetched = !ahead.isUsedUp
             }
             let disposition: Disposition
-            let usedByteCount: Int
+            var usedByteCount: Int
             let runByteCount =
                 mayHaveRun
                 ? takeRun(&ahead, in: rest, of: index, mayHaveRun: &mayHaveRun, now: now) : 0
@@ -210,6 +210,13 @@ extension LoopCore {
                 disposition = executeInPlace(
                     ahead.request(parsed, in: rest), for: Requester(index), hints,
                     isFollowed: usedByteCount < rest.count, now: now)
+                if case .accepted = disposition, services.connections[index].forwardedByteCount > 0,
+                    ahead.peek()?.note.isSimple == true
+                {
+                    usedByteCount += forwardRuns(
+                        &ahead, in: rest.extracting(droppingFirst: usedByteCount), of: index,
+                        now: now)
+                }
             } else if let done = parseAndExecute(
                 rest, by: parser, of: index, slot: hints.slot, now: now)
             {
@@ -316,7 +323,7 @@ extension LoopCore {
 
     /// The same without a call, for the loop through a pipeline.
     @inline(__always)
-    private mutating func executeInPlace(
+    mutating func executeInPlace(
         _ request: borrowing Request, for requester: Requester, _ hints: RequestHints,
         isFollowed: Bool, now: Moment
     ) -> Disposition {
@@ -484,6 +491,67 @@ extension LoopCore {
         return used
     }
 
+    /// Forwards the simple requests that follow a forwarded one in a standalone client's pipeline, a run for one shard at a time.
+    ///
+    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
+    @inline(never)
+    private mutating func forwardRuns(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
+        now: Moment
+    ) -> Int {
+        let database = services.connections[index].database
+        guard services.settings.takesShortWay, services.connections[index].hasSocket,
+            services.connections[index].isStandaloneClient,
+            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
+            services.connections[index].muting.isIdle, !services.isTurnSpent,
+            !database.isSharded || services.cluster.shardedStreams.isEmpty
+        else { return 0 }
+        let sizeLimit = min(
+            services.settings.limits.writeByteCount, services.settings.partByteCount,
+            replicas.memory.obtainable)
+        var used = 0
+        while let first = ahead.peek()?.note, first.isSimple,
+            services.connections.replyWaitReason(of: index) == nil,
+            let firstSlot = database.slot ?? first.slot,
+            let group = services.cluster.directory.shard(of: firstSlot)
+        {
+            let countLimit =
+                services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+            let byteLimit =
+                services.settings.forwardedByteCount
+                - services.connections[index].forwardedByteCount
+            var row = first.row
+            var run = RequestRun(
+                database: database, isWrite: services.executor.table.rows[Int(row)].kind.isWrite)
+            while run.count < countLimit, run.byteCount <= byteLimit,
+                let (parsed, hints) = ahead.peek(after: run.count), hints.isSimple,
+                parsed.byteCount < sizeLimit,
+                hints.row == row
+                    || services.executor.table.rows[Int(hints.row)].kind.isWrite == run.isWrite,
+                let slot = database.slot ?? hints.slot,
+                slot == firstSlot || services.cluster.directory.shard(of: slot) == group
+            {
+                let request = ahead.request(
+                    parsed, in: bytes.extracting(droppingFirst: used &+ run.byteCount))
+                if PartitionKey.isOne(request[1]) { break }
+                run.append(slot: slot, byteCount: request.bytes.count)
+                row = hints.row
+            }
+            guard run.count > 0, let target = target(of: group, firstSlot, now: now) else { break }
+            if case .here = target { break }
+            guard
+                forwarding.send(
+                    run, bytes.extracting(used..<used + run.byteCount), of: index, to: group,
+                    at: target, now: now, using: &services)
+            else { break }
+            ahead.skip(run.count)
+            used += run.byteCount
+            services.statistics.commands += run.count
+            services.connections[index].noteCommand(Int(row))
+        }
+        return used
+    }
+
     /// The shard of a simple request, if this loop leads it, and the request is certainly not for a sharded stream nor too long to
     /// be forwarded.
     @inline(__always)
@@ -507,83 +575,6 @@ extension LoopCore {
         forwarding.beginRequest(
             of: Requester(index), to: replicas.shards[shard].group,
             at: .here(replicas.shards[shard].view.term), using: services)
-    }
-
-    // MARK: Requests that had to wait
-
-    /// Tries again what had to wait.
-    mutating func resumeSuspended(now: Moment) {
-        let suspended = services.connections.takeSuspended()
-        guard !suspended.isEmpty else { return }
-        services.statistics.resumptions += suspended.count
-        var waiting: [SessionIndex] = []
-        for index in suspended {
-            guard services.connections[index].isOpen,
-                let reason = services.connections[index].waitReason
-            else { continue }
-            guard isOver(reason, for: index, now: now) else {
-                // The connections know when another reason is over, and list the session again.
-                if reason.isPolled { waiting.append(index) }
-                continue
-            }
-            services.connections[index].waitReason = nil
-            services.connections[index].blocking.end()
-            switch services.connections[index].origin {
-            case .client, .split: useInput(of: index, now: now)
-            case .channel: useForwarded(of: index, now: now)
-            }
-            services.connections.resumeInput(of: index, into: &services.outbox)
-        }
-        services.connections.keepSuspended(waiting)
-    }
-
-    /// Whether a long reply to a channel is still on its way: more of them would fill the memory.
-    func isSendingReply(to index: SessionIndex) -> Bool {
-        guard case .channel(let address) = services.connections[index].origin else { return false }
-        return services.outbox.isSendingReply(to: address)
-    }
-
-    private func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool {
-        switch reason {
-        case .backlog(let group):
-            replicas.shardIndexes[group].map {
-                !replicas.shards[$0].isLeader
-                    || !replicas.shards[$0].holdsWrites
-                        && replicas.hasRoom($0, for: 0, limit: services.settings.proposalByteCount)
-            } ?? true
-        case .longRequest(let group):
-            replicas.shardIndexes[group].map { replicas.shards[$0].longRequest == nil } ?? true
-        case .busy(let group):
-            replicas.shardIndexes[group].map {
-                !replicas.shards[$0].isLeader
-                    || replicas.shards[$0].loan?.refusesRequests(
-                        afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot
-                    ) != false
-            } ?? true
-        case .memory: replicas.memory.isJustCounted
-        case .longReply: !isSendingReply(to: index)
-        case .turn: !services.isTurnSpent
-        case .leader, .round, .replies, .output, .pendingReplies, .pause:
-            services.connections.isOver(reason, for: index, now: now)
-        }
-    }
-
-    /// Refuses a command that some node may not know, unless the cluster is just getting its level.
-    mutating func waitForLevel(
-        _ level: UInt16, of row: Int, for requester: Requester, now: Moment
-    ) -> Disposition {
-        // Another node has seen the level already, or this one knows no cluster yet.
-        guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
-        else { return waitForLeader(.directory, for: requester, now: now) }
-        let command = services.executor.table.commands[row]
-        let waited = services.connections.waitedMilliseconds(
-            requester.session, for: .leader(.directory), now: now)
-        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: level) {
-            return .wait(.leader(.directory))
-        }
-        return services.refuse(
-            requester,
-            CommandError("ERR " + services.cluster.levelText(level, for: "'\(command.fullName)'")))
     }
 }
 

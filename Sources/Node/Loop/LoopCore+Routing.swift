@@ -385,7 +385,7 @@ extension LoopCore {
     }
 
     /// Where the shard of `slot` is led; `nil` while no leader is known that can be reached.
-    private mutating func target(of group: GroupID, _ slot: SlotID, now: Moment) -> ForwardTarget? {
+    mutating func target(of group: GroupID, _ slot: SlotID, now: Moment) -> ForwardTarget? {
         target(of: group, hostedAs: replicas.shard(of: slot), now: now)
     }
 

@@ -166,6 +166,17 @@ extension Connections {
         }
     }
 
+    /// Delivers a finished reply as the oldest pending one, bypassing ``writer``.
+    ///
+    /// - Returns: `false`, and nothing is done, for an error or a client that mutes replies or is closing.
+    package mutating func deliverInTurn(_ reply: Span<UInt8>, to index: SessionIndex) -> Bool {
+        guard reply[0] != UInt8(ascii: "-"), sessions[index].takeInTurn(reply) else { return false }
+        replyByteCountInTurn += reply.count
+        listForOutput(index)
+        wake(index)
+        return true
+    }
+
     /// Discards what is written of the reply: it is written again later.
     package mutating func cancelReply(_ reply: consuming OpenReply) {
         let (destination, index, _) = reply.end()

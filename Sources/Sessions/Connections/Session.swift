@@ -236,6 +236,15 @@ package struct Session: ~Copyable, Sendable {
 
     package mutating func noteActivity(now: Instant) { client?.lastActiveAt = now }
 
+    /// See ``Connections/deliverInTurn(_:to:)``.
+    @inline(__always)
+    mutating func takeInTurn(_ reply: Span<UInt8>) -> Bool {
+        guard muting.isIdle, !isClosing else { return false }
+        output.append(copying: reply)
+        replies.advance(into: &output)
+        return true
+    }
+
     mutating func noteOutputTaken() { client?.hasTakenOutput = true }
 
     package var carriesSubrequests: Bool { subrequests != nil }
@@ -248,6 +257,15 @@ package struct Session: ~Copyable, Sendable {
         if areSubrequests != carriesSubrequests {
             subrequests = areSubrequests ? Subrequests() : nil
         }
+    }
+
+    /// Makes a channel's session that of the client of a forwarded request.
+    package mutating func beginAdmission(of item: ForwardFrame.OrdinaryRequest, isWrite: Bool) {
+        carry(subrequests: item.isSubrequest)
+        (version, touchesKeys) = (item.version, item.touchesKeys)
+        (database, shardSlot) = (item.location.database, item.location.slot)
+        guard let unanswered = item.unanswered else { return }
+        unloggedReplies.beginAdmission(of: item.number, isWrite: isWrite, unanswered: unanswered)
     }
 
     /// The session's next requests are subrequests, each of which is done where `locations` says.

@@ -81,8 +81,8 @@ package struct ForwardNumber: Equatable, Sendable {
 package enum ForwardFrame {
     package static let headerByteCount = 10
     /// In the byte of a request's RESP version: the request is no use of its keys.
-    fileprivate static let noTouchBit: UInt8 = 128
-    fileprivate static let trackingBit: UInt8 = 64
+    static let noTouchBit: UInt8 = 128
+    static let trackingBit: UInt8 = 64
 
     package enum Kind: UInt8 {
         case request = 1
@@ -109,6 +109,8 @@ package enum ForwardFrame {
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
         var bytes: [UInt8] = []
+        // The largest size that the allocator serves from its thread cache.
+        bytes.reserveCapacity(1000)
         bytes.append(littleEndian: UInt16(loop))
         bytes.append(littleEndian: incarnation)
         return bytes
@@ -133,9 +135,7 @@ package enum ForwardFrame {
             append(number, to: &item)
             item.append(target.database.rawValue)
             item.append(littleEndian: target.slot.rawValue)
-            item.append(
-                version.rawValue | (touchesKeys ? 0 : noTouchBit)
-                    | (tracking == nil ? 0 : trackingBit))
+            item.append(flags(version, touchesKeys: touchesKeys, isTracked: tracking != nil))
             if let tracking { item.append(littleEndian: tracking.unanswered) }
             if let pin = tracking?.pin {
                 item.append(littleEndian: pin.attempt)
@@ -146,9 +146,13 @@ package enum ForwardFrame {
         }
     }
 
+    static func flags(_ version: RESPVersion, touchesKeys: Bool, isTracked: Bool) -> UInt8 {
+        version.rawValue | (touchesKeys ? 0 : noTouchBit) | (isTracked ? trackingBit : 0)
+    }
+
     /// At most what a request's item has before the request.
-    private static let requestHeaderByteCount = 55
-    private static let replyHeaderByteCount = 33
+    static let requestHeaderByteCount = 55
+    static let replyHeaderByteCount = 33
 
     package static func append(closed connection: ConnectionID, to bytes: inout [UInt8]) {
         append(.closed, ChannelKey(connection: connection, group: .directory), to: &bytes)
@@ -165,6 +169,21 @@ package enum ForwardFrame {
             item.append(littleEndian: UInt32(clamping: reply.count - chunk.upperBound))
             item.append(littleEndian: UInt32(chunk.count))
             item.append(copying: reply.extracting(chunk))
+        }
+    }
+
+    /// Appends a reply that needs only one chunk.
+    @inline(__always)
+    static func append(
+        whole reply: Span<UInt8>, _ number: ForwardNumber, _ channel: ChannelKey,
+        to bytes: inout [UInt8]
+    ) {
+        bytes.append(addingCapacity: replyHeaderByteCount + reply.count) { item in
+            append(.reply, channel, to: &item)
+            append(number, to: &item)
+            item.append(littleEndian: UInt64(0))
+            item.append(littleEndian: UInt32(reply.count))
+            item.append(copying: reply)
         }
     }
 
@@ -255,12 +274,14 @@ package enum ForwardFrame {
         bytes.append(addingCapacity: 13) { append(kind, channel, to: &$0) }
     }
 
-    private static func append(
+    @inline(__always)
+    static func append(
         _ kind: Kind, _ channel: ChannelKey, to item: inout OutputSpan<UInt8>
     ) {
         item.append(kind.rawValue)
-        item.append(littleEndian: channel.connection.index)
-        item.append(littleEndian: channel.connection.generation)
+        item.append(
+            littleEndian: UInt64(channel.connection.index) | UInt64(channel.connection.generation)
+                << 32)
         item.append(littleEndian: channel.group.rawValue)
     }
 
@@ -268,9 +289,9 @@ package enum ForwardFrame {
         bytes.append(addingCapacity: 8) { append(number, to: &$0) }
     }
 
-    private static func append(_ number: ForwardNumber, to item: inout OutputSpan<UInt8>) {
-        item.append(littleEndian: number.attempt)
-        item.append(littleEndian: number.number)
+    @inline(__always)
+    static func append(_ number: ForwardNumber, to item: inout OutputSpan<UInt8>) {
+        item.append(littleEndian: UInt64(number.attempt) | UInt64(number.number) << 32)
     }
 }
 
@@ -317,6 +338,14 @@ package struct ForwardReader {
         reader = ByteReader(bytes)
         loop = Int(try reader.read(UInt16.self, "loop"))
         incarnation = try reader.read(UInt64.self, "incarnation")
+    }
+
+    /// Where the next item begins.
+    package var offset: Int { reader.offset }
+
+    /// Goes on behind items that the caller has read itself.
+    package mutating func skip(to offset: Int) throws(DecodingFailure) {
+        _ = try reader.skip(offset - reader.offset, "items")
     }
 
     /// The next item; `nil` at the end.

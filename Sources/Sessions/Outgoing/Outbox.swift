@@ -158,6 +158,26 @@ package struct Outbox: Sendable {
         }
     }
 
+    /// Whether long requests or replies are being sent in parts. Their channels' later items must queue behind them.
+    package var hasLongItems: Bool { !longItems.isEmpty }
+
+    /// Adds a run of requests, while there are no long items.
+    package mutating func forward(
+        _ run: borrowing RequestRun, _ bytes: Span<UInt8>, first: ForwardItem,
+        to target: ForwardTarget
+    ) {
+        switch target {
+        case .here: preconditionFailure("a request of this loop's is sent elsewhere")
+        case .loop(let loop):
+            if requestsToLoops[loop] == nil { requestsToLoops[loop] = header }
+            ForwardFrame.append(run, bytes, first: first, to: &requestsToLoops[loop, default: []])
+        case .node(let node):
+            let place = requests.index(of: node) ?? beginRequests(to: node)
+            ForwardFrame.append(run, bytes, first: first, to: &requests[valueAt: place])
+            if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
+        }
+    }
+
     /// Tells a node that this loop runs, so that it keeps serving this loop's blocked clients.
     package mutating func sendKeepalive(to node: NodeID, isNewLink: Bool = false) {
         let header = header
@@ -206,15 +226,23 @@ package struct Outbox: Sendable {
     // MARK: Replies to other loops and nodes
 
     /// Sends a reply to where its connection is.
+    @inline(never)
     mutating func sendReply(_ reply: inout ByteBuffer, sequence: UInt64, to origin: SessionOrigin) {
         switch origin {
         case .channel(let address):
             let number = ForwardNumber(sequence: sequence)
-            if number.attempt == address.attempt { sendReply(&reply, number, to: address) }
+            guard number.attempt == address.attempt else { return }
+            guard longItems.isEmpty, reply.count <= settings.partByteCount,
+                let place = replies.index(of: address.origin)
+            else { return sendReply(&reply, number, to: address) }
+            ForwardFrame.append(
+                whole: reply.span, number, address.key, to: &replies[valueAt: place])
+            if replies[valueAt: place].count >= frameByteCount { sendReplies(to: address.origin) }
         case .client, .split: preconditionFailure("\(origin) is a session of this loop")
         }
     }
 
+    @inline(never)
     private mutating func sendReply(
         _ reply: inout ByteBuffer, _ number: ForwardNumber, to address: ChannelAddress
     ) {

@@ -10,6 +10,8 @@ package struct RecentCommands {
         package var row: Int16 = -1
         /// See ``RequestHints/isOnlyLogged``.
         package var isOnlyLogged = false
+        /// See ``RequestHints/isSimple``.
+        package var isSimple = false
         /// Whether it is a ``DispatchTable/Row/isPlainWrite`` with the right count.
         package var isPlainWrite = false
         /// Whether its one key is the first argument, and no stream's.
@@ -99,6 +101,7 @@ package struct RecentCommands {
         last.facts.row = Int16(row)
         guard table.rows[row].acceptsCount(request.count) else { return }
         last.facts.isOnlyLogged = request.count < table.rows[row].onlyLoggedCount
+        last.facts.isSimple = table.rows[row].isSimple
         last.facts.isPlainWrite = table.rows[row].isPlainWrite
         if table.rows[row].isSimple { last.facts.hasPlainKey = !table.rows[row].isOfStreams }
     }

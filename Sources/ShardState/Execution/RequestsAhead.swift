@@ -116,6 +116,8 @@ package struct RequestHints: Sendable {
     package var slot: SlotID?
     /// Whether it is a simple write, with the right count of arguments, of which nothing can be said before it is applied.
     package var isOnlyLogged = false
+    /// Whether it is ``DispatchTable/Row/isSimple``, with the right count of arguments.
+    package var isSimple = false
 
     package init(slot: SlotID? = nil) {
         self.slot = slot

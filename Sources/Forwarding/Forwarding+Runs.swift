@@ -1,0 +1,85 @@
+import Primitives
+import Sessions
+import ShardState
+
+/// The fast path for pipelines: a channel is looked up once for a run of requests or replies. Frames and state are the same as if they were handled one by one.
+extension Forwarding {
+    /// Sends a run of a client's new requests within its current attempt.
+    ///
+    /// - Returns: `false`, and nothing is done, if the first one needs the general path.
+    @inline(never)
+    package mutating func send(
+        _ run: borrowing RequestRun, _ bytes: Span<UInt8>, of session: SessionIndex,
+        to group: GroupID, at target: ForwardTarget, now: Moment, using services: inout LoopServices
+    ) -> Bool {
+        let sequence = services.connections[session].replies.next
+        guard !services.outbox.hasLongItems, !services.connections[session].hasNoPendingReplies,
+            let channel = clients[session].channel(to: group),
+            let number = clients[session].channels[channel].number(
+                run, to: target, sequence: sequence)
+        else { return false }
+        let version = services.connections[session].version
+        let tracking = AttemptTracking(
+            unanswered: UInt16(clamping: services.connections[session].pendingReplyCount))
+        let first = ForwardItem.request(
+            of: ChannelKey(connection: services.connections.id(of: session), group: group), number,
+            at: KeyLocation(slot: run[0].slot, database: run.database), version: version, .first,
+            touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services),
+            clients[session].channels[channel].pin == nil ? nil : tracking)
+        services.outbox.forward(run, bytes, first: first, to: target)
+        let since = run.isWrite ? positions[group] ?? .zero : .zero
+        clients[session].requests.forget(before: services.connections[session].replies.head)
+        clients[session].requests.append(
+            run, bytes, sequence: sequence, number: number, group: group, version: version,
+            since: since, now: now.boot)
+        for _ in 0..<run.count { _ = services.connections[session].replies.append() }
+        services.connections[session].forwardedByteCount += run.byteCount
+        services.statistics.forwards += run.count
+        return true
+    }
+
+    /// Delivers replies as long as each is its client's oldest pending one, and returns the item behind them.
+    @inline(__always)
+    mutating func nextItem(
+        of frame: Span<UInt8>, _ reader: inout ForwardReader, now: Moment,
+        using services: inout LoopServices
+    ) throws(DecodingFailure) -> ForwardReader.Item? {
+        while services.settings.takesShortWay,
+            let end = deliverRun(at: reader.offset, of: frame, now: now, using: &services)
+        {
+            try reader.skip(to: end)
+        }
+        return try reader.next()
+    }
+
+    /// - Returns: Where the delivered replies of one channel end; `nil` if there are none.
+    private mutating func deliverRun(
+        at offset: Int, of frame: Span<UInt8>, now: Moment, using services: inout LoopServices
+    ) -> Int? {
+        guard var reply = ForwardFrame.WholeReply(at: offset, of: frame),
+            let session = client(reply.channel, services),
+            let channel = clients[session].channel(to: reply.channel.group),
+            !clients[session].channels[channel].isOver,
+            clients[session].channels[channel].partialReply.isEmpty
+        else { return nil }
+        clients[session].requests.forget(before: services.connections[session].replies.head)
+        var record = clients[session].requests.indices.lowerBound
+        var end: Int?
+        while clients[session].requests.isSent(
+            record, as: reply.number, to: reply.channel.group,
+            for: services.connections[session].replies.head),
+            services.connections.deliverInTurn(frame.extracting(reply.bytes), to: session)
+        {
+            (end, record) = (reply.bytes.upperBound, record &+ 1)
+            guard let next = ForwardFrame.WholeReply(at: reply.bytes.upperBound, of: frame),
+                next.channel == reply.channel
+            else { break }
+            reply = next
+        }
+        guard end != nil else { return nil }
+        clients[session].channels[channel].lastReplyAt = now.boot
+        let last = clients[session].requests[record - 1].sequence
+        clients[session].requests.forget(before: last)
+        return end
+    }
+}

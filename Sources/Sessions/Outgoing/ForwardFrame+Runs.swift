@@ -1,0 +1,155 @@
+import NodeProtocol
+import Primitives
+import RESP
+import ShardState
+
+/// Consecutive requests of one client's pipeline for one shard: only reads, or only writes.
+package struct RequestRun: ~Copyable {
+    private let addressOnly = OwnedAddressOnly()
+    package let database: DatabaseID
+    package let isWrite: Bool
+    private var items = InlineArray<16, (slot: SlotID, byteCount: UInt32)>(
+        repeating: (SlotID(0), 0))
+    package private(set) var count = 0
+    package private(set) var byteCount = 0
+
+    @inline(__always)
+    package init(database: DatabaseID, isWrite: Bool) {
+        self.database = database
+        self.isWrite = isWrite
+    }
+
+    @inline(__always)
+    package mutating func append(slot: SlotID, byteCount: Int) {
+        items[count] = (slot, UInt32(truncatingIfNeeded: byteCount))
+        count &+= 1
+        self.byteCount &+= byteCount
+    }
+
+    package subscript(index: Int) -> (slot: SlotID, byteCount: Int) {
+        @inline(__always) get { (items[index].slot, Int(items[index].byteCount)) }
+    }
+}
+
+/// Fixed-offset coding of the two items that make up most of a frame. ``ForwardReader`` reads the same bytes, and reports their errors.
+extension ForwardFrame {
+    /// A `request` or `subrequest` item that doesn't begin an attempt.
+    package struct OrdinaryRequest {
+        package let channel: ChannelKey
+        package let number: ForwardNumber
+        package let location: KeyLocation
+        package let version: RESPVersion
+        package let isSubrequest: Bool
+        package let touchesKeys: Bool
+        /// See ``AttemptTracking``.
+        package let unanswered: UInt16?
+        /// Where the frame has the request.
+        package let bytes: Range<Int>
+
+        package init?(at offset: Int, of frame: Span<UInt8>) {
+            guard let header = Header(at: offset, of: frame),
+                header.kind == Kind.request.rawValue || header.kind == Kind.subrequest.rawValue,
+                header.number.number > 0,
+                let database = DatabaseID(rawValue: header.load(at: 21)),
+                case let slot = SlotID(header.load(at: 22) as UInt16), slot.rawValue < SlotID.count,
+                case let flags = header.load(at: 24) as UInt8,
+                let version = RESPVersion(rawValue: flags & ~(noTouchBit | trackingBit)),
+                let bytes = header.payload(sizedAt: flags & trackingBit == 0 ? 25 : 27)
+            else { return nil }
+            (channel, number, self.version, self.bytes) = (
+                header.channel, header.number, version, bytes
+            )
+            location = KeyLocation(slot: slot, database: database)
+            isSubrequest = header.kind == Kind.subrequest.rawValue
+            touchesKeys = flags & noTouchBit == 0
+            unanswered = flags & trackingBit == 0 ? nil : header.load(at: 25) as UInt16
+        }
+    }
+
+    /// A `reply` item that is not a chunk of a longer reply.
+    package struct WholeReply {
+        package let channel: ChannelKey
+        package let number: ForwardNumber
+        /// Where the frame has the reply.
+        package let bytes: Range<Int>
+
+        package init?(at offset: Int, of frame: Span<UInt8>) {
+            guard let header = Header(at: offset, of: frame), header.kind == Kind.reply.rawValue,
+                header.load(at: 21) as UInt64 == 0, let bytes = header.payload(sizedAt: 29)
+            else { return nil }
+            (channel, number, self.bytes) = (header.channel, header.number, bytes)
+        }
+    }
+
+    /// The first bytes of an item. Their count is constant, so loads need no further bounds checks.
+    private struct Header: ~Escapable {
+        private let bytes: Span<UInt8>
+        private let offset: Int
+        private let frameByteCount: Int
+
+        @_lifetime(copy frame) @inline(__always)
+        init?(at offset: Int, of frame: Span<UInt8>) {
+            guard frame.count - offset >= replyHeaderByteCount else { return nil }
+            bytes = frame.extracting(offset..<offset + replyHeaderByteCount)
+            self.offset = offset
+            frameByteCount = frame.count
+        }
+
+        var kind: UInt8 { @inline(__always) get { load(at: 0) } }
+
+        var channel: ChannelKey {
+            @inline(__always) get {
+                ChannelKey(
+                    connection: ConnectionID(index: load(at: 1), generation: load(at: 5)),
+                    group: GroupID(load(at: 9) as UInt32))
+            }
+        }
+
+        var number: ForwardNumber {
+            @inline(__always) get { ForwardNumber(attempt: load(at: 13), number: load(at: 17)) }
+        }
+
+        @inline(__always)
+        func load<Value: FixedWidthInteger & BitwiseCopyable>(at position: Int) -> Value {
+            bytes.littleEndian(Value.self, at: position)
+        }
+
+        /// `nil` if it is empty or truncated.
+        @inline(__always)
+        func payload(sizedAt position: Int) -> Range<Int>? {
+            let start = offset &+ position &+ 4
+            let end = start &+ Int(load(at: position) as UInt32)
+            return start < end && end <= frameByteCount ? start..<end : nil
+        }
+    }
+
+    /// Appends an item for each request of a run. `first` describes the first one, which must not begin an attempt.
+    static func append(
+        _ run: borrowing RequestRun, _ requests: Span<UInt8>, first: ForwardItem,
+        to bytes: inout [UInt8]
+    ) {
+        guard
+            case .request(
+                let channel, var number, _, let version, .first, let touchesKeys, let tracking) =
+                first, number.number > 0
+        else { preconditionFailure("a run can't begin with \(first)") }
+        let flags = flags(version, touchesKeys: touchesKeys, isTracked: tracking != nil)
+        let common = UInt32(run.database.rawValue) | UInt32(flags) << 24
+        bytes.append(addingCapacity: run.count * requestHeaderByteCount + run.byteCount) { items in
+            var offset = 0
+            for index in 0..<run.count {
+                let (slot, byteCount) = run[index]
+                append(.request, channel, to: &items)
+                append(number, to: &items)
+                items.append(littleEndian: common | UInt32(slot.rawValue) << 8)
+                if let tracking {
+                    items.append(littleEndian: UInt16(clamping: Int(tracking.unanswered) &+ index))
+                }
+                items.append(littleEndian: UInt32(truncatingIfNeeded: byteCount))
+                items.append(copying: requests.extracting(offset..<offset &+ byteCount))
+                offset &+= byteCount
+                number.number &+= 1
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import NodeProtocol
+import Primitives
+import Testing
+
+@testable import Sessions
+@testable import ShardState
+
+/// The fast paths must write and read the same bytes as the general code, which released nodes run.
+@Suite struct ForwardRunTests {
+    private let channel = ChannelKey(
+        connection: ConnectionID(index: 3, generation: 4), group: GroupID(5))
+
+    private func item(_ position: Int, isTracked: Bool) -> ForwardItem {
+        .request(
+            of: channel, ForwardNumber(attempt: 6, number: UInt32(1 + position)),
+            at: KeyLocation(slot: SlotID(UInt16(300 + position)), database: .whole(2)),
+            version: .three, .first, touchesKeys: isTracked,
+            isTracked ? AttemptTracking(unanswered: UInt16(clamping: 65_530 + position)) : nil)
+    }
+
+    @Test(arguments: [false, true]) func runIsEncodedLikeSingleRequests(isTracked: Bool) {
+        var run = RequestRun(database: .whole(2), isWrite: false)
+        var (requests, single, batched) = ([UInt8](), [UInt8](), [UInt8]())
+        for position in 0..<16 {
+            let request = [UInt8](repeating: UInt8(position), count: 20 + position)
+            run.append(slot: SlotID(UInt16(300 + position)), byteCount: request.count)
+            requests += request
+            item(position, isTracked: isTracked).append(request.span, to: &single)
+        }
+        ForwardFrame.append(run, requests.span, first: item(0, isTracked: isTracked), to: &batched)
+        #expect(batched == single)
+    }
+
+    @Test func readersAgreeOnCorruptAndTruncatedItems() throws {
+        var generator = SeededGenerator(seed: 56)
+        let payload = [UInt8](repeating: 7, count: 12)
+        let start = ForwardFrame.headerByteCount
+        var (requestCount, replyCount) = (0, 0)
+        for round in 0..<20_000 {
+            var frame = ForwardFrame.begin(loop: 0, incarnation: 0)
+            if round % 3 == 0 {
+                ForwardFrame.append(
+                    whole: payload.span, ForwardNumber(attempt: 1, number: 2), channel, to: &frame)
+            } else {
+                item(0, isTracked: round % 3 == 1).append(payload.span, to: &frame)
+            }
+            frame[.random(in: start..<frame.count, using: &generator)] = .random(
+                in: 0...(round % 2 == 0 ? 20 : 255), using: &generator)
+            if round % 5 == 0 { frame.removeLast(.random(in: 1...40, using: &generator)) }
+            var reader = try ForwardReader(frame)
+            let general = try? reader.next()
+            var fast: ForwardReader.Item?
+            if let item = ForwardFrame.OrdinaryRequest(at: start, of: frame.span) {
+                requestCount += 1
+                fast = .request(
+                    item.channel, item.number, item.location, item.version,
+                    item.isSubrequest ? .subrequest : .first,
+                    touchesKeys: item.touchesKeys,
+                    item.unanswered.map { AttemptTracking(unanswered: $0) }, bytes: item.bytes)
+            } else if let item = ForwardFrame.WholeReply(at: start, of: frame.span) {
+                replyCount += 1
+                fast = .reply(item.channel, item.number, before: 0, after: 0, bytes: item.bytes)
+            }
+            guard fast != nil else { continue }
+            try #require(String(describing: fast) == String(describing: general), "round \(round)")
+        }
+        #expect(requestCount > 5000 && replyCount > 2500)
+    }
+}
