@@ -2,8 +2,8 @@
 """How many instructions a request takes: a gate for speed that doesn't depend on how busy the machine is.
 
 valgrind counts what the thread of a node's loop executes. A client sends pipelines of 16 requests, each of which is one
-turn of the loop. The forwarded SET has two nodes: its client uses the plain listener of one, whose instructions are
-counted, and the other leads the key. Each shard is on one node only, so that the first does nothing but forward.
+turn of the loop. A forwarded request is counted on the client's node, on the leader, and in a proxy. Each shard is on one of
+two nodes only, so that no count includes replication.
 """
 import contextlib
 import hashlib
@@ -14,7 +14,9 @@ import struct
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
+import proxies
 from counting import Symbols, compile_library
 from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_base_port, request,
                      wait_until)
@@ -30,6 +32,10 @@ INSTRUCTIONS = {
     "MULTI": 5115,
     "EVALSHA": 19090,  # runs of one program differ by up to 200
     "forwarded SET": 5170,
+    "forwarded GET": 5000,
+    "leader of a forwarded SET": 7000,
+    "leader of a forwarded GET": 5000,
+    "proxied GET": 5000,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
@@ -138,9 +144,16 @@ class Node:
         return totals[loop], loop
 
 
+class Servers(NamedTuple):
+    counted: Node
+    other: Node
+    proxy: Node
+
+
 @contextlib.contextmanager
-def node(path: pathlib.Path, clock: SlowClock, base: int, *options: str, is_counted: bool = True) -> Iterator[Node]:
-    """A node with one loop, in a folder of its own."""
+def node(path: pathlib.Path, clock: SlowClock, base: int, *options: str, is_counted: bool = True,
+         is_proxy: bool = False) -> Iterator[Node]:
+    """A node with one loop, or a proxy, in a folder of its own."""
     path.mkdir()
     program = [str(MARTLET)]
     if is_counted:
@@ -149,12 +162,13 @@ def node(path: pathlib.Path, clock: SlowClock, base: int, *options: str, is_coun
         program = ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes",
                    f"--toggle-collect={MAIL}", "--collect-atstart=yes", f"--callgrind-out-file={path}/counts",
                    str(path / "martlet")]
+    role = ["proxy", "--listen.metrics", f"127.0.0.1:{base + 80}"] if is_proxy else [
+        "serve", "--durability", "periodic", "--node.loops", "1", "--node.data-dir", str(path / "data"),
+        "--listen.cluster", f"127.0.0.1:{base}", "--listen.admin", f"127.0.0.1:{base + 80}",
+        "--listen.peer", f"127.0.0.1:{base + 10000}"]
     with (path / "log").open("wb") as log:
         process = subprocess.Popen(
-            [*program, "serve", "--durability", "periodic", "--node.loops", "1",
-             "--node.data-dir", str(path / "data"),
-             "--listen.cluster", f"127.0.0.1:{base}", "--listen.plain", f"127.0.0.1:{base + 40}",
-             "--listen.admin", f"127.0.0.1:{base + 80}", "--listen.peer", f"127.0.0.1:{base + 10000}", *options],
+            [*program, *role, "--listen.plain", f"127.0.0.1:{base + 40}", f"--{proxies.SECRET}", *options],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=clock.environment())
     try:
         yield Node(path, process, base)
@@ -216,19 +230,24 @@ def tag_of_keys(client: RawClient, are_led_here: bool) -> str:
 
 
 @suite.test_each(*PIPELINES)
-def own_keys(name: str, node: Node) -> None:
+def own_keys(name: str, servers: Servers) -> None:
     """a request takes no more instructions than it did"""
+    node = servers.counted
     with RawClient("127.0.0.1", node.cluster_port, TIMEOUT) as client:
         check(node, client, name, PIPELINES[name](keys(tag_of_keys(client, are_led_here=True))))
 
 
-@suite.test
-def forwarded(node: Node) -> None:
-    """forwarding a SET takes no more instructions than it did"""
-    with RawClient("127.0.0.1", node.cluster_port, TIMEOUT) as client:
-        tag = tag_of_keys(client, are_led_here=False)
-    with RawClient("127.0.0.1", node.plain_port, TIMEOUT) as client:
-        check(node, client, "forwarded SET", PIPELINES["SET"](keys(tag)))
+@suite.test_each(*(name for name in INSTRUCTIONS if name not in PIPELINES))
+def forwarded(name: str, servers: Servers) -> None:
+    """forwarding takes no more instructions than it did"""
+    role, *_, command = name.split()
+    origin, counted = {"forwarded": (servers.counted, servers.counted), "leader": (servers.other, servers.counted),
+                       "proxied": (servers.proxy, servers.proxy)}[role]
+    with RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT) as client:
+        tag = tag_of_keys(client, are_led_here=role == "leader")
+    with RawClient("127.0.0.1", origin.plain_port, TIMEOUT) as client:
+        send(client, PIPELINES["SET"](keys(tag)), 1)
+        check(counted, client, name, PIPELINES[command](keys(tag)))
 
 
 def main() -> None:
@@ -242,11 +261,14 @@ def main() -> None:
                           for name, base in zip(("counted", "other"), bases, strict=True))
         for each in (counted, other):
             wait_until(each.serves, 60, "both nodes serve")
+        proxy = stack.enter_context(node(path / "proxy", clock, free_base_port(), "--cluster.seeds", seeds, is_proxy=True))
+        wait_until(proxy.serves, 60, "the proxy serves")
         with RawClient("127.0.0.1", counted.plain_port, TIMEOUT) as client:
             assert client.run("SCRIPT", "LOAD", SCRIPT).startswith(b"$40")
         with clock.slowed():
             counted.control("--instr=on")
-            suite.check_all(counted)
+            proxy.control("--instr=on")
+            suite.check_all(Servers(counted, other, proxy))
     suite.end()
 
 
