@@ -3,7 +3,7 @@ import Sessions
 
 /// This event loop's part of a query or scan, which is retried every turn until its shards are ready.
 struct DeferredPart {
-    enum Task {
+    enum Kind {
         case keyCount(UInt64)
         case flush(UInt64)
         case scan(ScanWalk)
@@ -11,6 +11,6 @@ struct DeferredPart {
         case query(UInt64, NodeQuery)
     }
 
-    let task: Task
+    let kind: Kind
     let since: Instant
 }

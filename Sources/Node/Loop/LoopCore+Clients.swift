@@ -83,7 +83,7 @@ extension LoopCore {
     /// Forgets what was to be done for a connection that is gone.
     mutating func endParts(of connection: NodeConnection) {
         deferredParts.removeAll { part in
-            if case .scan(let walk) = part.task { walk.connection == connection } else { false }
+            if case .scan(let walk) = part.kind { walk.connection == connection } else { false }
         }
         for number in replicas.removeWaits(of: connection) {
             finishPart(number)

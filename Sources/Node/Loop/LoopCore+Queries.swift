@@ -102,7 +102,7 @@ extension LoopCore {
             result = .done
         case .keyCountInSlot(let slot) where replicas.isLent(slot),
             .keysInSlot(let slot, _) where replicas.isLent(slot):
-            return deferredParts.append(DeferredPart(task: .query(number, query), since: now.boot))
+            return deferredParts.append(DeferredPart(kind: .query(number, query), since: now.boot))
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }

@@ -168,8 +168,8 @@ extension LoopCore {
     }
 
     /// Does a part now, or as soon as it can be done.
-    mutating func `continue`(_ task: DeferredPart.Task, now: Moment) {
-        `continue`(DeferredPart(task: task, since: now.boot), now: now)
+    mutating func `continue`(_ kind: DeferredPart.Kind, now: Moment) {
+        `continue`(DeferredPart(kind: kind, since: now.boot), now: now)
     }
 
     /// Tries again what could not be done before.
@@ -185,7 +185,7 @@ extension LoopCore {
     private mutating func `continue`(_ part: DeferredPart, now: Moment) {
         let waited = now.boot.milliseconds(since: max(part.since, replicas.lastLentAt))
         let isOverdue = waited >= services.settings.parkMilliseconds
-        switch part.task {
+        switch part.kind {
         case .query(let number, let query): answerPart(of: number, query, now: now)
         case .keyCount(let number):
             if let count = replicas.keyCount(since: part.since, now: now, using: &services) {
@@ -215,8 +215,8 @@ extension LoopCore {
             case .blocked where isOverdue:
                 services.statistics.refusals += 1
                 answer(walk, leaderlessError)
-            case .turnSpent: deferredParts.append(DeferredPart(task: .scan(walk), since: now.boot))
-            case .blocked: deferredParts.append(DeferredPart(task: .scan(walk), since: part.since))
+            case .turnSpent: deferredParts.append(DeferredPart(kind: .scan(walk), since: now.boot))
+            case .blocked: deferredParts.append(DeferredPart(kind: .scan(walk), since: part.since))
             }
         }
     }
