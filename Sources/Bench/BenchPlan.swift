@@ -9,15 +9,17 @@ package struct BenchPlan: Sendable {
         case milliseconds(Int)
     }
 
-    /// One server, or nodes to ask for the cluster.
+    /// Servers that each accept every key, or nodes to ask for the cluster.
     package var addresses: [Address]
     /// Whether the servers are asked who leads which slot.
     package var isCluster = false
     package var workload = Workload.set
-    /// Connections, spread evenly over the leaders.
+    /// Connections, spread evenly over the servers or leaders.
     package var clientCount = 50
     /// Requests that a connection sends together before it waits for their replies.
     package var pipeline = 1
+    /// The fixed rate of all connections together; `nil` sends as fast as replies arrive.
+    package var requestsPerSecond: Int?
     package var keyCount = 100_000
     package var valueByteCount = 64
     package var roundCount = 1
@@ -40,6 +42,12 @@ package struct BenchPlan: Sendable {
         if !(1...100_000_000).contains(keyCount) { return "keys: expected 1 to 100000000" }
         if !(1...16 << 20).contains(valueByteCount) { return "size: expected 1 to 16777216" }
         if !(1...1000).contains(roundCount) { return "rounds: expected 1 to 1000" }
+        if !isCluster, clientCount < addresses.count {
+            return "clients: expected at least one per server"
+        }
+        if let requestsPerSecond, requestsPerSecond < pipeline {
+            return "rate: expected at least \(pipeline), one pipeline per second"
+        }
         switch limit {
         case .requests(let count) where count < 1: return "requests: expected at least 1"
         case .milliseconds(let count) where count < 1: return "seconds: expected more than 0"

@@ -8,7 +8,7 @@ package struct BenchReport: Codable, Equatable, Sendable {
     package var pipeline: Int
     package var keys: Int
     package var size: Int
-    /// Leaders that the load was spread over.
+    /// Servers or leaders that the load was spread over.
     package var nodes: Int
     package var rounds: [RoundResult]
     package var median: RoundResult

@@ -20,7 +20,10 @@ final class LoadConnection {
     private var checker: ReplyChecker
     private var answeredCount = 0
     private var sentByteCount = 0
+    /// When the batch was sent or, at a fixed rate, when it was due.
     private var sentAt: UInt64 = 0
+    private var schedule: SendSchedule?
+    private var awaitsDueTime = false
     /// The beginning of a reply whose rest hasn't come.
     private var partial: [UInt8] = []
     /// Whether a reply of this batch asked to try again later.
@@ -104,9 +107,22 @@ final class LoadConnection {
         sendBatch()
     }
 
+    /// Paces all further batches, if the plan has a fixed rate.
+    func startSchedule(at start: UInt64) {
+        schedule = SendSchedule(generator.plan, connection: number, start: start)
+    }
+
     // MARK: Hot path
 
+    func sendIfDue() {
+        if awaitsDueTime { sendBatch() }
+    }
+
     private func sendBatch() {
+        if let schedule {
+            awaitsDueTime = RoundMeter.now() < schedule.nextDue
+            if awaitsDueTime { return }
+        }
         switch generator.fill(&batch, for: self) {
         case .filled: break
         case .nothingLeft: return generator.connectionIsIdle()
@@ -117,7 +133,8 @@ final class LoadConnection {
         sentByteCount = 0
         wasRefused = false
         unconfirmedCount = batch.isConfirmed ? 0 : nil
-        sentAt = RoundMeter.now()
+        sentAt = schedule?.nextDue ?? RoundMeter.now()
+        schedule?.advance()
         sendRest()
     }
 

@@ -48,6 +48,7 @@ package final class LoadGenerator {
     private var failure: BenchFailure?
     private let phaseTimer: LoopTimer
     private let stallTimer: LoopTimer
+    private let rateTimer: LoopTimer
     private var totalCount = 0
     private var totalAtLastCheck = 0
     private var stalledSeconds = 0
@@ -63,6 +64,7 @@ package final class LoadGenerator {
         meter = try RoundMeter(pids: plan.serverPIDs)
         phaseTimer = LoopTimer(loop: loop)
         stallTimer = LoopTimer(loop: loop)
+        rateTimer = LoopTimer(loop: loop)
     }
 
     /// Runs the plan on a loop of its own.
@@ -109,6 +111,7 @@ package final class LoadGenerator {
     private func stop() {
         phaseTimer.close()
         stallTimer.close()
+        rateTimer.close()
         client.close()
         for connection in connections { connection.close() }
     }
@@ -132,6 +135,10 @@ package final class LoadGenerator {
     private func begin(_ leaders: SlotLeaders) {
         do throws(BenchFailure) {
             try assignKeys(leaders)
+            if !plan.isCluster {
+                let allKeys = nodes[0].keys
+                for address in plan.addresses { node(at: address).keys = allKeys }
+            }
             for number in 0..<plan.clientCount {
                 let connection = LoadConnection(
                     generator: self, number: number, node: try leastUsedNode())
@@ -270,6 +277,13 @@ package final class LoadGenerator {
         guard phase != .finished else { return }
         phase = .warming
         phaseTimer.start(milliseconds: plan.warmupMilliseconds) { [unowned self] in beginRound() }
+        if plan.requestsPerSecond != nil {
+            let start = RoundMeter.now()
+            for connection in connections { connection.startSchedule(at: start) }
+            rateTimer.start(milliseconds: 1, repeatMilliseconds: 1) { [unowned self] in
+                for connection in connections { connection.sendIfDue() }
+            }
+        }
         for connection in connections { connection.startPhase() }
     }
 
@@ -336,7 +350,7 @@ package final class LoadGenerator {
     }
 }
 
-/// A leader, and the keys of the slots that it leads.
+/// A server and the keys that it is sent: in a cluster, those of the slots that it leads.
 final class LoadNode {
     let address: Address
     var keys: [UInt32] = []

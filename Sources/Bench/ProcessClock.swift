@@ -10,22 +10,22 @@ package enum ProcessClock {
         return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
     }
 
-    /// User and system time of other processes together, all threads, in nanoseconds; the kernel
+    /// User and system time of other processes, all threads, in nanoseconds; the kernel
     /// counts it in ticks of 10 ms.
     ///
     /// - Parameter pids: The processes.
-    /// - Returns: Their sum.
+    /// - Returns: The time of each.
     /// - Throws: ``BenchFailure/impossible(_:)`` when one of them is gone.
-    package static func total(of pids: [Int32]) throws(BenchFailure) -> UInt64 {
-        var ticks: UInt64 = 0
+    package static func times(of pids: [Int32]) throws(BenchFailure) -> [UInt64] {
+        var times: [UInt64] = []
         for pid in pids {
             let path = "/proc/\(pid)/stat"
             guard let bytes = try? FileSystem.read(path),
                 let own = Self.ticks(inStatus: String(decoding: bytes, as: UTF8.self))
             else { throw .impossible("\(path) can't be read: the process is gone") }
-            ticks += own
+            times.append(own * 1_000_000_000 / UInt64(sysconf(Int32(_SC_CLK_TCK))))
         }
-        return ticks * 1_000_000_000 / UInt64(sysconf(Int32(_SC_CLK_TCK)))
+        return times
     }
 
     /// Fields 14 and 15 of proc(5)'s `stat`, added. The name, which may hold anything, is in

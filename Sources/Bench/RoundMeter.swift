@@ -12,13 +12,13 @@ struct RoundMeter {
     private let pids: [Int32]
     private var startNanoseconds: UInt64
     private var startOwnCPU: UInt64
-    private var startServerCPU: UInt64
+    private var startServerCPU: [UInt64]
 
     init(pids: [Int32]) throws(BenchFailure) {
         latencies = Histogram(
             highestTrackableValue: Self.slowestNanoseconds, numberOfSignificantValueDigits: .three)
         self.pids = pids
-        startServerCPU = try ProcessClock.total(of: pids)
+        startServerCPU = try ProcessClock.times(of: pids)
         startOwnCPU = ProcessClock.own()
         startNanoseconds = Self.now()
     }
@@ -43,11 +43,14 @@ struct RoundMeter {
     func result() throws(BenchFailure) -> RoundResult {
         let nanoseconds = max(Self.now() - startNanoseconds, 1)
         let ownCPU = ProcessClock.own() - startOwnCPU
-        let serverCPU = try ProcessClock.total(of: pids) - startServerCPU
+        let serverCPU = zip(try ProcessClock.times(of: pids), startServerCPU).map { $0 - $1 }
         guard goodCount > 0 else { throw .impossible("no valid reply in a round") }
         let seconds = Double(nanoseconds) / 1e9
         func microseconds(_ percentile: Double) -> Double {
             Double(latencies.valueAtPercentile(percentile)) / 1e3
+        }
+        func secondsPerMillion(_ nanoseconds: UInt64) -> Double {
+            Double(nanoseconds) / 1e9 / (Double(goodCount) / 1e6)
         }
         return RoundResult(
             requests: Double(goodCount), seconds: seconds,
@@ -55,7 +58,8 @@ struct RoundMeter {
             p99Microseconds: microseconds(99), p999Microseconds: microseconds(99.9),
             maximumMicroseconds: Double(latencies.max) / 1e3,
             serverCPUSecondsPerMillion: pids.isEmpty
-                ? nil : Double(serverCPU) / 1e9 / (Double(goodCount) / 1e6),
+                ? nil : secondsPerMillion(serverCPU.reduce(0, +)),
+            busiestServerCPUSecondsPerMillion: serverCPU.max().map(secondsPerMillion),
             generatorCPUShare: Double(ownCPU) / Double(nanoseconds),
             moved: Double(movedCount), refused: Double(refusedCount))
     }

@@ -11,6 +11,8 @@ package struct RoundResult: Codable, Equatable, Sendable {
     package var maximumMicroseconds: Double
     /// CPU time of all server processes for a million requests; absent when none were named.
     package var serverCPUSecondsPerMillion: Double?
+    /// The same for the one process that used the most.
+    package var busiestServerCPUSecondsPerMillion: Double?
     /// CPU time of this process over the round's time: 1 is a whole core.
     package var generatorCPUShare: Double
     /// Requests that were sent elsewhere, and that were refused for now; not in ``requests``.
@@ -26,6 +28,7 @@ package struct RoundResult: Codable, Equatable, Sendable {
         case p999Microseconds = "p99_9_us"
         case maximumMicroseconds = "max_us"
         case serverCPUSecondsPerMillion = "server_cpu_s_per_million"
+        case busiestServerCPUSecondsPerMillion = "busiest_server_cpu_s_per_million"
         case generatorCPUShare = "generator_cpu"
         case moved
         case refused
@@ -37,6 +40,7 @@ package struct RoundResult: Codable, Equatable, Sendable {
             Bench.median(rounds.map(measure))
         }
         let costs = rounds.compactMap(\.serverCPUSecondsPerMillion)
+        let busiest = rounds.compactMap(\.busiestServerCPUSecondsPerMillion)
         return RoundResult(
             requests: middle(\.requests), seconds: middle(\.seconds),
             throughput: middle(\.throughput), p50Microseconds: middle(\.p50Microseconds),
@@ -44,6 +48,7 @@ package struct RoundResult: Codable, Equatable, Sendable {
             p999Microseconds: middle(\.p999Microseconds),
             maximumMicroseconds: middle(\.maximumMicroseconds),
             serverCPUSecondsPerMillion: costs.isEmpty ? nil : Bench.median(costs),
+            busiestServerCPUSecondsPerMillion: busiest.isEmpty ? nil : Bench.median(busiest),
             generatorCPUShare: middle(\.generatorCPUShare), moved: middle(\.moved),
             refused: middle(\.refused))
     }

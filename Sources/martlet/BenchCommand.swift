@@ -67,7 +67,20 @@ struct BenchCommand: ParsableCommand {
                 """))
         var command = Workload.set
 
-        @Option(help: "Connections, spread over the leaders.")
+        @Option(
+            help: ArgumentHelp(
+                "Servers that each accept every key, such as the standalone ports of a cluster, instead of --host and --port.",
+                valueName: "host:port,…"))
+        var servers: String?
+
+        @Option(
+            help: """
+                Requests per second over all connections (default: unlimited). Latency then counts from each \
+                request's scheduled time, and includes the delay of a 1 ms timer.
+                """)
+        var rate: Int?
+
+        @Option(help: "Connections, spread over the servers or leaders.")
         var clients = 50
 
         @Option(help: "Pipeline depth per connection.")
@@ -110,6 +123,15 @@ struct BenchCommand: ParsableCommand {
             try reportingFailures {
                 var plan = BenchPlan(addresses: try server.addresses())
                 plan.isCluster = server.cluster != nil
+                if let servers {
+                    guard !plan.isCluster else {
+                        throw CommandFailure(.usage, "--servers and --cluster can't be combined")
+                    }
+                    plan.addresses = try servers.split(separator: ",").map {
+                        try address(String($0), "--servers")
+                    }
+                }
+                plan.requestsPerSecond = rate
                 plan.access = try server.access()
                 plan.workload = command
                 plan.clientCount = clients

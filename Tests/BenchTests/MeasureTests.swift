@@ -23,7 +23,7 @@ struct MeasureTests {
 
     @Test("a process that is gone is an error")
     func gone() {
-        #expect(throws: BenchFailure.self) { try ProcessClock.total(of: [Int32.max]) }
+        #expect(throws: BenchFailure.self) { try ProcessClock.times(of: [Int32.max]) }
     }
 
     @Test("a round counts right replies only, each with its batch's latency")

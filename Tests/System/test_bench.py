@@ -89,6 +89,9 @@ def wrong_use(nodes, port, pid):
     bench("--port", port, "--command", "nothing", status=64)
     bench("--cluster", "nowhere", status=64)
     bench("--port", port, "--pids", "x", status=64)
+    bench("--port", port, "--rate", 0, status=64)
+    bench("--servers", addresses(nodes), "--clients", 2, status=64)
+    bench("--servers", addresses(nodes), "--cluster", addresses(nodes), status=64)
     bench("--port", 1, status=69)
 
 
@@ -198,6 +201,40 @@ def confirmed(nodes, port, pid):
         server.shutdown()
     with Primary(b"*2\r\n:1\r\n:0\r\n") as server:
         assert "answers WAITAOF with" in bench("--port", server.port, *words, status=70).stderr
+        server.shutdown()
+
+
+@suite.test
+def several_servers(nodes, port, pid):
+    """--servers sends every key to every server, and the busiest process is reported"""
+    with redis_server() as (first, first_pid), redis_server() as (second, _):
+        found = report("--servers", f"127.0.0.1:{first},127.0.0.1:{second}", "--command", "get", "--keys", 100, "--clients", 2,
+                       "--requests", 10000, "--warmup", 0, "--pids", f"{first_pid},{pid}")
+        assert found["nodes"] == 2, found
+        total = found["median"]["server_cpu_s_per_million"]
+        assert total / 2 <= found["median"]["busiest_server_cpu_s_per_million"] <= total, found
+        for each in (first, second):
+            with RawClient("127.0.0.1", each) as client:
+                assert client.run("DBSIZE") == b":100\r\n"
+
+
+class SlowServer(Primary):
+    def answer(self, words):
+        time.sleep(0.01)
+        return super().answer(words)
+
+
+@suite.test
+def fixed_rate(nodes, port, pid):
+    """--rate never sends early, and counts latency from the scheduled time"""
+    # Both are lower bounds, which hold at any speed.
+    begin = time.monotonic()
+    bench("--port", port, "--rate", 100, "--pipeline", 2, "--clients", 3, "--requests", 102, "--warmup", 0)
+    assert time.monotonic() - begin >= 1
+    with SlowServer(None) as server:
+        found = report("--port", server.port, "--rate", 1000, "--clients", 1, "--requests", 40, "--warmup", 0)
+        # Each request falls at least 9 ms further behind.
+        assert found["median"]["max_us"] >= 40 * 9000, found
         server.shutdown()
 
 
