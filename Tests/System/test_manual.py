@@ -11,6 +11,7 @@ import harness
 
 sys.path.append(str(harness.ROOT / "tools/lib"))
 from benchmarks import report  # noqa: E402
+from benchmarks.jobs import standalone_port  # noqa: E402
 
 README = (harness.ROOT / "README.md").read_text()
 
@@ -39,3 +40,5 @@ def test_readme_example(port: int, name: str) -> None:
 def test_benchmark_page_is_generated_from_its_data() -> None:
     document = json.loads((harness.ROOT / "docs/benchmarks.json").read_text())
     assert report.page(document) == (harness.ROOT / "docs/benchmarks.md").read_text()
+    if results := report.leading_results(document):
+        assert standalone_port.svg(results) == (report.DOCS / standalone_port.CHART).read_text()

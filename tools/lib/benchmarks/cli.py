@@ -8,14 +8,16 @@ import harness
 
 from . import machine, report
 from .jobs import (blocked_readers, blocking_pops, cache, element_sizes, failover, keys_at_rest, large_values, loop_stalls, pubsub,
-                   snapshots, thread_scaling, throughput)
+                   snapshots, standalone_port, thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution, which is also the order of rows in benchmarks.json.
-JOBS = (throughput, thread_scaling, failover, snapshots, keys_at_rest, blocked_readers, blocking_pops, element_sizes, loop_stalls,
-        large_values, pubsub, cache)
+JOBS = (standalone_port, throughput, thread_scaling, failover, snapshots, keys_at_rest, blocked_readers, blocking_pops,
+        element_sizes, loop_stalls, large_values, pubsub, cache)
 ROWS = [row for job in JOBS for row in job.ROWS]
+# Names that --only accepts for several rows.
+GROUPS = {"standalone-port": standalone_port.ROWS}
 
 
 def parse_arguments(description: str) -> argparse.Namespace:
@@ -25,12 +27,12 @@ def parse_arguments(description: str) -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, help="how often each row is measured (default: 5)")
     parser.add_argument("--seconds", type=float, help="how long each time (default: 4)")
     parser.add_argument("--failovers", type=int, help="how many leaders are killed (default: 10)")
-    parser.add_argument("--only", action="append", choices=ROWS, metavar="ROW",
-                        help=f"this row only, repeatable: {', '.join(ROWS)}")
+    parser.add_argument("--only", action="append", choices=[*GROUPS, *ROWS], metavar="ROW",
+                        help=f"this group or row only, repeatable: {', '.join([*GROUPS, *ROWS])}")
     parser.add_argument("--publish", action="store_true",
-                        help="also write docs/benchmarks.md and docs/benchmarks.json, to be committed")
+                        help="also write docs/benchmarks.md, .json and .svg, to be committed")
     parser.add_argument("--out", type=pathlib.Path, metavar="FOLDER",
-                        help="also write the same two files into this folder")
+                        help="also write the same files into this folder")
     parser.add_argument("--no-build", action="store_true", help="use the program that was built last")
     arguments = parser.parse_args()
     if arguments.publish and arguments.quick:
@@ -58,7 +60,7 @@ def main(description: str) -> int:
         rounds=arguments.rounds or (1 if quick else 5),
         seconds=arguments.seconds or (0.3 if quick else 4),
         failovers=arguments.failovers or (1 if quick else 10),
-        only=arguments.only or ()))
+        only=[row for name in arguments.only or () for row in GROUPS.get(name, [name])]))
     progress(f"\n{report.markdown(document)}")
     if arguments.publish:
         if arguments.only:

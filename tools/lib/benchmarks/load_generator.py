@@ -1,12 +1,26 @@
 """Runs `martlet bench`, and defines the default load."""
 import json
 import subprocess
+from typing import NamedTuple
 
 import harness
 
 from .rounds import Result
 
 CLIENTS, KEYS, VALUE_BYTES = 50, 100_000, 64
+
+
+class Load(NamedTuple):
+    """One round."""
+    command: str
+    clients: int
+    pipeline: int
+    keys: int
+    seconds: float
+    warmup: float
+    seed: int
+    # Requests per second; None is unlimited.
+    rate: int | None
 
 
 def martlet_bench(*words: object) -> Result:

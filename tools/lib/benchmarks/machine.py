@@ -19,6 +19,8 @@ def describe() -> Result:
     disk = subprocess.run(["df", "--output=fstype", tempfile.gettempdir()], capture_output=True,
                           text=True).stdout.split()[-1]
     redis = subprocess.run(["redis-server", "--version"], capture_output=True, text=True).stdout
+    if not redis.startswith("Redis "):
+        raise SystemExit(f"the first redis-server on the PATH is not Redis ({redis.strip()}): move its folder to the end")
     commit = subprocess.run(["git", "rev-parse", "--short", "HEAD"], capture_output=True, text=True,
                             cwd=harness.ROOT).stdout.strip()
     return {"cpu": model[1] if model else platform.machine(), "cores": os.cpu_count(),

@@ -70,7 +70,4 @@ SETUPS = [
           cases=[Case("loops-set-16", "set", 16), Case("loops-get-16", "get", 16)]),
     Setup(nodes=3, settings=("durability=sync",), ours="3 nodes, sync", peer_options=(),
           peer="redis-server, no persistence", cases=[Case("sync-get-16", "get", 16)]),
-    Setup(nodes=3, settings=("durability=sync",), peer_options=(),
-          ours="3 nodes, sync; standalone port, forwarded",
-          peer="redis-server, no persistence", cases=[Case("plain-get-16", "get", 16)]),
 ]

@@ -19,13 +19,13 @@ def version() -> str | None:
 
 
 @contextlib.contextmanager
-def running(options: Sequence[str], replica_count: int) -> Iterator[tuple[int, list[int]]]:
+def running(options: Sequence[str], replica_count: int, program: str = PROGRAM) -> Iterator[tuple[int, list[int]]]:
     """A primary whose replicas follow it, all with the same options; yields its port and the pids of all."""
     with contextlib.ExitStack() as stack:
-        port, pid = stack.enter_context(harness.redis_server(*options, "--repl-diskless-sync-delay", "0", program=PROGRAM))
+        port, pid = stack.enter_context(harness.redis_server(*options, "--repl-diskless-sync-delay", "0", program=program))
         pids = [pid]
         for _ in range(replica_count):
-            pids.append(stack.enter_context(harness.redis_server(*options, "--replicaof", "127.0.0.1", str(port), program=PROGRAM))[1])
+            pids.append(stack.enter_context(harness.redis_server(*options, "--replicaof", "127.0.0.1", str(port), program=program))[1])
         with harness.RawClient("127.0.0.1", port) as client:
             harness.wait_until(lambda: client.run("INFO", "replication").count(b"state=online") == replica_count, 30,
                                "Valkey's replicas follow")

@@ -2,7 +2,6 @@
 import contextlib
 import csv
 import io
-import re
 import statistics
 import subprocess
 import time
@@ -59,19 +58,6 @@ def redis_benchmark(port: int, command: str, pipeline: int, requests: int, tls: 
     return float(rows[0]["rps"])
 
 
-def forwarding_port(cluster: harness.LocalCluster) -> int:
-    """The plain port of a node that has another one serve database 0."""
-    for node in cluster.nodes:
-        with harness.RawClient("127.0.0.1", node["plain_port"]) as client:
-            def forwards() -> int:
-                return int(re.findall(rb"martlet_forwards:(\d+)", client.run("INFO", "stats"))[0])
-            before = forwards()
-            client.run("GET", "x")
-            if forwards() > before:
-                return node["plain_port"]
-    raise SystemExit("every node leads database 0")
-
-
 class Row:
     """One case: what each round gave for each side."""
 
@@ -105,9 +91,7 @@ class Row:
                 self.ours.append(delayed(delayed_queues.Martlet, cluster.nodes[0]["cluster_port"], pids[0]))
                 return
             # One of the scripts makes up keys without a tag.
-            where = (["--port", forwarding_port(cluster)] if self.name.startswith("plain-")
-                     else ["--port", cluster.nodes[0]["plain_port"]] if self.command in OWN_SCRIPTS
-                     else ["--cluster", addresses])
+            where = ["--port", cluster.nodes[0]["plain_port"]] if self.command in OWN_SCRIPTS else ["--cluster", addresses]
             report = martlet_bench(*load, *where, "--command", self.command, "--pids", ",".join(map(str, pids)))
             self.nodes = report["nodes"]
             self.ours.append(report["median"])
