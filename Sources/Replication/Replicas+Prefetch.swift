@@ -62,7 +62,8 @@ extension Replicas {
 
     /// The same for the forwarded requests from `offset` on, of any clients, as far as they are for this event loop.
     package func prefetchKeys(
-        ofFrame frame: Span<UInt8>, from offset: Int, into ahead: inout RequestsAhead<RequestHints>,
+        ofFrame frame: Span<UInt8>, from offset: Int,
+        into ahead: inout RequestsAhead<ForwardedAhead>,
         using services: borrowing LoopServices
     ) {
         var keys = KeysAhead()
@@ -75,15 +76,15 @@ extension Replicas {
             offset = item.bytes.upperBound
             let rest = frame.extracting(droppingFirst: item.bytes.lowerBound)
             let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
-            var hints = RequestHints()
+            var note = ForwardedAhead(item)
             if parsed.byteCount == item.bytes.count, recent.facts.isSimple {
-                (hints.row, hints.isSimple) = (recent.facts.row, true)
+                note.simpleRow = recent.facts.row
                 if !recent.facts.isOnlyLogged {
                     let request = ahead.request(parsed, in: rest)
                     keys.append(prefetchTable(of: request[1], at: item.location))
                 }
             }
-            ahead.append(parsed, hints)
+            ahead.append(parsed, note)
         }
         keys.prefetch()
     }
@@ -207,6 +208,15 @@ extension Replicas {
         }
         return shard
     }
+}
+
+/// A forwarded request that is about to be run.
+package struct ForwardedAhead {
+    package let item: ForwardFrame.OrdinaryRequest
+    /// Its row, if it is parsed and ``RequestHints/isSimple``; else -1.
+    package fileprivate(set) var simpleRow: Int16 = -1
+
+    package init(_ item: ForwardFrame.OrdinaryRequest) { self.item = item }
 }
 
 /// A command of an entry that is about to be run.

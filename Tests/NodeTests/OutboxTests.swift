@@ -41,7 +41,7 @@ import Testing
             key: channel, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
             attempt: 0)
         var reply = ByteBuffer([43, 13, 10])
-        services.outbox.sendReply(&reply, sequence: 0, to: .channel(address))
+        services.outbox.sendReply(&reply, sequence: 0, to: address)
         services.outbox.forward(request(0), [65].span, to: .node(other))
         services.outbox.linkChanged(
             other, .bulk, isUp: false, takesSizes: true, now: ComponentRig.now)
@@ -62,7 +62,7 @@ import Testing
             attempt: 2)
         let late = ForwardNumber(attempt: 1, number: 0)
         var reply = ByteBuffer([43, 13, 10])
-        services.outbox.sendReply(&reply, sequence: late.sequence, to: .channel(address))
+        services.outbox.sendReply(&reply, sequence: late.sequence, to: address)
         services.outbox.endTurn(now: ComponentRig.now.boot)
         #expect(services.takeEffects().isEmpty)
     }

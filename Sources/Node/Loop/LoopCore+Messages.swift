@@ -2,6 +2,7 @@ import Forwarding
 package import NodeProtocol
 package import Primitives
 import RESP
+import Replication
 package import Sessions
 import ShardState
 import Topology
@@ -63,10 +64,11 @@ extension LoopCore {
         incoming.hear(from: origin, incarnation: reader.incarnation, using: &services)
         while true {
             if services.settings.takesShortWay,
-                ForwardFrame.OrdinaryRequest(at: reader.offset, of: frame.body.span) != nil
+                let first = ForwardFrame.OrdinaryRequest(at: reader.offset, of: frame.body.span)
             {
                 try reader.skip(
-                    to: receiveRuns(at: reader.offset, of: frame.body.span, from: origin, now: now))
+                    to: receiveRuns(
+                        first, at: reader.offset, of: frame.body.span, from: origin, now: now))
             }
             guard let item = try reader.next() else { break }
             switch item {
@@ -164,19 +166,20 @@ extension LoopCore {
     /// - Returns: The offset of the first item that needs the general path.
     @inline(never)
     private mutating func receiveRuns(
-        at offset: Int, of frame: Span<UInt8>, from origin: ForwardOrigin.Key, now: Moment
+        _ first: ForwardFrame.OrdinaryRequest, at offset: Int, of frame: Span<UInt8>,
+        from origin: ForwardOrigin.Key, now: Moment
     ) -> Int {
-        var ahead = RequestsAhead(blank: RequestHints())
+        var ahead = RequestsAhead(blank: ForwardedAhead(first))
         var offset = offset
         var last: (channel: ChannelKey, session: SessionIndex)?
-        var next = ForwardFrame.OrdinaryRequest(at: offset, of: frame)
-        while let item = next {
+        while offset < frame.count {
             if ahead.isUsedUp {
                 replicas.prefetchKeys(ofFrame: frame, from: offset, into: &ahead, using: services)
             }
-            guard let (parsed, hints) = ahead.next() else { break }
-            offset = item.bytes.upperBound
-            next = ForwardFrame.OrdinaryRequest(at: offset, of: frame)
+            guard let (parsed, note) = ahead.next() else { break }
+            let item = note.item
+            var hints = RequestHints()
+            (hints.row, offset) = (note.simpleRow, item.bytes.upperBound)
             let bytes = frame.extracting(item.bytes)
             let index =
                 if let last, last.channel == item.channel { last.session } else {
@@ -185,7 +188,7 @@ extension LoopCore {
                         using: &services)
                 }
             last = nil
-            guard hints.isSimple, bytes.count <= services.settings.partByteCount,
+            guard hints.row >= 0, bytes.count <= services.settings.partByteCount,
                 services.connections[index].waitReason == nil,
                 !services.isTurnSpent, !services.outbox.hasLongItems,
                 !services.connections.hasCancelledWaits,
@@ -204,7 +207,7 @@ extension LoopCore {
             let disposition = executeInPlace(
                 ahead.request(parsed, in: bytes),
                 for: Requester(index, sequence: item.number.sequence), hints,
-                isFollowed: next?.channel == item.channel, now: now)
+                isFollowed: ahead.peek()?.note.item.channel == item.channel, now: now)
             services.connections.areKeysPrefetched = false
             services.connections[index].unloggedReplies.endAdmission()
             if case .wait(let reason) = disposition {

@@ -322,7 +322,7 @@ extension LoopCore {
     }
 
     /// The same without a call, for the loop through a pipeline.
-    @inline(__always)
+    @inline(always)
     mutating func executeInPlace(
         _ request: borrowing Request, for requester: Requester, _ hints: RequestHints,
         isFollowed: Bool, now: Moment
@@ -368,7 +368,7 @@ extension LoopCore {
     /// applies, on a shard that this loop leads.
     ///
     /// - Returns: `nil`, and nothing is done, for any other request.
-    @inline(__always)
+    @inline(always)
     private mutating func takeShortWay(
         _ request: borrowing Request, _ row: Int, for requester: Requester, slot hint: SlotID?,
         now: Moment

@@ -138,13 +138,23 @@ extension Connections {
         case .reserved:
             if writer.isError { noteError(of: index) }
             if sessions[index].isRemote {
-                sessions[index].unloggedReplies.note(writer.buffer, sequence: sequence)
-                outbox.sendReply(&writer.buffer, sequence: sequence, to: sessions[index].origin)
+                sendToOrigin(sequence, of: index, into: &outbox)
             } else {
                 sessions[index].replies.store(writer.buffer, sequence: sequence)
             }
         }
         writer.buffer.removeAll()
+    }
+
+    @inline(never)
+    private mutating func sendToOrigin(
+        _ sequence: UInt64, of index: SessionIndex, into outbox: inout Outbox
+    ) {
+        guard case .channel(let address) = sessions[index].origin else {
+            preconditionFailure("a remote session has no channel")
+        }
+        sessions[index].unloggedReplies.note(writer.buffer, sequence: sequence)
+        outbox.sendReply(&writer.buffer, sequence: sequence, to: address)
     }
 
     @inline(never)

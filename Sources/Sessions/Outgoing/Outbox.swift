@@ -226,20 +226,16 @@ package struct Outbox: Sendable {
     // MARK: Replies to other loops and nodes
 
     /// Sends a reply to where its connection is.
-    @inline(never)
-    mutating func sendReply(_ reply: inout ByteBuffer, sequence: UInt64, to origin: SessionOrigin) {
-        switch origin {
-        case .channel(let address):
-            let number = ForwardNumber(sequence: sequence)
-            guard number.attempt == address.attempt else { return }
-            guard longItems.isEmpty, reply.count <= settings.partByteCount,
-                let place = replies.index(of: address.origin)
-            else { return sendReply(&reply, number, to: address) }
-            ForwardFrame.append(
-                whole: reply.span, number, address.key, to: &replies[valueAt: place])
-            if replies[valueAt: place].count >= frameByteCount { sendReplies(to: address.origin) }
-        case .client, .split: preconditionFailure("\(origin) is a session of this loop")
-        }
+    mutating func sendReply(_ reply: inout ByteBuffer, sequence: UInt64, to address: ChannelAddress)
+    {
+        let number = ForwardNumber(sequence: sequence)
+        guard number.attempt == address.attempt else { return }
+        guard longItems.isEmpty, reply.count <= settings.partByteCount,
+            let place = replies.index(of: address.origin)
+        else { return sendReply(&reply, number, to: address) }
+        ForwardFrame.append(
+            whole: reply.span, number, address.key, to: &replies[valueAt: place])
+        if replies[valueAt: place].count >= frameByteCount { sendReplies(to: address.origin) }
     }
 
     @inline(never)
