@@ -25,17 +25,17 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
     "SET": 3135,
-    "GET": 2175,
+    "GET": 2160,
     "INCR": 3325,
     "HSET": 3750,  # runs of one program range from 3689 to 3787
     "XADD": 6720,
     "MULTI": 5115,
     "EVALSHA": 19090,  # runs of one program differ by up to 200
-    "forwarded SET": 5170,
-    "forwarded GET": 5000,
-    "leader of a forwarded SET": 7000,
-    "leader of a forwarded GET": 5000,
-    "proxied GET": 5000,
+    "forwarded SET": 2785,
+    "forwarded GET": 2780,
+    "leader of a forwarded SET": 5450,
+    "leader of a forwarded GET": 3930,
+    "proxied GET": 2765,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
