@@ -10,7 +10,7 @@ import socket
 import subprocess
 
 import containers
-from harness import ROOT, RawClient, Suite, admin, end_process, wait_until
+from harness import MARTLET, ROOT, RawClient, Suite, admin, end_process, wait_until
 
 PLAIN_PORT, ADMIN_PORT = 6379, 7080
 
@@ -138,6 +138,14 @@ def runs_from_archive(machine):
     program = next((machine.root / "opt").glob("martlet-*/bin/martlet")).relative_to(machine.root)
     assert machine.run(f"/{program}", "--version").stdout.split()[0] in machine.packages["gz"].name
     assert not re.search("libssl|libcrypto", machine.run("ldd", f"/{program}").stdout)
+
+
+@suite.test
+def has_all_subcommands(machine):
+    """the packaged program has every subcommand, and simulates a seed like the release build"""
+    program = next((machine.root / "opt").glob("martlet-*/bin/martlet")).relative_to(machine.root)
+    for words in (["--help"], ["simulate", "--seeds", "1..1", "--digests"]):
+        assert machine.run(f"/{program}", *words).stdout == containers.run(MARTLET, *words).stdout
 
 
 @suite.test
