@@ -51,6 +51,8 @@ extension Keyspace {
         }
         let home = block.home(hash)
         unsafe martlet_prefetch(block.address(ofBucket: home))
+        // Only insertions and removals advance a resize, so most keys may stay in the older block for long.
+        block.older?.prefetchBucket(hash)
         return BucketAhead(block: block, home: home)
     }
 
@@ -114,7 +116,11 @@ extension SlotTables {
 }
 
 extension EntryTable {
-    func prefetchBucket(_ hash: UInt64) { block?.prefetchBucket(hash) }
+    func prefetchBucket(_ hash: UInt64) {
+        block?.prefetchBucket(hash)
+        block?.older?.prefetchBucket(hash)
+    }
+
     func prefetchEntry(_ hash: UInt64) { block?.prefetchEntry(hash) }
 }
 
@@ -139,8 +145,11 @@ extension TableBlock {
             }
             index = (index &+ 1) & (capacity &- 1)
         }
-        return nil
+        return older?.firstEntryOutOfLine(hash)
     }
+
+    @inline(never)
+    private func firstEntryOutOfLine(_ hash: UInt64) -> Entry? { firstEntry(hash) }
 
     func prefetchEntry(ofBucket index: Int) {
         let word = self[index]
