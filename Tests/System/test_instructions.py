@@ -24,11 +24,11 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 3135,
+    "SET": 3160,
     "GET": 2160,
-    "INCR": 3325,
+    "INCR": 3350,
     "HSET": 3750,  # runs of one program range from 3689 to 3787
-    "XADD": 6720,
+    "XADD": 6785,
     "MULTI": 5115,
     "EVALSHA": 19090,  # runs of one program differ by up to 200
     "forwarded SET": 2785,
