@@ -53,7 +53,7 @@ extension RaftGroup {
                 clamping: min(settings.electionMilliseconds, settings.promiseLimitMilliseconds))
             durability.send(response, into: &effects)
         case .preVote, .preVoteResponse, .vote, .voteResponse, .appendAccepted, .appendRejected,
-            .heartbeatResponse, .timeoutNow:
+            .heartbeatResponse, .timeoutNow, .readIndexRequest, .readIndexResponse:
             preconditionFailure("not from a leader: \(message.body)")
         }
     }
@@ -88,7 +88,8 @@ extension RaftGroup {
             receiveHeartbeatResponse(
                 round, matched: matched, promise: Int(message.promiseMilliseconds), from: sender,
                 now: now, into: &effects)
-        case .preVote, .preVoteResponse, .vote, .append, .heartbeat:
+        case .preVote, .preVoteResponse, .vote, .append, .heartbeat, .readIndexRequest,
+            .readIndexResponse:
             preconditionFailure("counts in other terms: \(message.body)")
         }
     }
@@ -197,7 +198,7 @@ extension RaftGroup {
     }
 
     /// Commits what the leader has committed, as far as the logs are known to be equal.
-    private mutating func advanceCommit(
+    mutating func advanceCommit(
         toward leaderCommit: LogIndex, into effects: inout [RaftEffect]
     ) {
         let index = min(leaderCommit, matchedIndex)

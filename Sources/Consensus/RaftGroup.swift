@@ -279,6 +279,13 @@ package struct RaftGroup: Sendable {
             receiveFromLeader(message, now: now, into: &effects)
         case .voteResponse, .appendAccepted, .appendRejected, .heartbeatResponse, .timeoutNow:
             receiveInTerm(message, now: now, into: &effects)
+        case .readIndexResponse(_, let readIndex?)
+        where message.term == term && message.from == leader:
+            // Otherwise the reads would wait for the next heartbeat.
+            if log.term(at: readIndex.index) == readIndex.entryTerm {
+                advanceCommit(toward: readIndex.index, into: &effects)
+            }
+        case .readIndexRequest, .readIndexResponse: break
         }
         announce(into: &effects)
     }

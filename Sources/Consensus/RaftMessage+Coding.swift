@@ -13,6 +13,8 @@ extension RaftMessage {
         case heartbeat = 8
         case heartbeatResponse = 9
         case timeoutNow = 10
+        case readIndexRequest = 11
+        case readIndexResponse = 12
     }
 
     package func encode(into bytes: inout [UInt8]) {
@@ -44,6 +46,14 @@ extension RaftMessage {
             bytes.append(hindrance.rawValue)
             bytes.append(littleEndian: UInt64(max(0, memoryLeft)))
         case .timeoutNow: break
+        case .readIndexRequest(let number): bytes.append(littleEndian: number)
+        case .readIndexResponse(let number, let readIndex):
+            bytes.append(littleEndian: number)
+            bytes.append(readIndex == nil ? 0 : 1)
+            guard let readIndex else { break }
+            bytes.append(littleEndian: readIndex.index.rawValue)
+            bytes.append(littleEndian: readIndex.entryTerm.rawValue)
+            bytes.append(littleEndian: readIndex.clock)
         }
     }
 
@@ -84,6 +94,8 @@ extension RaftMessage {
         case .heartbeat: .heartbeat
         case .heartbeatResponse: .heartbeatResponse
         case .timeoutNow: .timeoutNow
+        case .readIndexRequest: .readIndexRequest
+        case .readIndexResponse: .readIndexResponse
         }
     }
 
@@ -118,6 +130,17 @@ extension RaftMessage {
                 round: round, matched: matched, hindrance: try Hindrance(reading: &reader),
                 memoryLeft: Int(clamping: try reader.read(UInt64.self, "memory left")))
         case .timeoutNow: return .timeoutNow
+        case .readIndexRequest:
+            return .readIndexRequest(number: try reader.read(UInt64.self, "request number"))
+        case .readIndexResponse:
+            let number = try reader.read(UInt64.self, "request number")
+            guard try reader.read(UInt8.self, "read index flag") != 0 else {
+                return .readIndexResponse(number: number, nil)
+            }
+            let readIndex = ReadIndex(
+                index: try reader.readIndex("read index"),
+                entryTerm: try reader.readTerm("entry term"), clock: try reader.readStamp("clock"))
+            return .readIndexResponse(number: number, readIndex)
         }
     }
 }

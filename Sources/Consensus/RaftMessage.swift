@@ -38,6 +38,25 @@ package struct RaftMessage: Equatable, Sendable {
             round: UInt64, matched: LogIndex, hindrance: Hindrance, memoryLeft: Int)
         /// The receiver should begin an election at once (dissertation §3.10).
         case timeoutNow
+        /// A follower asks from which state it may serve the reads that it has. The host handles this and the response.
+        case readIndexRequest(number: UInt64)
+        /// It also answers lower numbers. Without a read index, the reads must go to the leader.
+        case readIndexResponse(number: UInt64, ReadIndex?)
+    }
+
+    /// The state from which the leader would have served a read at one moment.
+    package struct ReadIndex: Equatable, Sendable {
+        /// The last applied entry.
+        package var index: LogIndex
+        package var entryTerm: Term
+        /// The shard clock.
+        package var clock: Int64
+
+        package init(index: LogIndex, entryTerm: Term, clock: Int64) {
+            self.index = index
+            self.entryTerm = entryTerm
+            self.clock = clock
+        }
     }
 
     package struct VoteRequest: Equatable, Sendable {

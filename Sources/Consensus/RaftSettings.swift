@@ -6,6 +6,8 @@ package struct RaftSettings: Sendable {
     /// The longest lease, counted from when a confirmed round was sent; the followers' promises may shorten it. With 0 there is no
     /// lease: each read is confirmed by a round.
     package var leaseMilliseconds = 270
+    /// Whether the host serves reads as a follower, instead of forwarding them.
+    package var servesFollowerReads = true
     /// The longest promise not to vote that the host can keep across a restart with other settings.
     package var promiseLimitMilliseconds = Int.max
     /// Entries sent to one follower and not yet acknowledged.

@@ -74,6 +74,10 @@ package struct IncomingChannels: ~Copyable {
             return true
         }
 
+        mutating func take(_ count: UInt32, now: Instant) {
+            (next, lastUsedAt) = (next + count, now)
+        }
+
         /// See ``IncomingChannels/mayDo(_:in:term:)``.
         mutating func mayDo(in group: GroupID, term present: Term) -> Bool {
             guard address.key.group == group else { return false }
@@ -133,6 +137,11 @@ package struct IncomingChannels: ~Copyable {
         -> Bool
     {
         channels[session]?.takeAtOnce(number, now: now.boot) ?? false
+    }
+
+    /// Records that the channel's next `count` requests were executed.
+    package mutating func take(_ count: UInt32, in session: SessionIndex, now: Moment) {
+        channels[session]?.take(count, now: now.boot)
     }
 
     /// The term that the channel's attempt is bound to, if ``takeAtOnce(_:in:now:)`` would take the request.

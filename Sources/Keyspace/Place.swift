@@ -4,7 +4,7 @@
 /// It is good until the keyspace changes. A change updates the place that it was given; to use any other
 /// place afterwards stops the process.
 package struct Place: ~Copyable {
-    let hash: UInt64
+    package let hash: UInt64
     let table: Int
     /// The time of the look-up: what has a deadline up to then counts as absent.
     package let now: Int64

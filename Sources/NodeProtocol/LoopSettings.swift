@@ -58,6 +58,8 @@ package struct LoopSettings: Sendable {
     package var tracksHistory = false
     /// Whether simple requests skip the questions of routing. The simulator compares both ways.
     package var takesShortWay = true
+    /// For the simulator: the node applies nothing for this long, a quarter of the time, as if other shards had a backlog.
+    package var applyPauseMilliseconds = 0
     /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.
     package var plainDatabaseZero = DatabaseID.whole(0)
     package var password: [UInt8]?

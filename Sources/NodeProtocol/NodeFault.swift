@@ -140,4 +140,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case servedWithoutReceipt
     /// A blocked request stays in the queue when its link breaks and its attempt is settled.
     case waiterOutlivesSettle
+    /// A follower serves reads from entries that its leader has committed but not applied.
+    case followerAheadOfLeader
+    /// A follower serves reads before it has applied their read index.
+    case followerBehindReadIndex
 }

@@ -59,6 +59,8 @@ package enum ApplyLevel {
     package static let scriptInfo: UInt16 = 14
     /// `CLIENT TRACKING` may redirect to a client of another node.
     package static let remoteRedirects: UInt16 = 14
+    /// Leaders give read indexes to followers, which report the keys that they have read.
+    package static let followerReads: UInt16 = 14
     /// The highest that this build knows.
     package static let newest: UInt16 = 14
 }

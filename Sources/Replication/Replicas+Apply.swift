@@ -11,6 +11,12 @@ extension Replicas {
     /// had their share, the next one begins where it ended.
     package mutating func applyCommitted(now: Moment, using services: inout LoopServices) {
         resumeWakeups(now: now, using: &services)
+        if case let pause = UInt64(services.settings.applyPauseMilliseconds) * 1_000_000, pause > 0,
+            (now.boot.nanoseconds / pause &+ services.settings.nodeID.rawValue) % 4 == 0
+        {
+            hasApplyBacklog = hasReadsToServe
+            return
+        }
         var budget = services.settings.applyBatchCommandCount
         var (waitingCount, hasRoundReads) = (backlog.isEmpty ? 0 : 1, false)
         if mayHaveToApply {
@@ -109,6 +115,7 @@ extension Replicas {
         !shards[index].isRetired && shards[index].machine?.isReady == true && !hasFailed
             && (!shards[index].isResting || isPartlyApplied(index))
             && shards[index].appliedIndex.next != shards[index].haltIndex
+            && shards[index].appliedIndex != shards[index].applyLimit
             && shards[index].appliedIndex.next != shards[index].raft.unloadedIndexes.lowerBound
             && (shards[index].appliedIndex.next != shards[index].lifecycle.splitIndex
                 || maySplit(index))

@@ -14,14 +14,14 @@ extension Replicas {
     /// The key of a write that only the log can answer is prefetched when that is applied: else it would be out of the
     /// processor's reach again by then.
     ///
-    /// - Returns: Whether there is such a write.
+    /// - Returns: Whether there is such a write, or a simple read: both can be taken in runs.
     package func prefetchKeys(
         of bytes: Span<UInt8>, by parser: RequestParser, database: DatabaseID,
         into ahead: inout RequestsAhead<RequestHints>, using services: borrowing LoopServices
     ) -> Bool {
         var keys = KeysAhead()
         var used = 0
-        var (isQueued, hasOnlyLogged) = (false, false)
+        var (isQueued, mayHaveRun) = (false, false)
         var recent = RecentCommands()
         ahead.removeAll()
         while !ahead.isFull, used < bytes.count {
@@ -34,8 +34,8 @@ extension Replicas {
                 outline = Outline(request)
                 let facts = recent.facts
                 (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
-                hints.isSimple = facts.isSimple
-                if facts.isOnlyLogged { hasOnlyLogged = true }
+                (hints.isSimple, hints.isSimpleRead) = (facts.isSimple, facts.isSimpleRead)
+                if facts.isOnlyLogged || facts.isSimpleRead { mayHaveRun = true }
             } else {
                 outline = Outline(of: rest, by: parser)
                 if outline.byteCount == 0 { break }
@@ -57,7 +57,7 @@ extension Replicas {
             ahead.append(parsed, hints)
         }
         keys.prefetch()
-        return hasOnlyLogged
+        return mayHaveRun
     }
 
     /// The same for the forwarded requests from `offset` on, of any clients, as far as they are for this event loop.
@@ -78,7 +78,7 @@ extension Replicas {
             let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
             var note = ForwardedAhead(item)
             if parsed.byteCount == item.bytes.count, recent.facts.isSimple {
-                note.simpleRow = recent.facts.row
+                (note.simpleRow, note.isSimpleRead) = (recent.facts.row, recent.facts.isSimpleRead)
                 if !recent.facts.isOnlyLogged {
                     let request = ahead.request(parsed, in: rest)
                     keys.append(prefetchTable(of: request[1], at: item.location))
@@ -194,8 +194,10 @@ extension Replicas {
 
     @inline(__always)
     private func prefetchTable(of name: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
-        // A follower forwards the request.
-        guard let shard = readyShard(of: location.slot), shards[shard].view.isLeader else {
+        // A follower forwards all requests for the sharded keyspace.
+        guard let shard = readyShard(of: location.slot),
+            shards[shard].view.isLeader || !location.database.isSharded
+        else {
             return KeyAhead()
         }
         return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
@@ -215,6 +217,7 @@ package struct ForwardedAhead {
     package let item: ForwardFrame.OrdinaryRequest
     /// Its row, if it is parsed and ``RequestHints/isSimple``; else -1.
     package fileprivate(set) var simpleRow: Int16 = -1
+    package fileprivate(set) var isSimpleRead = false
 
     package init(_ item: ForwardFrame.OrdinaryRequest) { self.item = item }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Consensus
 import Keyspace
 import Primitives
 import RESP
@@ -51,6 +52,18 @@ extension Replicas {
         }
         return readAfterRound(
             request.bytes, at: location, on: shard, for: requester, now: now, using: &services)
+    }
+
+    /// Whether ``read(_:_:at:on:for:now:using:)`` would serve any key of the shard at once.
+    @inline(__always)
+    package mutating func servesAtOnce(
+        _ shard: ShardIndex, for session: SessionIndex, now: Moment,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        servesAnyKey(shard, now: now) && now.boot < shards[shard].view.readableUntil
+            && !shards[shard].view.hasLongRequest && !shards[shard].view.lacksRoom
+            && !isBehindOwnWrite(session, shard, services)
+            && services.connections[session].roundReadCount == 0
     }
 
     /// Keeps a read that has met a deadline until an entry has decided about that. A long read takes this way too: a worker thread
@@ -272,6 +285,23 @@ extension Replicas {
         }
         shards[shard].keepReceipt(services.connections.writer, for: tag)
         services.endReply(reply)
+    }
+
+    // MARK: Read indexes
+
+    /// Whether the state is at hand, and is exactly the result of the log up to the applied index.
+    package func isBetweenEntries(_ index: ShardIndex) -> Bool {
+        shards[index].machine?.isReady == true && !shards[index].isRetired
+            && !shards[index].isHalted && shards[index].differsAfter == nil
+            && !isPartlyApplied(index) && !isSplitting(index)
+    }
+
+    /// See ``RaftGroup/requestRead(now:into:)``.
+    package mutating func confirmLeadership(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) -> ReadPermission {
+        defer { handleRaftEffects(of: index, now: now, using: &services) }
+        return shards[index].raft.requestRead(now: now, into: &raftEffects)
     }
 
     // MARK: Wait for a round

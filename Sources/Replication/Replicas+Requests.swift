@@ -451,6 +451,28 @@ extension Replicas {
         return leader
     }
 
+    /// Where a group is led; `nil` while no reachable leader is known.
+    package mutating func target(
+        of group: GroupID, hostedAs shard: ShardIndex?, now: Moment,
+        _ services: borrowing LoopServices
+    )
+        -> ForwardTarget?
+    {
+        if let shard {
+            let view = view(of: shard, now: now)
+            if view.isLeader { return .here(view.term) }
+        }
+        if let node = otherLeader(of: group, by: services.cluster) {
+            return services.outbox.bulkLinks[node] == nil ? nil : .node(node)
+        }
+        // One of this loop may lack a slot that it is giving to a child.
+        let isOnOtherLoop =
+            services.cluster.loop(of: group) != services.settings.loopIndex
+            && services.cluster.isReplicatedHere(group)
+        return isOnOtherLoop && services.cluster.leaders[group]?.leader == services.settings.nodeID
+            ? .loop(services.cluster.loop(of: group)) : nil
+    }
+
     /// A `MOVED` error to another node that is known to lead the group at the newest term.
     package func moved(slot: SlotID, group: GroupID, by cluster: borrowing ClusterView) -> String? {
         guard let leader = otherLeader(of: group, by: cluster) else { return nil }

@@ -34,6 +34,8 @@ package struct Replicas: ~Copyable {
     /// `WAIT`s of this node's clients.
     package var waits = ReplicaWaits()
     var blocked = BlockedClients()
+    /// Read index requests and responses, which the event loop handles at the end of the turn.
+    package var readIndexMessages: [RaftMessage] = []
     /// See ``ReplicaEvent``.
     private(set) var events: [ReplicaEvent] = []
     /// Up to which size hashes are kept in one block (`CONFIG SET hash-max-listpack-…`).
@@ -293,11 +295,12 @@ package struct Replicas: ~Copyable {
                 shards[index].replica == message.to.replica,
                 !hasNoRoom(for: message, index, using: services)
             {
-                if case .append(let append) = message.body,
-                    append.previousIndex < append.commitIndex
-                {
+                switch message.body {
+                case .append(let append) where append.previousIndex < append.commitIndex:
                     catchUp(index, by: message, now: now, using: &services)
                     continue
+                case .readIndexRequest, .readIndexResponse: readIndexMessages.append(message)
+                default: break
                 }
                 shards[index].raft.receive(message, now: now, into: &raftEffects)
                 handleRaftEffects(of: index, now: now, using: &services)

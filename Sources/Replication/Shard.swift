@@ -155,6 +155,8 @@ package struct Shard: ~Copyable {
     package let local = LocalShardState()
     /// See ``LoanPacing``.
     var isResting = false
+    /// A follower applies no further while it has reads to serve at this index.
+    package var applyLimit: LogIndex?
     package var appliedIndex = LogIndex.zero
     package var appliedTerm = Term.zero
     /// The stamp of the last applied entry: what expiry is decided by.
@@ -186,7 +188,7 @@ package struct Shard: ~Copyable {
     private(set) var cancelledOperation: UInt64 = 0
     var roundReads: [RoundRead] = []
     /// The last round of heartbeats that confirmed reads.
-    var confirmedRound: UInt64 = 0
+    package var confirmedRound: UInt64 = 0
     var failedProposals: [FailedProposal] = []
     /// Bytes of the entries that the log holds in memory.
     package var heldByteCount = 0
@@ -325,7 +327,7 @@ package struct Shard: ~Copyable {
 
     /// ``ownedMachine`` without counting the reference: it isn't lent during `body`.
     @inline(__always)
-    func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
+    package func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
         unsafe Unmanaged.passUnretained(ownedMachine)._withUnsafeGuaranteedRef(body)
     }
 

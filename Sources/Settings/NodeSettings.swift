@@ -75,6 +75,7 @@ package struct NodeSettings: Equatable, Sendable {
     package var heartbeatMilliseconds = 50
     package var electionMilliseconds = 300
     package var readsName = "lease"
+    package var servesFollowerReads = true
 
     package var segmentByteCount = 64 << 20
     /// How long history is kept for point-in-time recovery; 0 for not at all.

@@ -446,6 +446,12 @@ extension Setting {
             briefly allow stale reads.
             """),
         Setting(
+            "raft.follower-reads", .flag(\.servesFollowerReads),
+            """
+            Whether this node serves reads of numbered databases from its own replica, after asking the leader for a \
+            read index. If false, it forwards them. Reads are linearizable either way.
+            """),
+        Setting(
             "raft.state-check", .milliseconds(\.stateCheckMilliseconds, 0...86_400_000),
             """
             Interval of replica checksum comparison. A replica that diverges from the majority is rebuilt. 0s \

@@ -84,6 +84,7 @@ extension RaftMessage {
             "heartbeatResponse round=\(round) matched=\(matched)"
                 + (hindrance == .none ? "" : " \(hindrance)")
         case .timeoutNow: "timeoutNow"
+        case .readIndexRequest, .readIndexResponse: "read index"
         }
     }
 }

@@ -30,6 +30,8 @@ struct RaftMessageTests {
         .heartbeat(.init(commitIndex: LogIndex(7), clock: 11, round: 13)),
         .heartbeatResponse(round: 13, matched: LogIndex(12), hindrance: .stalled, memoryLeft: 7),
         .timeoutNow,
+        .readIndexRequest(number: 5), .readIndexResponse(number: 5, nil),
+        .readIndexResponse(number: 5, .init(index: LogIndex(2), entryTerm: Term(1), clock: 11)),
     ]
 
     private static func message(_ body: RaftMessage.Body) -> RaftMessage {
@@ -87,7 +89,7 @@ struct RaftMessageTests {
         }
     }
 
-    @Test("are refused with an unknown kind", arguments: [UInt8(0), 11, 255])
+    @Test("are refused with an unknown kind", arguments: [UInt8(0), 13, 255])
     func unknownKind(kind: UInt8) {
         var bytes = Self.encoded(.timeoutNow)
         bytes[bytes.count - 1] = kind

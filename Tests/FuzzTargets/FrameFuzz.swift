@@ -242,6 +242,8 @@ enum FrameFuzz {
             .heartbeat(.init(commitIndex: LogIndex(2), clock: 1_700_000_000_000, round: 4)),
             .heartbeatResponse(round: 4, matched: LogIndex(2), hindrance: .noRoom, memoryLeft: 9),
             .timeoutNow,
+            .readIndexRequest(number: 5), .readIndexResponse(number: 5, nil),
+            .readIndexResponse(number: 5, .init(index: LogIndex(2), entryTerm: Term(1), clock: 11)),
         ]
         return bodies.map {
             RaftMessage(

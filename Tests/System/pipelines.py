@@ -88,12 +88,12 @@ def put(key: bytes, value: bytes) -> bytes:
 
 
 def leader_of(nodes: harness.LocalCluster, database: int = 0) -> int:
-    """The number of the node that leads a whole database: it doesn't forward a read."""
+    """The number of the node that leads a whole database: it doesn't forward a write."""
     def find() -> int | None:
         for node in nodes.nodes:
             with Connection(node["plain_port"], database) as client:
                 before = client.info("martlet_forwards")
-                client.run("EXISTS", "none")
+                client.run("DEL", "none")
                 if client.info("martlet_forwards") == before:
                     return int(node["number"])
         return None

@@ -27,6 +27,8 @@ package struct ExecutionContext: Sendable {
     package var scriptTerms = ScriptTerms()
     /// Whether looking a key up counts as a use of it: not after `CLIENT NO-TOUCH ON`.
     package var touchesKeys = true
+    /// How many lookups have counted as uses of existing keys, and the hash of the last such key.
+    package var uses = (count: 0, lastHash: UInt64(0))
     /// Whether a read has a position in the log, so that an uncertain deadline doesn't make it run again.
     package var isBound = false
     /// Whether a script has called the command.

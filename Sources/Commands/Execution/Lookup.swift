@@ -19,6 +19,7 @@ extension ExecutionContext {
         // An expired key's entry is about to become a new key, which must not have the old one's uses.
         if touchesKeys || !place.isPresent {
             keyspace.noteUse(at: place, time: present, seed: seed)
+            if place.isPresent { uses = (uses.count &+ 1, place.hash) }
         }
         return place
     }

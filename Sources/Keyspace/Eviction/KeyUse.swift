@@ -20,7 +20,7 @@ package struct HalfLife: Equatable, Sendable {
 /// About 2²³ × log₂ of a positive number: the bits of a `Float` are that.
 func logarithm(_ number: Int) -> Int { Int(Float(number).bitPattern) - Int(Float(1).bitPattern) }
 
-/// When a key was used last, and how often, on this replica. No part of the state: only leaders see reads.
+/// When a key was used last, and how often, on this replica. No part of the state: only the leader knows of all reads.
 ///
 /// The high 24 bits are the second of the last use, and come round after 194 days. The low 8 are the key's **heat** in that
 /// second: the logarithm of its uses, 5 for one and 8 more for each doubling. So nothing has to age keys, and

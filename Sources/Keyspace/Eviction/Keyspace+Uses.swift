@@ -1,7 +1,25 @@
 import Primitives
 
-/// The uses of keys, as a leader tells them to its followers, which see no reads. Each record is a ``KeyPrint`` and a ``KeyUse``.
+/// Key accesses between replicas. Followers report their reads as key hashes. The leader, which thus knows of all reads, sends records
+/// of a ``KeyPrint`` and a ``KeyUse``.
 extension Keyspace {
+    /// Counts a use for each little-endian hash, in a numbered database. Only its bucket and 16 bits are compared: a rare use
+    /// of the wrong key is harmless.
+    package func noteUses(ofHashes hashes: Span<UInt8>, time: Int64, seed: UInt64) {
+        guard isWhole, tables.count > 0 else { return }
+        let (table, count) = (tables[0], hashes.count / 8)
+        var seeds = SplitMix64(state: seed)
+        func hash(_ position: Int) -> UInt64 { hashes.littleEndian(UInt64.self, at: 8 * position) }
+        for position in 0..<count {
+            if position + 16 < count { table.prefetchBucket(hash(position + 16)) }
+            if position + 8 < count { table.prefetchEntry(hash(position + 8)) }
+            guard let entry = table.first(near: hash(position), where: { _ in true }) else {
+                continue
+            }
+            entry.use = use(of: entry).used(at: time, seed: seeds.next(), halfLife)
+        }
+    }
+
     /// Writes the records of the next keys that were used lately.
     ///
     /// - Parameters:

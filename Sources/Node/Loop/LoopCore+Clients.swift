@@ -76,6 +76,12 @@ extension LoopCore {
             services.connections[index].hasArrived = false
             if services.connections[index].waitReason == nil { useInput(of: index, now: now) }
         }
+        if services.connections[index].waitReason == .readIndex {
+            // Writes may follow the read, so the input is forwarded now.
+            services.connections[index].waitReason = nil
+            services.connections[index].skippedFollowerReadCount = 1
+            useInput(of: index, now: now)
+        }
         services.connections[index].hasInputEnded = true
         cancelBlockingRequest(of: index, now: now)
     }
@@ -444,7 +450,7 @@ extension LoopCore {
         case .memory: replicas.memory.isJustCounted
         case .longReply: !isSendingReply(to: index)
         case .turn: !services.isTurnSpent
-        case .leader, .round, .replies, .output, .pendingReplies, .pause:
+        case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause:
             services.connections.isOver(reason, for: index, now: now)
         }
     }

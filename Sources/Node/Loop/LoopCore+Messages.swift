@@ -176,11 +176,8 @@ extension LoopCore {
             if ahead.isUsedUp {
                 replicas.prefetchKeys(ofFrame: frame, from: offset, into: &ahead, using: services)
             }
-            guard let (parsed, note) = ahead.next() else { break }
+            guard let (parsed, note) = ahead.peek() else { break }
             let item = note.item
-            var hints = RequestHints()
-            (hints.row, offset) = (note.simpleRow, item.bytes.upperBound)
-            let bytes = frame.extracting(item.bytes)
             let index =
                 if let last, last.channel == item.channel { last.session } else {
                     incoming.session(
@@ -188,6 +185,18 @@ extension LoopCore {
                         using: &services)
                 }
             last = nil
+            if note.isSimpleRead, ahead.peek(after: 1)?.note.isSimpleRead == true,
+                ahead.peek(after: 1)?.note.item.channel == item.channel,
+                let end = PipelineRuns.read(
+                    &ahead, in: frame, of: index, now: now, &replicas, &incoming, &services)
+            {
+                (offset, last) = (end, (item.channel, index))
+                continue
+            }
+            ahead.skip(1)
+            var hints = RequestHints()
+            (hints.row, offset) = (note.simpleRow, item.bytes.upperBound)
+            let bytes = frame.extracting(item.bytes)
             guard hints.row >= 0, bytes.count <= services.settings.partByteCount,
                 services.connections[index].waitReason == nil,
                 !services.isTurnSpent, !services.outbox.hasLongItems,

@@ -31,6 +31,7 @@ extension LoopCore {
         else { return }
         services.connections[index].noteActivity(now: now.boot)
         services.statistics.inputByteCount += bytes.count
+        services.connections[index].receivedByteCount &+= bytes.count
         if services.connections[index].input.isEmpty,
             services.connections[index].waitReason == nil
         {
@@ -45,17 +46,22 @@ extension LoopCore {
             if services.connections[index].hasArrived { return }
             if services.connections[index].waitReason == nil {
                 useInput(of: index, now: now)
+            } else if services.connections[index].waitReason == .readIndex {
+                followerReads.noteInput(of: index, now: now, replicas, services)
             }
         }
         services.connections.limitInput(of: index, into: &services.outbox)
     }
 
     /// Uses the session's stored input as far as it goes; `arrival`, if it begins with a request that came alone.
-    mutating func useInput(of index: SessionIndex, after arrival: Arrival? = nil, now: Moment) {
+    mutating func useInput(
+        of index: SessionIndex, after arrival: Arrival? = nil, byteLimit: Int = .max, now: Moment
+    ) {
         var input: [UInt8] = []
         swap(&input, &services.connections[index].input)
         if input.count > services.settings.partByteCount { services.longInput = input }
-        let used = useRequests(in: input.span, of: index, after: arrival, now: now)
+        let used = useRequests(
+            in: input.span.extracting(first: byteLimit), of: index, after: arrival, now: now)
         services.longInput = []
         guard services.connections[index].takesRequests else { return }
         if used == input.count {
@@ -70,6 +76,7 @@ extension LoopCore {
     mutating func use(_ words: [[UInt8]], of index: SessionIndex, now: Moment) {
         var bytes: [UInt8] = []
         bytes.append(request: words)
+        services.connections[index].receivedByteCount &+= bytes.count
         let mayBegin =
             services.connections[index].input.isEmpty
             && services.connections[index].waitReason == nil && !services.isTurnSpent
@@ -163,6 +170,7 @@ extension LoopCore {
     private mutating func useRequests(
         in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
+        if followerReads.suspend(index, before: bytes, now: now, replicas, &services) { return 0 }
         services.executor.calls.pause()
         var ahead = RequestsAhead(blank: RequestHints())
         if let arrival { ahead.append(.none, RequestHints(slot: arrival.slot)) }
@@ -213,9 +221,9 @@ extension LoopCore {
                 if case .accepted = disposition, services.connections[index].forwardedByteCount > 0,
                     ahead.peek()?.note.isSimple == true
                 {
-                    usedByteCount += forwardRuns(
+                    usedByteCount += PipelineRuns.forward(
                         &ahead, in: rest.extracting(droppingFirst: usedByteCount), of: index,
-                        now: now)
+                        now: now, &replicas, &forwarding, &services)
                 }
             } else if let done = parseAndExecute(
                 rest, by: parser, of: index, slot: hints.slot, now: now)
@@ -424,7 +432,7 @@ extension LoopCore {
         return done
     }
 
-    /// Takes a run of writes, if one comes next. After one that can't be taken, `mayHaveRun` is false.
+    /// Takes a run of reads or of writes, if one comes next. After one that can't be taken, `mayHaveRun` is false.
     ///
     /// - Returns: How many of `bytes` it has used.
     @inline(__always)
@@ -432,10 +440,17 @@ extension LoopCore {
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
         mayHaveRun: inout Bool, now: Moment
     ) -> Int {
-        guard ahead.peek()?.note.isOnlyLogged == true, services.connections[index].isOrdinary else {
-            return 0
-        }
-        let used = takeWrites(&ahead, in: bytes, of: index, now: now)
+        guard let next = ahead.peek()?.note,
+            next.isOnlyLogged
+                || next.isSimpleRead && services.connections[index].hasNoPendingReplies,
+            services.connections[index].isOrdinary
+        else { return 0 }
+        let used =
+            next.isOnlyLogged
+            ? takeWrites(&ahead, in: bytes, of: index, now: now)
+            : PipelineRuns.read(
+                &ahead, in: bytes, of: index, now: now, &replicas, &followerReads, &forwarding,
+                &services)
         mayHaveRun = used > 0
         return used
     }
@@ -488,67 +503,6 @@ extension LoopCore {
         ahead.skip(count)
         services.statistics.commands += count
         if count > 0 { services.connections[index].noteCommand(Int(row)) }
-        return used
-    }
-
-    /// Forwards the simple requests that follow a forwarded one in a standalone client's pipeline, a run for one shard at a time.
-    ///
-    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
-    @inline(never)
-    private mutating func forwardRuns(
-        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
-        now: Moment
-    ) -> Int {
-        let database = services.connections[index].database
-        guard services.settings.takesShortWay, services.connections[index].hasSocket,
-            services.connections[index].isStandaloneClient,
-            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
-            services.connections[index].muting.isIdle, !services.isTurnSpent,
-            !database.isSharded || services.cluster.shardedStreams.isEmpty
-        else { return 0 }
-        let sizeLimit = min(
-            services.settings.limits.writeByteCount, services.settings.partByteCount,
-            replicas.memory.obtainable)
-        var used = 0
-        while let first = ahead.peek()?.note, first.isSimple,
-            services.connections.replyWaitReason(of: index) == nil,
-            let firstSlot = database.slot ?? first.slot,
-            let group = services.cluster.directory.shard(of: firstSlot)
-        {
-            let countLimit =
-                services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
-            let byteLimit =
-                services.settings.forwardedByteCount
-                - services.connections[index].forwardedByteCount
-            var row = first.row
-            var run = RequestRun(
-                database: database, isWrite: services.executor.table.rows[Int(row)].kind.isWrite)
-            while run.count < countLimit, run.byteCount <= byteLimit,
-                let (parsed, hints) = ahead.peek(after: run.count), hints.isSimple,
-                parsed.byteCount < sizeLimit,
-                hints.row == row
-                    || services.executor.table.rows[Int(hints.row)].kind.isWrite == run.isWrite,
-                let slot = database.slot ?? hints.slot,
-                slot == firstSlot || services.cluster.directory.shard(of: slot) == group
-            {
-                let request = ahead.request(
-                    parsed, in: bytes.extracting(droppingFirst: used &+ run.byteCount))
-                if PartitionKey.isOne(request[1]) { break }
-                run.append(slot: slot, byteCount: request.bytes.count)
-                row = hints.row
-            }
-            guard run.count > 0, let target = target(of: group, firstSlot, now: now) else { break }
-            if case .here = target { break }
-            guard
-                forwarding.send(
-                    run, bytes.extracting(used..<used + run.byteCount), of: index, to: group,
-                    at: target, now: now, using: &services)
-            else { break }
-            ahead.skip(run.count)
-            used += run.byteCount
-            services.statistics.commands += run.count
-            services.connections[index].noteCommand(Int(row))
-        }
         return used
     }
 

@@ -337,6 +337,12 @@ extension LoopCore {
         if let error = services.sizeError(request, row: row) {
             return services.refuse(requester, error)
         }
+        // Only the leader tracks keys for client-side caching.
+        if !isWrite, !subscribers.listens(requester.session),
+            followerReads.serve(request, row, at: location, for: requester, &replicas, &services)
+        {
+            return .executed
+        }
         guard let group = services.cluster.directory.shard(of: location.slot) else {
             return waitForLeader(.directory, for: requester, now: now)
         }
@@ -386,29 +392,11 @@ extension LoopCore {
 
     /// Where the shard of `slot` is led; `nil` while no leader is known that can be reached.
     mutating func target(of group: GroupID, _ slot: SlotID, now: Moment) -> ForwardTarget? {
-        target(of: group, hostedAs: replicas.shard(of: slot), now: now)
+        replicas.target(of: group, hostedAs: replicas.shard(of: slot), now: now, services)
     }
 
     mutating func target(of group: GroupID, now: Moment) -> ForwardTarget? {
-        target(of: group, hostedAs: replicas.shardIndexes[group], now: now)
-    }
-
-    private mutating func target(of group: GroupID, hostedAs shard: ShardIndex?, now: Moment)
-        -> ForwardTarget?
-    {
-        if let shard {
-            let view = replicas.view(of: shard, now: now)
-            if view.isLeader { return .here(view.term) }
-        }
-        if let node = replicas.otherLeader(of: group, by: services.cluster) {
-            return services.outbox.bulkLinks[node] == nil ? nil : .node(node)
-        }
-        // One of this loop may lack a slot that it is giving to a child.
-        let isOnOtherLoop =
-            services.cluster.loop(of: group) != services.settings.loopIndex
-            && services.cluster.isReplicatedHere(group)
-        return isOnOtherLoop && services.cluster.leaders[group]?.leader == services.settings.nodeID
-            ? .loop(services.cluster.loop(of: group)) : nil
+        replicas.target(of: group, hostedAs: replicas.shardIndexes[group], now: now, services)
     }
 
     // MARK: Elsewhere

@@ -24,6 +24,8 @@ package struct LoopCore: ~Copyable {
     var forwarding = Forwarding()
     var incoming = IncomingChannels()
     var settler = Settler()
+    var followerReads = FollowerReads()
+    private var readIndexResponder = ReadIndexResponder()
     var gathers = ScatterGather()
     var deferredParts: [DeferredPart] = []
     var peerQueries = PeerQueries()
@@ -87,6 +89,7 @@ package struct LoopCore: ~Copyable {
         }
         replicas.tick(now: now, using: &services)
         takeReplicaEvents(now: now)
+        followerReads.accesses.report(replicas, &services)
         forwarding.failOverdue(now: now, using: &services)
         settler.tick(replicas, incoming, now: now.boot, using: &services)
         incoming.closeIdle(now: now, using: &services)
@@ -121,7 +124,10 @@ package struct LoopCore: ~Copyable {
         replicas.beginTurn()
         if hasWaitedForTurn { resumeSuspended(now: now) }
         useArrivals(now: now)
+        if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
         replicas.applyCommitted(now: now, using: &services)
+        if !followerReads.isIdle { serveFollowerReads(now: now) }
+        if !readIndexResponder.isIdle { readIndexResponder.respond(&replicas, now: now, &services) }
         if services.cluster.finishSplits() { followShards(now: now) }
         if replicas.memory.hasNews || replicas.memory.isHalfSpent {
             replicas.continueMakingRoom(now: now, using: &services)
@@ -154,6 +160,7 @@ package struct LoopCore: ~Copyable {
             halfClosed.closeAnswered(
                 now: now.boot, in: &services.connections, into: &services.outbox)
         }
+        if !followerReads.isIdle { followerReads.sendRequests(now: now, replicas, &services) }
         services.outbox.endTurn(now: now.boot)
         hasWaitedForTurn = services.isTurnSpent || hasExchanged
         services.endTurn()
@@ -161,6 +168,34 @@ package struct LoopCore: ~Copyable {
             services.outbox.post(.continueApplying, to: .loop(services.settings.loopIndex))
         }
         replicas.endTurn(using: &services)
+    }
+
+    private mutating func receiveReadIndexMessages(now: Moment) {
+        for message in replicas.readIndexMessages {
+            if case .readIndexRequest(let number) = message.body {
+                readIndexResponder.receive(message, number: number)
+            } else if case .readIndexResponse(let number, let readIndex) = message.body {
+                followerReads.receive(
+                    readIndex, number: number, of: message.group, now: now, &replicas)
+            }
+        }
+        replicas.readIndexMessages.removeAll(keepingCapacity: true)
+    }
+
+    /// Executes the input that has waited for read indexes, and then applies the entries that were held back for it.
+    private mutating func serveFollowerReads(now: Moment) {
+        takeReplicaEvents(now: now)
+        while let (index, byteCount) = followerReads.resumeNext(now: now, &replicas, &services) {
+            let hasLaterInput = byteCount < services.connections[index].input.count
+            useInput(of: index, byteLimit: byteCount, now: now)
+            followerReads.finish(&services)
+            if hasLaterInput, services.connections[index].waitReason == nil {
+                useInput(of: index, now: now)
+            }
+            services.connections.resumeInput(of: index, into: &services.outbox)
+            services.connections.limitInput(of: index, into: &services.outbox)
+        }
+        if !replicas.hasApplyBacklog { replicas.applyCommitted(now: now, using: &services) }
     }
 
     /// What the shell must do now, in order. Called until it is empty.

@@ -412,7 +412,8 @@ extension LoopCore {
         case .replies:
             services.connections[index].waitNumber != nil
                 || services.connections[index].waitsToBeServed
-        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .output,
+        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .readIndex,
+            .output,
             .pendingReplies,
             .turn,
             nil:

@@ -174,6 +174,8 @@ extension LoopCore {
         section.add("martlet_entries_applied", statistics.entriesApplied)
         section.add("martlet_elections_won", statistics.elections)
         section.add("martlet_redirections", statistics.redirections)
+        section.add("martlet_follower_reads", statistics.followerReads)
+        section.add("martlet_read_index_requests", statistics.readIndexRequests)
         section.add("martlet_forwards", statistics.forwards)
         section.add("martlet_forwards_resent", statistics.forwardRefusals)
         section.add("martlet_unknown_outcomes", statistics.unknownOutcomes)

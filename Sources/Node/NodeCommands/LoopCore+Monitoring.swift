@@ -378,7 +378,7 @@ extension LoopCore {
         report.peakByteCount = administration.peakByteCount
         report.usage = administration.processUsage
         for index in services.connections.indices where services.connections[index].isOpen {
-            if services.connections[index].waitReason != nil {
+            if let reason = services.connections[index].waitReason, reason != .readIndex {
                 report.queues.waitingClientCount += 1
             }
             if services.connections[index].hasSocket { addClient(index, to: &report) }

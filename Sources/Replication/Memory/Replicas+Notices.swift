@@ -163,6 +163,16 @@ extension Replicas {
             try shards[index].machine?.readUses(
                 records, of: database, now: shards[index].stamp(now: now))
             if endsRound { local.memory.toldRoundCount += 1 }
+        case .reads(let database, let count, let hashes):
+            guard shards[index].isLeader, let machine = shards[index].machine, machine.isReady
+            else { return }
+            (machine.readCount, machine.lastSlot) = (machine.readCount &+ count, database.slot)
+            let (time, seed) = (
+                shards[index].stamp(now: now), UInt64(truncatingIfNeeded: machine.readCount)
+            )
+            machine.withKeyspace(of: database) {
+                $0.noteUses(ofHashes: hashes.span, time: time, seed: seed)
+            }
         case .consent(let consent): evictor.receive(consent, from: node, now: now.boot)
         case .scriptHeadroom(let byteCount): scriptHeadroom.note(byteCount, of: node)
         }

@@ -187,6 +187,13 @@ extension Connections {
         return true
     }
 
+    /// Ends one of several replies that share an ``OpenReply``, and begins the next.
+    @inline(__always)
+    package mutating func continueReplies() {
+        replyByteCountInTurn &+= writer.replyByteCount
+        writer.beginReply()
+    }
+
     /// Discards what is written of the reply: it is written again later.
     package mutating func cancelReply(_ reply: consuming OpenReply) {
         let (destination, index, _) = reply.end()

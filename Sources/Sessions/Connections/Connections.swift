@@ -205,8 +205,13 @@ package struct Connections: ~Copyable {
     }
 
     /// Whether a client may send on while its unread replies hold its requests back: many read only when they have sent all.
+    /// A wait for a read index is too short to be worth two system calls.
     private func mayStillSend(_ index: SessionIndex) -> Bool {
-        sessions[index].waitReason == .output && sessions[index].input.count < heldInputByteCount
+        if sessions[index].waitReason == .readIndex {
+            return sessions[index].input.count < longInputByteCount
+        }
+        return sessions[index].waitReason == .output
+            && sessions[index].input.count < heldInputByteCount
     }
 
     /// Takes note that the request whose reply is `sequence` waits to be served.
@@ -348,6 +353,7 @@ package struct Connections: ~Copyable {
         switch reason {
         case .output: sessions[index].unsentByteCount <= outputLimit(of: index) / 2
         case .round: sessions[index].roundReadCount == 0
+        case .readIndex: false
         case .replies: sessions[index].hasNoPendingReplies
         case .pendingReplies:
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
@@ -380,7 +386,9 @@ package struct Connections: ~Copyable {
             case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
                 .busy(let awaited), .round(let awaited):
                 awaited == group
-            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, nil: false
+            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, .readIndex,
+                nil:
+                false
             }
         }
     }

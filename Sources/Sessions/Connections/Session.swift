@@ -32,6 +32,8 @@ package enum WaitReason: Equatable, Sendable {
     case longReply
     /// Reads that wait for a round of heartbeats must be answered before the session may write.
     case round(GroupID)
+    /// A read waits for the leader's read index, to be served by a follower.
+    case readIndex
     /// What the session asked for before must be answered first.
     case replies
     /// The client takes its replies too slowly.
@@ -48,7 +50,7 @@ package enum WaitReason: Equatable, Sendable {
     package var isPolled: Bool {
         switch self {
         case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .pause, .turn: true
-        case .round, .replies, .output, .pendingReplies: false
+        case .round, .readIndex, .replies, .output, .pendingReplies: false
         }
     }
 }
@@ -98,6 +100,10 @@ package struct Session: ~Copyable, Sendable {
 
     /// Bytes received and not yet used.
     package var input: [UInt8] = []
+    /// All bytes received so far, used or not.
+    package var receivedByteCount = 0
+    /// How many more times its input is forwarded without trying a follower read.
+    package var skippedFollowerReadCount: UInt8 = 0
     /// Whether ``input`` waits for the end of the turn, see ``LoopCore/useArrivals(now:)``.
     package var hasArrived = false
     /// How much of the request at the start of ``input`` is known to be valid.

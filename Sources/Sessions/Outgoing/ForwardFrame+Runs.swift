@@ -123,6 +123,25 @@ extension ForwardFrame {
         }
     }
 
+    /// Begins a ``WholeReply`` whose bytes are then written in place. ``endReply(at:in:)`` completes it.
+    @inline(__always)
+    package static func beginReply(
+        _ number: ForwardNumber, _ channel: ChannelKey, in items: inout ByteBuffer
+    ) {
+        items.append(5, of: UInt64(Kind.reply.rawValue) | UInt64(channel.connection.index) << 8)
+        items.append(
+            8, of: UInt64(channel.connection.generation) | UInt64(channel.group.rawValue) << 32)
+        items.append(8, of: UInt64(number.attempt) | UInt64(number.number) << 32)
+        items.append(8, of: 0)
+        items.append(4, of: 0)
+    }
+
+    /// `start` is the offset of the reply's first byte.
+    @inline(__always)
+    package static func endReply(at start: Int, in items: inout ByteBuffer) {
+        items.store(littleEndian: UInt32(truncatingIfNeeded: items.count &- start), at: start &- 4)
+    }
+
     /// Appends an item for each request of a run. `first` describes the first one, which must not begin an attempt.
     static func append(
         _ run: borrowing RequestRun, _ requests: Span<UInt8>, first: ForwardItem,

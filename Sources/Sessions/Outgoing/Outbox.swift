@@ -225,9 +225,19 @@ package struct Outbox: Sendable {
 
     // MARK: Replies to other loops and nodes
 
+    /// Sends encoded ``ForwardFrame/WholeReply`` items, while there are no long items.
+    package mutating func send(replies items: Span<UInt8>, to address: ChannelAddress) {
+        if items.isEmpty { return }
+        if replies.index(of: address.origin) == nil { beginReplies(to: address) }
+        let place = replies.position(of: address.origin).index
+        replies[valueAt: place].append(copying: items)
+        if replies[valueAt: place].count >= frameByteCount { sendReplies(to: address.origin) }
+    }
+
     /// Sends a reply to where its connection is.
-    mutating func sendReply(_ reply: inout ByteBuffer, sequence: UInt64, to address: ChannelAddress)
-    {
+    package mutating func sendReply(
+        _ reply: inout ByteBuffer, sequence: UInt64, to address: ChannelAddress
+    ) {
         let number = ForwardNumber(sequence: sequence)
         guard number.attempt == address.attempt else { return }
         guard longItems.isEmpty, reply.count <= settings.partByteCount,

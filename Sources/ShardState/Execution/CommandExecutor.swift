@@ -140,6 +140,43 @@ package struct CommandExecutor: ~Copyable {
         workInTurn += context.report.work
     }
 
+    /// A context for several calls of ``read(plain:_:at:on:_:into:)``. The caller sets its times and index.
+    @inline(__always)
+    package func plainReadContext() -> ExecutionContext {
+        var context = ExecutionContext(now: 0, fault: fault)
+        (context.scriptTerms, context.inlineWork) = (scriptTerms, inlineWork)
+        return context
+    }
+
+    /// Runs a ``DispatchTable/Row/isPlainRead``.
+    ///
+    /// - Returns: Whether the reply is final. If not, nothing is counted, and the context must not be used again.
+    @inline(always)
+    package mutating func read(
+        plain row: Int, _ request: borrowing Request, at location: KeyLocation,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) -> Bool {
+        guard let body = table.bodies[row].read else { return false }
+        var seeds = readSeeds
+        context.begin(in: location.database, slot: location.slot, seed: seeds.next())
+        context.level = machine.level
+        do throws(CommandError) {
+            try context.willWork(request.count &* workOfWord)
+            try machine.read(body, request, &context, &reply)
+        } catch {
+            reply.replace(by: error, isSuspended: context.report.isSuspended)
+        }
+        if context.report.isSuspended || context.report.sawUncertainDeadline || reply.isTooLong {
+            return false
+        }
+        readSeeds = seeds
+        machine.readCount &+= 1
+        machine.lastSlot = location.slot
+        if machine.isHeard { tellMisses(of: row, request, on: machine, context) }
+        workInTurn += context.report.work
+        return true
+    }
+
     /// Runs a write of an entry.
     package mutating func write(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,

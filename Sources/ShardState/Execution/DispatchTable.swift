@@ -71,6 +71,8 @@ package struct DispatchTable: Sendable {
 
         /// Whether a shard reads or writes its one key, the first argument, and that is all that routing must know.
         package var isSimple = false
+        /// Whether it is a read of keys that needs only the keyspace, never blocks, and is equally valid on all replicas.
+        package var isPlainRead = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
         package var isBudgeted = false
         /// One flag for both, so that routing tests other commands only once.
@@ -287,6 +289,11 @@ package struct DispatchTable: Sendable {
             && ShardedUse(of: command) != .streamSet
         if rows[rows.count - 1].isSimple, kind.isWrite, bodies.growthEstimate == nil {
             rows[rows.count - 1].onlyLoggedCount = Int16(peekCount)
+        }
+        if case .read = command.body, shardKind == nil, let row = rows.last {
+            rows[rows.count - 1].isPlainRead =
+                row.keys.first > 0 && command.subcommands.isEmpty && !row.isBlocking
+                && !row.coordinates && !row.differsByReplica
         }
         commands.append(command)
         self.bodies.append(bodies)

@@ -12,6 +12,8 @@ package struct RecentCommands {
         package var isOnlyLogged = false
         /// See ``RequestHints/isSimple``.
         package var isSimple = false
+        /// See ``RequestHints/isSimpleRead``.
+        package var isSimpleRead = false
         /// Whether it is a ``DispatchTable/Row/isPlainWrite`` with the right count.
         package var isPlainWrite = false
         /// Whether its one key is the first argument, and no stream's.
@@ -102,6 +104,7 @@ package struct RecentCommands {
         guard table.rows[row].acceptsCount(request.count) else { return }
         last.facts.isOnlyLogged = request.count < table.rows[row].onlyLoggedCount
         last.facts.isSimple = table.rows[row].isSimple
+        last.facts.isSimpleRead = table.rows[row].isPlainRead && last.facts.isSimple
         last.facts.isPlainWrite = table.rows[row].isPlainWrite
         if table.rows[row].isSimple { last.facts.hasPlainKey = !table.rows[row].isOfStreams }
     }

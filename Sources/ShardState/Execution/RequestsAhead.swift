@@ -118,6 +118,8 @@ package struct RequestHints: Sendable {
     package var isOnlyLogged = false
     /// Whether it is ``DispatchTable/Row/isSimple``, with the right count of arguments.
     package var isSimple = false
+    /// Whether it is also a ``DispatchTable/Row/isPlainRead``.
+    package var isSimpleRead = false
 
     package init(slot: SlotID? = nil) {
         self.slot = slot

@@ -15,6 +15,8 @@ package struct MemoryNotice: Equatable, Sendable {
         case consent(EvictionConsent)
         /// To all, from ``ApplyLevel/longCommands`` on: the sender's ``ScriptHeadroom``.
         case scriptHeadroom(Int)
+        /// To the leader, from ``ApplyLevel/followerReads`` on: how many reads the sender has served, and the hashes of their keys.
+        case reads(DatabaseID, count: Int, hashes: [UInt8])
     }
 
     package var group: GroupID
@@ -45,6 +47,10 @@ package struct MemoryNotice: Equatable, Sendable {
             bytes.append(sized: records)
         case .consent(let consent): begin(kind: 5, consent.rawValue)
         case .scriptHeadroom(let byteCount): begin(kind: 6, byteCount)
+        case .reads(let database, let count, let hashes):
+            begin(kind: 7, count)
+            bytes.append(database.rawValue)
+            bytes.append(sized: hashes)
         }
         return bytes
     }
@@ -68,6 +74,10 @@ package struct MemoryNotice: Equatable, Sendable {
                 records: try reader.readSized("uses"))
         case 5: content = .consent(EvictionConsent(rawValue: number))
         case 6: content = .scriptHeadroom(number)
+        case 7 where number <= UInt32.max:
+            content = .reads(
+                try Self.database(&reader), count: number,
+                hashes: try reader.readSized("key hashes"))
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

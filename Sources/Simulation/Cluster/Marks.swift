@@ -20,6 +20,7 @@ package struct Marks: Equatable, Sendable {
     package var peeks = 0
     package var leaseReads = 0
     package var roundReads = 0
+    package var followerReads = 0
     package var boundReads = 0
     package var tickReads = 0
     package var jointConfigurations = 0
@@ -93,6 +94,7 @@ package struct Marks: Equatable, Sendable {
             ("forwarded requests sent again", resentForwards), ("refusals", refusals),
             ("unknown outcomes", unknownOutcomes), ("peeks", peeks),
             ("lease reads", leaseReads), ("round reads", roundReads),
+            ("follower reads", followerReads),
             ("bound reads", boundReads), ("tick reads", tickReads),
             ("joint configurations", jointConfigurations), ("transfers", transfers),
             ("recycled segments", recycledSegments), ("torn tails", tornTails),
@@ -138,6 +140,7 @@ package struct Marks: Equatable, Sendable {
         peeks += statistics.dryRuns
         leaseReads += statistics.leaseReads
         roundReads += statistics.roundReads
+        followerReads += statistics.followerReads
         boundReads += statistics.boundReads
         tickReads += statistics.tickReads
         fullDisks += statistics.fullDisks
@@ -170,6 +173,7 @@ package struct Marks: Equatable, Sendable {
         left.peeks += right.peeks
         left.leaseReads += right.leaseReads
         left.roundReads += right.roundReads
+        left.followerReads += right.followerReads
         left.boundReads += right.boundReads
         left.tickReads += right.tickReads
         left.jointConfigurations += right.jointConfigurations

@@ -86,6 +86,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case abortedScriptKeepsWrites = "aborted-script-keeps-writes"
     case workerWakesNobody = "worker-wakes-nobody"
     case leaseIgnoresPromises = "lease-ignores-promises"
+    case followerAheadOfLeader = "follower-ahead-of-leader"
+    case followerBehindReadIndex = "follower-behind-read-index"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -210,6 +212,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .receiptFloorIgnored: "a write whose receipt has expired is sent again"
         case .noShadowReads: "reads before a forwarded write are not logged"
         case .noLiteralReceipts: "replies to writes without an entry are not logged"
+        case .followerAheadOfLeader:
+            "a follower serves reads from entries that its leader has not applied"
+        case .followerBehindReadIndex:
+            "a follower serves reads before it has applied their read index"
         case .dryRunPassesShadow: "a write without an entry overtakes a shadow read"
         case .servedWithoutReceipt: "a blocked request that is served leaves no receipt"
         case .waiterOutlivesSettle: "a blocked request stays queued after its settlement"
@@ -307,6 +313,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .receiptFloorIgnored: .node(.receiptFloorIgnored)
         case .noShadowReads: .node(.noShadowReads)
         case .noLiteralReceipts: .node(.noLiteralReceipts)
+        case .followerAheadOfLeader: .node(.followerAheadOfLeader)
+        case .followerBehindReadIndex: .node(.followerBehindReadIndex)
         case .dryRunPassesShadow: .node(.dryRunPassesShadow)
         case .servedWithoutReceipt: .node(.servedWithoutReceipt)
         case .waiterOutlivesSettle: .node(.waiterOutlivesSettle)

@@ -104,6 +104,11 @@ package struct SimulationPlan: Sendable {
     package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
     package var isDrill: Bool { seed >= Self.firstDrillSeed }
 
+    /// See ``LoopSettings/applyPauseMilliseconds``. It lets followers get ahead of their leaders.
+    var applyPauseMilliseconds: Int {
+        seed % 4 == 1 && seed < Self.firstMessageSeed && !plainDatabaseZero.isSharded ? 120 : 0
+    }
+
     /// Draws the plan of `seed`.
     ///
     /// - Parameters:
@@ -128,6 +133,8 @@ package struct SimulationPlan: Sendable {
         if seed % 3 == 0 { raft.maxInflightByteCount = 32 << 10 }
         raft.snapshotRetryMilliseconds = generator.choice(of: [500, 2_000])
         raft.fault = bug?.raftFault
+        // The other runs forward all reads, as proxies and nodes without a replica do.
+        raft.servesFollowerReads = seed % 2 == 1
         segmentByteCount = generator.choice(of: [16, 32, 128]) << 10
         snapshotLogByteCount = generator.choice(of: [2, 6, 20]) << 10
         snapshotChunkByteCount = generator.choice(of: [256, 4 << 10])

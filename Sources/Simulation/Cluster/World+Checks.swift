@@ -132,6 +132,8 @@ extension World {
                 violate(fault)
             }
         case .appendRejected, .heartbeat, .heartbeatResponse, .timeoutNow: break
+        // They promise nothing, so their term need not be durable.
+        case .readIndexRequest, .readIndexResponse: return
         }
         if let fault = promises.speaks(group, sender, term: term) { violate(fault) }
         guard let candidate else { return }

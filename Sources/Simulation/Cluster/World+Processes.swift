@@ -138,6 +138,7 @@ extension World {
         if !plan.nodeTimings.isEmpty { plan.nodeTimings[node].apply(to: &settings) }
         settings.tracksHistory = isJudged
         settings.takesShortWay = takesShortWay
+        settings.applyPauseMilliseconds = plan.applyPauseMilliseconds
         settings.fault = bug?.nodeFault
         return settings
     }

@@ -22,6 +22,9 @@ package struct LoopStatistics: Equatable, Sendable {
     /// refused and had to be sent again.
     package var forwards = 0
     package var forwardRefusals = 0
+    /// Reads served as a follower, and requests for their read indexes.
+    package var followerReads = 0
+    package var readIndexRequests = 0
     /// Replies that were lost with a leader or a link, and delivered from receipts.
     package var recoveredReplies = 0
     /// Attempts (see ``ForwardFrame``) of other loops and nodes that were refused here.
@@ -105,6 +108,8 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.outputByteCount -= baseline.outputByteCount
         rest.redirections -= baseline.redirections
         rest.forwards -= baseline.forwards
+        rest.followerReads -= baseline.followerReads
+        rest.readIndexRequests -= baseline.readIndexRequests
         rest.forwardRefusals -= baseline.forwardRefusals
         rest.recoveredReplies -= baseline.recoveredReplies
         rest.unknownOutcomes -= baseline.unknownOutcomes

@@ -82,6 +82,12 @@ package enum MetricsText {
             "Requests answered UNCERTAIN.")
         page.counter("redirections_total", statistics.redirections, "Requests answered MOVED.")
         page.counter(
+            "follower_reads_total", statistics.followerReads,
+            "Reads served by followers on this node.")
+        page.counter(
+            "read_index_requests_total", statistics.readIndexRequests,
+            "Read index requests sent to leaders.")
+        page.counter(
             "forwards_total", statistics.forwards,
             "Standalone-port requests forwarded to another event loop or node.")
         page.counter(

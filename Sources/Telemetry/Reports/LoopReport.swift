@@ -132,6 +132,8 @@ package struct LoopReport: Sendable {
             numberedDatabases[number].add(other.numberedDatabases[number])
         }
         statistics.forwards += other.statistics.forwards
+        statistics.followerReads += other.statistics.followerReads
+        statistics.readIndexRequests += other.statistics.readIndexRequests
         statistics.forwardRefusals += other.statistics.forwardRefusals
         statistics.recoveredReplies += other.statistics.recoveredReplies
         keyspaceByteCount += other.keyspaceByteCount

@@ -42,6 +42,7 @@ extension NodeConfiguration {
         // Nine tenths, because clocks may differ in rate (docs/guarantees.md).
         raft.leaseMilliseconds =
             settings.readsName == "quorum" ? 0 : settings.electionMilliseconds * 9 / 10
+        raft.servesFollowerReads = settings.servesFollowerReads
         limits = settings.limits
         if let byteCount = settings.maxMemoryByteCount {
             limits.memoryByteCount = byteCount

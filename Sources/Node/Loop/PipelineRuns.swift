@@ -1,0 +1,210 @@
+import Commands
+import Forwarding
+import Keyspace
+import NodeProtocol
+import Primitives
+import RESP
+import Replication
+import Sessions
+import ShardState
+
+/// Fast paths for consecutive simple requests of one client. They decide once for a run what routing decides for each request, with the
+/// same results.
+enum PipelineRuns {
+    /// Forwards the simple requests that follow a forwarded one in a standalone client's pipeline, a run for one shard at a time.
+    ///
+    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
+    @inline(never)
+    static func forward(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
+        now: Moment, _ replicas: inout Replicas, _ forwarding: inout Forwarding,
+        _ services: inout LoopServices
+    ) -> Int {
+        let database = services.connections[index].database
+        guard services.settings.takesShortWay, services.connections[index].hasSocket,
+            services.connections[index].isStandaloneClient,
+            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
+            services.connections[index].muting.isIdle, !services.isTurnSpent,
+            !database.isSharded || services.cluster.shardedStreams.isEmpty
+        else { return 0 }
+        let sizeLimit = min(
+            services.settings.limits.writeByteCount, services.settings.partByteCount,
+            replicas.memory.obtainable)
+        var used = 0
+        while let first = ahead.peek()?.note, first.isSimple,
+            services.connections.replyWaitReason(of: index) == nil,
+            let firstSlot = database.slot ?? first.slot,
+            let group = services.cluster.directory.shard(of: firstSlot)
+        {
+            let countLimit =
+                services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+            let byteLimit =
+                services.settings.forwardedByteCount
+                - services.connections[index].forwardedByteCount
+            var row = first.row
+            var run = RequestRun(
+                database: database, isWrite: services.executor.table.rows[Int(row)].kind.isWrite)
+            while run.count < countLimit, run.byteCount <= byteLimit,
+                let (parsed, hints) = ahead.peek(after: run.count), hints.isSimple,
+                parsed.byteCount < sizeLimit,
+                hints.row == row
+                    || services.executor.table.rows[Int(hints.row)].kind.isWrite == run.isWrite,
+                let slot = database.slot ?? hints.slot,
+                slot == firstSlot || services.cluster.directory.shard(of: slot) == group
+            {
+                let request = ahead.request(
+                    parsed, in: bytes.extracting(droppingFirst: used &+ run.byteCount))
+                if PartitionKey.isOne(request[1]) { break }
+                run.append(slot: slot, byteCount: request.bytes.count)
+                row = hints.row
+            }
+            guard run.count > 0,
+                let target = replicas.target(
+                    of: group, hostedAs: replicas.shard(of: firstSlot), now: now, services)
+            else { break }
+            if case .here = target { break }
+            guard
+                forwarding.send(
+                    run, bytes.extracting(used..<used + run.byteCount), of: index, to: group,
+                    at: target, now: now, using: &services)
+            else { break }
+            ahead.skip(run.count)
+            used += run.byteCount
+            services.statistics.commands += run.count
+            services.connections[index].noteCommand(Int(row))
+        }
+        return used
+    }
+
+    /// Serves a client's simple reads from shards that this event loop leads, or from the follower that has their read index. The client must
+    /// have no pending replies.
+    ///
+    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
+    @inline(never)
+    static func read(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
+        now: Moment, _ replicas: inout Replicas, _ followerReads: inout FollowerReads,
+        _ forwarding: inout Forwarding, _ services: inout LoopServices
+    ) -> Int {
+        let database = services.connections[index].database
+        let isStandalone = services.connections[index].isStandaloneClient
+        guard services.settings.takesShortWay,
+            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
+            services.connections[index].muting.isIdle,
+            !isStandalone || !database.isSharded || services.cluster.shardedStreams.isEmpty
+        else { return 0 }
+        let room =
+            services.settings.limits.outputPauseByteCount
+            - services.connections[index].unsentByteCount
+        let reply = services.connections.beginReply(to: Requester(index))
+        let start = services.connections.writer.buffer.count
+        var reader = PlainReader(for: index, services)
+        var (count, used, row, isFollower) = (0, 0, 0, false)
+        services.executor.calls.begin()
+        while let (parsed, hints) = ahead.peek(after: count), hints.isSimpleRead,
+            let slot = database.slot ?? hints.slot, let shard = replicas.shard(of: slot),
+            parsed.byteCount <= services.settings.limits.writeByteCount,
+            services.connections.writer.buffer.count &- start <= room, !services.isTurnSpent
+        {
+            if shard != reader.shard {
+                if let clock = followerReads.clock(of: shard, for: index), !database.isSharded {
+                    reader.select(shard, present: clock, replicas)
+                    isFollower = true
+                } else {
+                    guard replicas.servesAtOnce(shard, for: index, now: now, services),
+                        !isStandalone
+                            || forwarding.beginRequest(
+                                of: Requester(index), to: replicas.shards[shard].group,
+                                at: .here(replicas.shards[shard].view.term), using: services)
+                    else { break }
+                    reader.select(shard, present: replicas.shards[shard].view.present, replicas)
+                }
+            }
+            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
+            let location = KeyLocation(slot: slot, database: database)
+            guard !PartitionKey.isOne(request[1]),
+                reader.run(request, Int(hints.row), at: location, replicas, &services)
+            else { break }
+            (count, used, row) = (count &+ 1, used &+ request.bytes.count, Int(hints.row))
+            if isFollower { followerReads.accesses.add(reader.usedKeyHash, in: database) }
+            reader.finish(request, row, isFollowed: used < bytes.count, &services)
+        }
+        guard count > 0 else {
+            services.connections.cancelReply(reply)
+            return 0
+        }
+        services.endReply(reply)
+        ahead.skip(count)
+        services.connections[index].noteCommand(row)
+        services.statistics.commands += count
+        if isFollower {
+            services.statistics.followerReads += count
+        } else {
+            services.statistics.leaseReads += count
+        }
+        return used
+    }
+
+    /// Serves the forwarded simple reads of one channel that `ahead` has next, and encodes their replies in place.
+    ///
+    /// - Returns: Where the last served one ends in `frame`; `nil` if none was served.
+    @inline(never)
+    static func read(
+        _ ahead: inout RequestsAhead<ForwardedAhead>, in frame: Span<UInt8>, of index: SessionIndex,
+        now: Moment, _ replicas: inout Replicas, _ incoming: inout IncomingChannels,
+        _ services: inout LoopServices
+    ) -> Int? {
+        guard let first = ahead.peek()?.note.item, !first.isSubrequest,
+            case .channel(let address) = services.connections[index].origin,
+            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
+            services.connections[index].waitReason == nil, !services.outbox.hasLongItems,
+            !services.connections.hasCancelledWaits,
+            let term = incoming.term(ifNext: first.number, in: index),
+            replicas.leads(first.location.slot, in: first.channel.group, term: term, now: now),
+            let shard = replicas.shard(of: first.location.slot),
+            replicas.servesAtOnce(shard, for: index, now: now, services), !services.isTurnSpent
+        else { return nil }
+        services.connections[index].beginAdmission(of: first, isWrite: false)
+        var reader = PlainReader(for: index, services)
+        reader.select(shard, present: replicas.shards[shard].view.present, replicas)
+        var (number, count, itemByteCount) = (first.number, 0, 0)
+        var longReplyStart: Int?
+        services.executor.calls.begin()
+        while longReplyStart == nil, let (parsed, note) = ahead.peek(after: count),
+            note.isSimpleRead, case let item = note.item, item.channel == first.channel,
+            item.number == number, item.version == first.version,
+            item.touchesKeys == first.touchesKeys, !item.isSubrequest, !services.isTurnSpent
+        {
+            let request = ahead.request(parsed, in: frame.extracting(item.bytes))
+            ForwardFrame.beginReply(number, first.channel, in: &services.connections.writer.buffer)
+            services.connections.writer.begin(version: first.version)
+            guard reader.run(request, Int(note.simpleRow), at: item.location, replicas, &services)
+            else { break }
+            let start = services.connections.writer.replyStart
+            if services.connections.writer.replyByteCount > services.settings.partByteCount {
+                longReplyStart = start
+            } else {
+                ForwardFrame.endReply(at: start, in: &services.connections.writer.buffer)
+                itemByteCount = services.connections.writer.buffer.count
+            }
+            (count, number.number) = (count &+ 1, number.number &+ 1)
+            reader.finish(
+                request, Int(note.simpleRow),
+                isFollowed: ahead.peek(after: count)?.note.item.channel == first.channel, &services)
+        }
+        var items = exchange(&services.connections.writer.buffer, with: ByteBuffer())
+        services.outbox.send(replies: items.span.extracting(first: itemByteCount), to: address)
+        if let longReplyStart {
+            items.removeFirst(longReplyStart)
+            services.outbox.sendReply(&items, sequence: number.sequence - 1, to: address)
+        }
+        items.removeAll()
+        services.connections.writer.buffer = items
+        guard count > 0, let last = ahead.peek(after: count - 1)?.note.item else { return nil }
+        services.connections[index].beginAdmission(of: last, isWrite: false)
+        incoming.take(UInt32(count), in: index, now: now)
+        services.statistics.leaseReads += count
+        ahead.skip(count)
+        return last.bytes.upperBound
+    }
+}
