@@ -7,8 +7,11 @@ import Primitives
 ///
 /// Safe: OpenSSL gets addresses only for the length of a call, each with its count.
 @safe final class RecordCipher {
-    private let context: OpaquePointer?
-    private let seals: Int32
+    private let gcm = GCMProvider.shared
+    private let context: GCMProvider.Context
+    private let initialize: GCMProvider.Initializer
+    /// The tag's parameter and the list's terminator.
+    private let parameters = UnsafeMutablePointer<OSSL_PARAM>.allocate(capacity: 2)
     private var key: [UInt8]
     private var nonce = [UInt8](repeating: 0, count: Crypto.nonceByteCount)
     private var recordCount: UInt64 = 0
@@ -17,12 +20,21 @@ import Primitives
     private let keyByteLimit: Int
 
     init(key: [UInt8], seals: Bool, keyByteLimit: Int) {
-        (self.key, self.seals, self.keyByteLimit) = (key, seals ? 1 : 0, keyByteLimit)
-        unsafe context = EVP_CIPHER_CTX_new()
-        demand(unsafe EVP_CipherInit_ex(context, EVP_aes_256_gcm(), nil, key, nil, self.seals))
+        (self.key, self.keyByteLimit) = (key, keyByteLimit)
+        unsafe initialize = seals ? gcm.beginEncryption : gcm.beginDecryption
+        unsafe context = gcm.newContext(gcm.providerContext)
+        precondition(unsafe context != nil, "no memory for AES-256-GCM")
+        let name = unsafe UnsafeRawPointer(("tag" as StaticString).utf8Start)
+        unsafe parameters.initialize(repeating: OSSL_PARAM_construct_end(), count: 2)
+        unsafe parameters[0] = OSSL_PARAM_construct_octet_string(
+            name.assumingMemoryBound(to: CChar.self), nil, Crypto.tagByteCount)
+        demand(unsafe initialize(context, key, key.count, nil, 0, nil))
     }
 
-    deinit { unsafe EVP_CIPHER_CTX_free(context) }
+    deinit {
+        unsafe gcm.freeContext(context)
+        unsafe parameters.deallocate()
+    }
 
     // MARK: Hot path
 
@@ -30,12 +42,12 @@ import Primitives
     func begin(header: UInt32, count: Int) {
         if byteCount >= keyByteLimit {
             key = Crypto.deriveKey(secret: key, salt: [], purpose: "martlet next key 1")
-            demand(unsafe EVP_CipherInit_ex(context, nil, nil, key, nil, seals))
+            demand(unsafe initialize(context, key, key.count, nil, 0, nil))
             byteCount = 0
         }
         nonce.store(littleEndian: header, at: 0)
         nonce.store(littleEndian: recordCount, at: 4)
-        demand(unsafe EVP_CipherInit_ex(context, nil, nil, nil, nonce, seals))
+        demand(unsafe initialize(context, nil, 0, nonce, nonce.count, nil))
         recordCount += 1
         byteCount += max(count, 4096)
     }
@@ -44,14 +56,12 @@ import Primitives
     func convert(_ bytes: Span<UInt8>, into output: inout [UInt8]) {
         output.append(addingCapacity: bytes.count) { room in
             unsafe room.withUnsafeMutableBufferPointer { room, count in
-                var length: Int32 = 0
                 unsafe bytes.withUnsafeBufferPointer { bytes in
                     demand(
-                        unsafe EVP_CipherUpdate(
-                            context, room.baseAddress, &length, bytes.baseAddress,
-                            Int32(bytes.count)))
+                        unsafe gcm.update(
+                            context, room.baseAddress, &count, bytes.count, bytes.baseAddress,
+                            bytes.count))
                 }
-                count = Int(length)
             }
         }
     }
@@ -60,12 +70,9 @@ import Primitives
     func appendTag(to output: inout [UInt8]) {
         output.append(addingCapacity: Crypto.tagByteCount) { room in
             unsafe room.withUnsafeMutableBufferPointer { room, count in
-                var length: Int32 = 0
-                demand(unsafe EVP_CipherFinal_ex(context, room.baseAddress, &length))
-                demand(
-                    unsafe EVP_CIPHER_CTX_ctrl(
-                        context, EVP_CTRL_AEAD_GET_TAG, Int32(Crypto.tagByteCount), room.baseAddress
-                    ))
+                demand(unsafe gcm.finish(context, room.baseAddress, &count, 0))
+                unsafe parameters[0].data = UnsafeMutableRawPointer(room.baseAddress)
+                demand(unsafe gcm.getParameters(context, parameters))
                 count = Crypto.tagByteCount
             }
         }
@@ -74,11 +81,12 @@ import Primitives
     /// Ends a record that is opened.
     func isGenuine(tag: inout [UInt8]) -> Bool {
         precondition(tag.count == Crypto.tagByteCount, "a tag of \(tag.count) bytes")
-        var length: Int32 = 0
-        demand(
-            unsafe EVP_CIPHER_CTX_ctrl(
-                context, EVP_CTRL_AEAD_SET_TAG, Int32(Crypto.tagByteCount), &tag))
-        return unsafe EVP_CipherFinal_ex(context, &tag, &length) == 1
+        return unsafe tag.withUnsafeMutableBufferPointer { tag in
+            var length = 0
+            unsafe parameters[0].data = UnsafeMutableRawPointer(tag.baseAddress)
+            demand(unsafe gcm.setParameters(context, parameters))
+            return unsafe gcm.finish(context, tag.baseAddress, &length, 0) == 1
+        }
     }
 
     private func demand(_ status: Int32) {
