@@ -6,23 +6,19 @@
 package final class DiskThread<Request: Sendable, Outcome: Sendable> {
     /// What the loop and the thread share.
     ///
-    /// Sendable: `queue` and `isEnding` are only touched under the lock.
+    /// Sendable: `queue` is only touched under the lock.
     private final class Shared: @unchecked Sendable {
         let lock = Lock()
         var queue: [Request] = []
-        var isEnding = false
+        /// Signaled each time the queue becomes nonempty, and once more to end the thread.
+        let work = Semaphore()
 
-        /// All requests that wait; `nil` once the queue is empty and the thread is to end.
-        func next() -> [Request]? {
-            lock.withLock {
-                while queue.isEmpty {
-                    if isEnding { return nil }
-                    lock.wait()
-                }
-                let taken = queue
-                queue = []
-                return taken
-            }
+        /// Replaces `requests` with the next batch, and returns `false` once the thread is to end.
+        func next(_ requests: inout [Request]) -> Bool {
+            requests.removeAll(keepingCapacity: true)
+            work.wait()
+            lock.withLock { swap(&requests, &queue) }
+            return !requests.isEmpty
         }
     }
 
@@ -47,7 +43,8 @@ package final class DiskThread<Request: Sendable, Outcome: Sendable> {
         self.mailbox = mailbox
         let shared = shared
         thread = try WorkerThread(name: name, isInBackground: isInBackground) {
-            while let requests = shared.next() {
+            var requests: [Request] = []
+            while shared.next(&requests) {
                 for request in requests { mailbox.post(perform(request)) }
             }
         }
@@ -63,16 +60,13 @@ package final class DiskThread<Request: Sendable, Outcome: Sendable> {
             return shared.queue.count == 1
         }
         // Not under the lock: the thread would wake, find it taken, and sleep again.
-        if isFirst { shared.lock.signal() }
+        if isFirst { shared.work.signal() }
     }
 
     /// Performs what was submitted, reports no more, and ends. Blocks.
     package func finish() {
         mailbox.close()
-        shared.lock.withLock {
-            shared.isEnding = true
-            shared.lock.signal()
-        }
+        shared.work.signal()
         thread.join()
     }
 }

@@ -12,12 +12,14 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     private let signalLock = Lock()
     private var maySignal = true
     private let signal: LoopSignal
+    /// The next queue's storage; used on the loop's thread only.
+    private var spare: [Message] = []
 
     /// On the loop's thread. `receive` is called there with all messages since the last call.
     package init(loop: Loop, receive: @escaping ([Message]) -> Void) throws(SystemError) {
         signal = try LoopSignal(loop: loop)
         // Kept alive by the signal, and so by the loop, until it is closed.
-        signal.onSignal = { receive(self.take()) }
+        signal.onSignal = { self.deliver(to: receive) }
         signal.willClose = { [unowned self] in refuse() }
     }
 
@@ -43,12 +45,12 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
         signalLock.withLock { maySignal = false }
     }
 
-    private func take() -> [Message] {
-        lock.withLock {
-            let taken = queue
-            queue = []
-            return taken
-        }
+    private func deliver(to receive: ([Message]) -> Void) {
+        var taken = exchange(&spare, with: [])
+        lock.withLock { swap(&taken, &queue) }
+        receive(taken)
+        taken.removeAll(keepingCapacity: taken.capacity <= 256)
+        spare = taken
     }
 }
 

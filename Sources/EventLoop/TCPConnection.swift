@@ -9,6 +9,8 @@ package import Primitives
 @safe package final class TCPConnection: LoopObject {
     /// How much of what the socket didn't take at once is kept until it does.
     static let heldByteCount = 64 << 10
+    /// Consecutive full reads from one socket before other sockets are served.
+    private static let readLimit = 32
     /// In effect until ``keepAlive(seconds:)`` is called.
     package static let defaultKeepAliveSeconds = 300
 
@@ -36,7 +38,10 @@ package import Primitives
     private let connect = UnsafeMutablePointer<uv_connect_t>.allocate(capacity: 1)
     private let shutdown = UnsafeMutablePointer<uv_shutdown_t>.allocate(capacity: 1)
     private var held: UnsafeMutableRawBufferPointer?
-    private var isReading = false
+    /// Set once connected, and valid while it is open.
+    private(set) var descriptor: Int32 = -1
+    /// Whether libuv polls the socket for input.
+    private var isPolling = false
     private var hasInputEnded = false
     private var endedByItself = false
     private var failure: SystemError?
@@ -81,6 +86,7 @@ package import Primitives
     }
 
     private func tune() {
+        unsafe uv_fileno(handle, &descriptor)
         unsafe uv_tcp_nodelay(tcp, 1)
         keepAlive(seconds: Self.defaultKeepAliveSeconds)
     }
@@ -99,31 +105,29 @@ package import Primitives
 
     /// `uv_tcp_keepalive` can't set the interval or the count.
     private func probe(afterSeconds: Int32, intervalSeconds: Int32, count: Int32) {
-        var descriptor: Int32 = -1
-        guard unsafe uv_fileno(handle, &descriptor) == 0 else { return }
+        guard isOpen else { return }
         var on: Int32 = 1
         unsafe setsockopt(
             descriptor, SOL_SOCKET, SO_KEEPALIVE, &on, socklen_t(MemoryLayout<Int32>.size))
-        set(TCP_KEEPIDLE, afterSeconds, of: descriptor)
-        set(TCP_KEEPINTVL, intervalSeconds, of: descriptor)
-        set(TCP_KEEPCNT, count, of: descriptor)
+        set(TCP_KEEPIDLE, afterSeconds)
+        set(TCP_KEEPINTVL, intervalSeconds)
+        set(TCP_KEEPCNT, count)
     }
 
     /// For a connection on which others wait: it ends when bytes that were sent stay unacknowledged for this long, or
     /// when the other machine is silent for a little longer. What is lost on the way is soon sent again.
     package func limitUnacknowledged(milliseconds: Int) {
-        var descriptor: Int32 = -1
-        guard unsafe uv_fileno(handle, &descriptor) == 0 else { return }
+        guard isOpen else { return }
         // Asks after a second of silence; what isn't answered counts as unacknowledged.
         probe(afterSeconds: 1, intervalSeconds: 1, count: 10)
-        set(TCP_USER_TIMEOUT, Int32(milliseconds), of: descriptor)
+        set(TCP_USER_TIMEOUT, Int32(milliseconds))
         // On a quiet link each further loss of the same bytes would double the wait: a leader would seem to be gone.
-        set(TCP_THIN_LINEAR_TIMEOUTS, 1, of: descriptor)
-        set(shortestRetransmissionTimeout, 50_000, of: descriptor)
+        set(TCP_THIN_LINEAR_TIMEOUTS, 1)
+        set(shortestRetransmissionTimeout, 50_000)
     }
 
     /// Sets an option of TCP; an older kernel may not know it.
-    private func set(_ option: Int32, _ value: Int32, of descriptor: Int32) {
+    private func set(_ option: Int32, _ value: Int32) {
         var value = value
         unsafe setsockopt(
             descriptor, Int32(IPPROTO_TCP), option, &value, socklen_t(MemoryLayout<Int32>.size))
@@ -180,8 +184,7 @@ package import Primitives
 
     /// Whether bytes have arrived that ``onReceive`` has not had yet.
     package var hasUnread: Bool {
-        var descriptor: Int32 = -1
-        guard unsafe uv_fileno(handle, &descriptor) == 0 else { return false }
+        guard isOpen else { return false }
         var byte: UInt8 = 0
         return unsafe recv(descriptor, &byte, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) > 0
     }
@@ -194,45 +197,48 @@ package import Primitives
         if let tls { queueStep(tls) } else { updateReading() }
     }
 
-    package func pause() {
-        isWanted = false
-        updateReading()
+    /// Stops reading. Polling stops only if input arrives meanwhile, so a short pause costs no system call.
+    package func pause() { isWanted = false }
+
+    private var wantsInput: Bool {
+        isAlive && !hasInputEnded && tls?.reads(forOwner: isWanted) ?? isWanted
     }
 
     func updateReading() {
-        let reads = !endedByItself && !hasInputEnded && tls?.reads(forOwner: isWanted) ?? isWanted
-        guard isOpen, reads != isReading else { return }
-        isReading = reads
-        guard reads else {
-            unsafe uv_read_stop(stream)
-            return
-        }
+        guard !isPolling, wantsInput else { return }
+        isPolling = true
+        // Given no buffer, libuv reads nothing and only reports that the socket is readable (`UV_ENOBUFS`).
         unsafe uv_read_start(
-            stream,
-            { handle, _, buffer in
-                guard let buffer = unsafe buffer, let data = unsafe handle?.pointee.data else {
-                    return
-                }
-                let connection =
-                    unsafe Unmanaged<TCPConnection>.fromOpaque(data).takeUnretainedValue()
-                unsafe buffer.pointee.base =
-                    connection.loop.readBuffer.baseAddress?.assumingMemoryBound(to: CChar.self)
-                unsafe buffer.pointee.len = Loop.readBufferByteCount
-            },
-            { stream, byteCount, _ in
+            stream, { _, _, buffer in unsafe buffer?.pointee.len = 0 },
+            { stream, _, _ in
                 guard let data = unsafe stream?.pointee.data else { return }
-                unsafe Unmanaged<TCPConnection>.fromOpaque(data).takeUnretainedValue()
-                    .didRead(byteCount)
+                unsafe Unmanaged<TCPConnection>.fromOpaque(data).takeUnretainedValue().readInput()
             })
     }
 
-    private func didRead(_ byteCount: Int) {
-        guard byteCount >= 0 else {
-            let isEnd = Int32(byteCount) == UV_EOF.rawValue
-            endInput(isEnd ? nil : SystemError(code: Int32(-byteCount), operation: "read"))
-            return
+    /// `recv` and `send` bypass the kernel's file layer, unlike libuv's `read` and `write`.
+    private func readInput() {
+        for _ in 0..<Self.readLimit where isOpen {
+            guard wantsInput else {
+                isPolling = false
+                unsafe uv_read_stop(stream)
+                return
+            }
+            let byteCount = unsafe recv(
+                descriptor, loop.readBuffer.baseAddress, Loop.readBufferByteCount, 0)
+            if byteCount > 0 {
+                didRead(byteCount)
+            } else if byteCount == 0 || !Self.mayRetry {
+                endInput(byteCount == 0 ? nil : .last("read"))
+            }
+            if byteCount < Loop.readBufferByteCount { return }
         }
-        guard byteCount > 0, isOpen, !endedByItself else { return }
+    }
+
+    /// Whether the last system call's error is transient.
+    private static var mayRetry: Bool { errno == EAGAIN || errno == EINTR || errno == ENOBUFS }
+
+    private func didRead(_ byteCount: Int) {
         let bytes = unsafe UnsafeRawBufferPointer(rebasing: loop.readBuffer[..<byteCount])
         unsafe bytes.withMemoryRebound(to: UInt8.self) { bytes in
             if let tls {
@@ -254,13 +260,15 @@ package import Primitives
     func sendAsItIs(_ bytes: Span<UInt8>, holding heldByteCount: Int = heldByteCount) -> Int {
         guard isOpen, unsafe held == nil, bytes.count > 0 else { return 0 }
         return unsafe bytes.withUnsafeBufferPointer { bytes in
-            var buffer = unsafe uv_buf_t(UnsafeRawBufferPointer(bytes))
-            let status = unsafe uv_try_write(stream, &buffer, 1)
-            guard status >= 0 || status == UV_EAGAIN.rawValue else {
-                end(SystemError(code: -status, operation: "write"))
+            // While it is connecting, libuv queues the bytes.
+            let status =
+                unsafe descriptor < 0
+                ? 0 : Glibc.send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL))
+            guard status >= 0 || Self.mayRetry else {
+                end(.last("write"))
                 return 0
             }
-            let sent = Int(max(status, 0))
+            let sent = max(status, 0)
             guard sent < bytes.count else { return sent }
             return unsafe sent
                 + hold(UnsafeBufferPointer(rebasing: bytes[sent...].prefix(heldByteCount)))
@@ -330,7 +338,6 @@ package import Primitives
     func endInput(_ error: SystemError?) {
         guard isAlive, !hasInputEnded else { return }
         hasInputEnded = true
-        updateReading()
         if error != nil || onEndOfInput == nil { end(error) }
         onEndOfInput?()
     }

@@ -22,6 +22,8 @@ final class IncomingLink {
     private var isAsking = false
     private(set) var agreement: LinkAgreement?
     private var decoder = FrameDecoder()
+    /// Storage for the frames of one read.
+    private var spareFrames: [PeerFrame] = []
     /// `nil` from an earlier release.
     private var seal: LinkSeal?
     private var embargo: CopyProbation.Embargo?
@@ -155,7 +157,7 @@ final class IncomingLink {
 
     private func deliver(_ bytes: Span<UInt8>) {
         guard let node = agreement?.peer.node else { return }
-        var frames: [PeerFrame] = []
+        var frames = exchange(&spareFrames, with: [])
         var failure: FrameFailure?
         do throws(FrameFailure) {
             if let seal {
@@ -170,6 +172,8 @@ final class IncomingLink {
         }
         if embargo?.filter(&frames, now: SystemClock.now().boot) == false { embargo = nil }
         for frame in frames { shell.received(frame, from: node) }
+        frames.removeAll(keepingCapacity: true)
+        spareFrames = frames
         if let failure {
             ended(failure.text)
         } else if let seal, seal.hasNewProofs {

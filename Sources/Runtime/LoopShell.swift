@@ -339,7 +339,7 @@ final class LoopShell {
         if round == Self.roundLimit { mailboxes[index].post(.wake) }
         for position in links.indices where links[position].hasWork { links[position].flush() }
         proxyRouter?.flush()
-        if let took = meter.turnEnded() {
+        if let took = meter.turnEnded(at: SystemClock.sinceBoot()) {
             core.noteTurn(nanoseconds: took.time, processorNanoseconds: took.processor)
         }
         if isStopping, core.hasStopped, disk?.outstandingCount ?? 0 == 0 { loop.stop() }
@@ -547,29 +547,3 @@ final class LoopShell {
 ///
 /// The shell clears it at its end. One weak reference would make each count of the shell's references several times dearer.
 final class ShellReference { unowned var shell: LoopShell? }
-
-/// How long a loop's turns take: what its clients and peers may have to wait before it looks at them.
-///
-/// libuv could tell how long it has waited for events, but asks the kernel twice for them then, in each turn.
-struct TurnMeter {
-    /// When the first event of the turn came.
-    private var start: Instant?
-    private var processor: UInt64 = 0
-
-    init() {}
-
-    mutating func eventCame(at now: Instant) {
-        if start == nil { start = now }
-    }
-
-    /// Ends a turn; called on the loop's thread.
-    ///
-    /// - Returns: The time since its first event and the processor time, both in nanoseconds; `nil` for the first one.
-    mutating func turnEnded() -> (time: UInt64, processor: UInt64)? {
-        let last = self
-        start = nil
-        processor = SystemClock.threadNanoseconds()
-        guard last.processor > 0, let start = last.start else { return nil }
-        return (SystemClock.sinceBoot().nanoseconds(since: start), processor - last.processor)
-    }
-}
