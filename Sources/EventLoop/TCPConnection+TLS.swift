@@ -12,6 +12,12 @@ final class TLSLayer {
     /// Whether a client reads for its handshake, before its owner knows of the connection.
     fileprivate var isConnecting = false
 
+    /// Whether the handshake is over and nothing waits to be processed or sent.
+    var isIdle: Bool {
+        guard let session else { return false }
+        return session.isEstablished && session.output.isEmpty && waiting.isEmpty && !isQueued
+    }
+
     /// While the first step waits, the socket is read, to see a client that gives up. Later the end of the connection must not
     /// overtake a request.
     func reads(forOwner isWanted: Bool) -> Bool {

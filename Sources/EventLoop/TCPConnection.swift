@@ -42,7 +42,7 @@ package import Primitives
     private(set) var descriptor: Int32 = -1
     /// Whether libuv polls the socket for input.
     private var isPolling = false
-    private var hasInputEnded = false
+    private(set) var hasInputEnded = false
     private var endedByItself = false
     private var failure: SystemError?
 

@@ -7,6 +7,8 @@ import Telemetry
 package struct LoopSettings: Sendable {
     package var loopIndex = 0
     package var loopCount = 1
+    /// Whether the shell moves connections to the loop that holds their data.
+    package var hasLoopAffinity = false
     package var nodeID: NodeID
     package var durability = Durability.sync
     package var raft = RaftSettings()

@@ -29,8 +29,8 @@ final class IncomingLink {
     private var embargo: CopyProbation.Embargo?
 
     init(
-        shell: LoopShell, number: Int, connection: TCPConnection, place: ConnectionPlaces.Place,
-        now: Instant
+        shell: LoopShell, number: Int, connection: TCPConnection, place: ConnectionPlaces.Place?,
+        handshake: LinkHandshake, now: Instant
     ) {
         self.shell = shell
         self.number = number
@@ -38,7 +38,7 @@ final class IncomingLink {
         self.place = place
         remote = connection.remoteAddress.map(\.host) ?? "an unknown address"
         openedAt = now
-        handshake = shell.handshake(.acceptor, kind: .consensus, expecting: nil)
+        self.handshake = handshake
         connection.onReceive = { [unowned self] _, bytes in received(bytes) }
         connection.onEnd = { [weak self] _, error in self?.ended(error?.reason) }
         connection.limitUnacknowledged(milliseconds: LinkLimits.unacknowledgedMilliseconds)
@@ -88,11 +88,7 @@ final class IncomingLink {
         do throws(HandshakeFailure) {
             let agreement = try handshake?.receive(bytes, into: &output)
             _ = connection.send(output.span)
-            guard let agreement else { return }
-            if agreement.peer.isProxy { return handOver(toProxy: agreement) }
-            proposal = agreement
-            place = nil
-            askForAdmission()
+            if let agreement, !migrate(agreement) { authenticated(agreement) }
         } catch {
             _ = connection.send(output.span)
             if case .noCommonApplyLevel(let ours, let theirs) = error,
@@ -102,6 +98,24 @@ final class IncomingLink {
             }
             ended("\(error)")
         }
+    }
+
+    /// Moves the link to the loop that its frames are for, and returns whether it did.
+    private func migrate(_ agreement: LinkAgreement) -> Bool {
+        let target = shell.preferredLoop(for: agreement.peer)
+        guard target != shell.index, let handshake, let detached = DetachedConnection(connection)
+        else { return false }
+        shell.mailboxes[target].post(.migratedLink(detached, handshake, agreement))
+        shell.incomingEnded(self)
+        return true
+    }
+
+    /// Continues once the other end has proven the secret.
+    func authenticated(_ agreement: LinkAgreement) {
+        if agreement.peer.isProxy { return handOver(toProxy: agreement) }
+        proposal = agreement
+        place = nil
+        askForAdmission()
     }
 
     private func handOver(toProxy agreement: LinkAgreement) {

@@ -1,12 +1,13 @@
 import EventLoop
 import NodeProtocol
 import Primitives
+import Sessions
 
 /// A client's connection. Confined to its loop.
 final class Client {
     let connection: TCPConnection
     let id: ConnectionID
-    private let place: ConnectionPlaces.Place
+    let place: ConnectionPlaces.Place
     /// Close it once all its output has left.
     var isClosing = false
     var isHalfClosed = false
@@ -37,11 +38,45 @@ extension LoopShell {
         guard !isDisconnecting, let remote = connection.remoteAddress else {
             return connection.close()
         }
+        let id = core.clientConnected(kind, remote: remote, now: now)
+        connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
+        connection.offerTLS { [unowned self] in tlsOffer }
+        register(connection, as: id, from: remote, place)
+    }
+
+    func migrateClients(now: Moment) {
+        needsEndOfTurn = true
+        core.migrateClients(now: now) { id, state, target in
+            guard let client = client(id), let detached = DetachedConnection(client.connection)
+            else { return false }
+            clients[Int(id.index)] = nil
+            mailboxes[target].post(.migratedClient(detached, state, client.place))
+            return true
+        }
+    }
+
+    /// Takes over a client from another loop.
+    func adopt(
+        _ detached: DetachedConnection, _ state: MigratingClient, _ place: ConnectionPlaces.Place,
+        now: Moment
+    ) {
+        // Without a loop to answer them, its unread requests must not be executed.
+        guard !hasDisconnected, case .client(_, let remote) = state.origin,
+            let connection = try? detached.attach(to: loop)
+        else { return }
+        let id = core.clientMigrated(state, now: now)
+        register(connection, as: id, from: remote, place)
+        if isDisconnecting { core.stopReading(from: id, now: now) }
+    }
+
+    private func register(
+        _ connection: TCPConnection, as id: ConnectionID, from remote: Address,
+        _ place: ConnectionPlaces.Place
+    ) {
         if core.keepAliveSeconds != TCPConnection.defaultKeepAliveSeconds {
             connection.keepAlive(seconds: core.keepAliveSeconds)
         }
         needsEndOfTurn = true
-        let id = core.clientConnected(kind, remote: remote, now: now)
         let client = Client(connection: connection, id: id, place: place)
         while clients.count <= Int(id.index) { clients.append(nil) }
         clients[Int(id.index)] = client
@@ -65,9 +100,7 @@ extension LoopShell {
             self.client(id)?.isHalfClosed = true
             core.clientHalfClosed(id, now: eventTime())
         }
-        connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
-        connection.offerTLS { [unowned self] in tlsOffer }
-        connection.resume()
+        resume(id)
     }
 
     /// Sends what the core has for the client, as far as the socket takes it.

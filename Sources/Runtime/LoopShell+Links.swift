@@ -103,7 +103,27 @@ extension LoopShell {
         incoming.append(
             IncomingLink(
                 shell: self, number: incomingCount, connection: connection, place: place,
-                now: now.boot))
+                handshake: handshake(.acceptor, kind: .consensus, expecting: nil), now: now.boot))
+    }
+
+    /// The loop that most of a peer's frames are for. With equal loop counts, a shard is on the same loop of every node.
+    func preferredLoop(for peer: LinkIdentity) -> Int {
+        guard context.configuration.hasLoopAffinity else { return index }
+        return peer.isProxy ? core.loopOfDatabaseZero ?? index : Int(peer.loop) % context.loopCount
+    }
+
+    /// Takes over a link that another loop has authenticated.
+    func adopt(
+        _ detached: DetachedConnection, _ handshake: LinkHandshake, _ agreement: LinkAgreement,
+        now: Moment
+    ) {
+        guard !isStopping, let connection = try? detached.attach(to: loop) else { return }
+        incomingCount += 1
+        let link = IncomingLink(
+            shell: self, number: incomingCount, connection: connection, place: nil,
+            handshake: handshake, now: now.boot)
+        incoming.append(link)
+        link.authenticated(agreement)
     }
 
     /// Closes all that `node` has connected to this loop.

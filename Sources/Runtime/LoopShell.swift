@@ -74,7 +74,7 @@ final class LoopShell {
     private var isLeaving = false
     /// Since when this loop disconnects its clients, in order to stop; and whether it has.
     private var disconnectingSince: Instant?
-    private var hasDisconnected = false
+    private(set) var hasDisconnected = false
     /// Loops that still have clients; on loop 0.
     private var servingLoopCount: Int
     private(set) var isStopping = false
@@ -209,6 +209,10 @@ final class LoopShell {
             case .client(let descriptor, let kind, let place):
                 serve(descriptor, kind, place, now: now)
             case .peer(let descriptor, let place): accept(peer: descriptor, place, now: now)
+            case .migratedClient(let connection, let client, let place):
+                adopt(connection, client, place, now: now)
+            case .migratedLink(let connection, let handshake, let agreement):
+                adopt(connection, handshake, agreement, now: now)
             case .homeFrame(let node, let body):
                 home?.received(frame: body, from: node, now: now)
             case .links(let peers, let starts):
@@ -267,7 +271,7 @@ final class LoopShell {
     }
 
     /// Handles a socket of one of the listeners, on loop 0. It is refused if there are too many of its
-    /// kind. Otherwise the loops get them in turn, unless it came by the port of one.
+    /// kind. Otherwise the loops get them in turn, unless it came by the port of one or belongs to database 0's.
     func accepted(_ socket: consuming AcceptedSocket, _ kind: ListenerKind?, for loop: Int?) {
         guard !isStopping, disconnectingSince == nil else { return }
         let mail: ShellMail
@@ -284,6 +288,7 @@ final class LoopShell {
             }
             mail = .peer(descriptor: socket.release(), context.unprovenLinks.take())
         }
+        let loop = kind == .plain ? core.loopOfDatabaseZero : loop
         let target = loop ?? nextLoop
         if loop == nil { nextLoop = (nextLoop + 1) % context.loopCount }
         if target == index { received([mail]) } else { mailboxes[target].post(mail) }
@@ -353,6 +358,7 @@ final class LoopShell {
         case .exportRDB(let id): beginRDBTransfer(id)
         case .pauseClient(let id): client(id)?.connection.pause()
         case .resumeClient(let id): resume(id)
+        case .migrateClients: migrateClients(now: now)
         case .frame(let node, let frame, let kind): send(frame, to: node, kind)
         case .tellWhenSent(let node):
             links.first { $0.kind == .bulk && $0.peer.node == node }?.mustTellWhenSent = true

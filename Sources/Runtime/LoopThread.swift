@@ -165,6 +165,7 @@ struct LoopThread: Sendable {
                 durability: configuration.durability))
         settings.journal.isArchived = configuration.retentionMilliseconds > 0
         settings.loopIndex = index
+        settings.hasLoopAffinity = configuration.hasLoopAffinity && context.loopCount > 1
         settings.isDataCopied = context.dataFolder?.probation.isCopy ?? false
         settings.loopCount = context.loopCount
         settings.durability = configuration.durability

@@ -53,6 +53,8 @@ package struct NodeConfiguration: Sendable {
 
     /// How many loops, and so journals, a new folder gets; an old one keeps what it has.
     package var loopCount = 1
+    /// Whether connections are served by the loop that holds their data, as opposed to round-robin.
+    package var hasLoopAffinity = true
     package var durability = Durability.sync
     /// What database 0 of plain connections is in a cluster that this node founds.
     package var plainDatabaseZero = DatabaseID.whole(0)

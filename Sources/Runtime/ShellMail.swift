@@ -1,4 +1,5 @@
 import ControlPlane
+import EventLoop
 import NodeProtocol
 import Primitives
 import Sessions
@@ -12,6 +13,9 @@ enum ShellMail: Sendable {
     /// A socket that loop 0 has accepted for this loop.
     case client(descriptor: Int32, ListenerKind, ConnectionPlaces.Place)
     case peer(descriptor: Int32, ConnectionPlaces.Place)
+    /// A connection that another loop has served until now.
+    indirect case migratedClient(DetachedConnection, MigratingClient, ConnectionPlaces.Place)
+    indirect case migratedLink(DetachedConnection, LinkHandshake, LinkAgreement)
     /// To loop 0: a frame for the home core, which came over another loop's link.
     case homeFrame(from: NodeID, [UInt8])
     /// Keep links to exactly these nodes, and show them these starts of this node's process.

@@ -257,7 +257,7 @@ package struct ScatterGather: ~Copyable {
 
     // MARK: Queries
 
-    /// Begins a query and returns its number. The caller does this event loop's part.
+    /// Begins a query and returns its number. The caller asks the event loops for their parts.
     package mutating func begin(
         _ query: NodeQuery, for origin: PendingQuery.Origin, asksOtherLoops: Bool,
         using services: inout LoopServices
@@ -266,7 +266,6 @@ package struct ScatterGather: ~Copyable {
         queries[lastQueryNumber] = PendingQuery(
             query: query, origin: origin,
             outstandingCount: asksOtherLoops ? services.settings.loopCount : 1)
-        if asksOtherLoops { services.outbox.postToOtherLoops(.query(lastQueryNumber, query)) }
         return lastQueryNumber
     }
 

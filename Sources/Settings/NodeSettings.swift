@@ -19,6 +19,7 @@ package struct NodeSettings: Equatable, Sendable {
 
     package var dataDirectory = "./martlet-data"
     package var loopCount = 1
+    package var connectionPlacementName = "database"
     package var nodeName = ""
     package var labels = NodeLabels()
     package var stopName = "restart"

@@ -65,8 +65,15 @@ extension Setting {
         Setting(
             "node.loops", .integer(\.loopCount, 1...64),
             """
-            Number of event-loop threads; more than one helps only with listen.loop-step. Fixed once the data \
-            directory exists.
+            Number of event-loop threads; more than one helps with several databases or with listen.loop-step. \
+            Fixed once the data directory exists.
+            """),
+        Setting(
+            "node.connection-placement",
+            .choice(\.connectionPlacementName, ["database", "round-robin"]),
+            """
+            Which event loop serves a standalone client, proxy or peer. "database": the one that holds its data. \
+            "round-robin": each in turn, which spreads socket and TLS work but forwards requests between threads.
             """),
         Setting(
             "node.zone",

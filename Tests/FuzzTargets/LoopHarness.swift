@@ -135,7 +135,7 @@ final class LoopHarness {
         case .interrupt: break
         case .stop(let reason): stopReason = reason
         case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory,
-            .changeTLS, .exportRDB, .log:
+            .changeTLS, .exportRDB, .migrateClients, .log:
             break
         }
     }

@@ -274,8 +274,6 @@ private func part(_ name: String) -> PartitionRequest {
     @Test("a query is finished when every loop has answered") func sum() {
         let number = rig.gathers.begin(
             .keyCount, for: .client(rig.ticket()), asksOtherLoops: true, using: &rig.services)
-        let effects = rig.services.takeEffects()
-        #expect(effects.count == 2)
         #expect(rig.finish(number, .count(1)) == nil && rig.finish(number, .count(2)) == nil)
         guard case .count(6)? = rig.finish(number, .count(3))?.result, rig.gathers.queryCount == 0
         else { return #expect(Bool(false), "not finished with the sum") }

@@ -26,6 +26,8 @@ LONG = "--long" in sys.argv[1:] or os.environ.get("MARTLET_TEST_LONG") == "1"
 PATIENCE = 5
 # For tests in which no node dies: leaders stay though the machine stands still for a moment.
 CALM = ("raft.election-timeout=2s",)
+# For tests of what crosses event loops: connections are dealt to the loops in turn, and stay there.
+ROUND_ROBIN = "node.connection-placement=round-robin"
 
 # So that a test that is ended leaves no servers behind, also when its terminal is closed.
 for _number in (signal.SIGTERM, signal.SIGHUP):

@@ -3,7 +3,7 @@
 import re
 import time
 
-from harness import ROOT, Suite, admin, cluster, RawClient, redis_cluster_node, wait_until
+from harness import ROUND_ROBIN, ROOT, Suite, admin, cluster, RawClient, redis_cluster_node, wait_until
 
 suite = Suite("info")
 
@@ -210,7 +210,7 @@ def libraries(nodes, redis_port):
 
 
 def main():
-    with cluster(1, ["node.loops=2"]) as nodes, \
+    with cluster(1, ["node.loops=2", ROUND_ROBIN]) as nodes, \
             redis_cluster_node() as redis_port:
         suite.check_all(nodes, redis_port)
     suite.end()

@@ -7,7 +7,7 @@ import random
 import threading
 import time
 
-from harness import CALM, Suite, cluster, redis_cluster_node, redis_server, request, wait_until
+from harness import CALM, ROUND_ROBIN, Suite, cluster, redis_cluster_node, redis_server, request, wait_until
 from messages import Client, compare, configure, connect, databases_at, leaders, loops_of, names_at, slot, slot_leaders
 
 suite = Suite("messages")
@@ -425,7 +425,7 @@ def home_is_lost(nodes):
 
 for loops in (1, 2):
     suite.name = f"messages, node.loops={loops}"
-    with cluster(3, [*CALM, "durability=periodic", f"node.loops={loops}"]) as nodes:
+    with cluster(3, [*CALM, "durability=periodic", f"node.loops={loops}", ROUND_ROBIN]) as nodes:
         nodes.wait_ready()
         nodes.wait_balanced()
         suite.check_all(nodes)

@@ -6,7 +6,7 @@ from harness import RawClient, client_of, wait_until
 
 @pytest.fixture(scope="module")
 def nodes():
-    with harness.cluster(3, (*harness.CALM, "cluster.shards=2", "node.loops=2", "journal.segment-size=1mb")) as started:
+    with harness.cluster(3, (*harness.CALM, "cluster.shards=2", "node.loops=2", harness.ROUND_ROBIN, "journal.segment-size=1mb")) as started:
         yield started
 
 

@@ -21,7 +21,7 @@ def wait_for_feature_version(client):
 
 @pytest.fixture(scope="module")
 def nodes():
-    with harness.cluster(3, (*SETTINGS, "node.loops=2", "cluster.shards=3")) as nodes:
+    with harness.cluster(3, (*SETTINGS, "node.loops=2", harness.ROUND_ROBIN, "cluster.shards=3")) as nodes:
         nodes.wait_ready()
         yield nodes
 

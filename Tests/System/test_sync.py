@@ -51,7 +51,7 @@ def authority(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def nodes(authority):
-    settings = (*harness.CALM, proxies.SECRET, "node.loops=2", "cluster.shards=3", "journal.segment-size=4mb",
+    settings = (*harness.CALM, proxies.SECRET, "node.loops=2", harness.ROUND_ROBIN, "cluster.shards=3", "journal.segment-size=4mb",
                 *authority.settings("allowed", checks_clients=True))
     with harness.cluster(3, settings) as nodes:
         nodes.wait_ready()

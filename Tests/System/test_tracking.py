@@ -8,7 +8,7 @@ import threading
 import redis
 from redis.cache import CacheConfig
 
-from harness import CALM, Suite, cluster, options_of, redis_server, request, wait_until
+from harness import CALM, ROUND_ROBIN, Suite, cluster, options_of, redis_server, request, wait_until
 from messages import Client, compare, connect, databases_at, loops_of, names_at, slot_leaders
 
 suite = Suite("tracking")
@@ -270,7 +270,7 @@ def failover(nodes):
 
 for loops in (1, 2):
     suite.name = f"tracking, node.loops={loops}"
-    with cluster(3, [*CALM, "durability=periodic", f"node.loops={loops}"]) as nodes:
+    with cluster(3, [*CALM, "durability=periodic", f"node.loops={loops}", ROUND_ROBIN]) as nodes:
         nodes.wait_ready()
         nodes.wait_balanced()
         suite.check_all(nodes)

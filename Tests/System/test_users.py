@@ -12,7 +12,7 @@ import redis
 
 from compare_commands import NAMES, SCRIPTS, split
 from growing_clients import Checker
-from harness import (CALM, MARTLET, Closed, RawClient, Suite, admin, cluster, end_process, folder, free_base_port, redis_server,
+from harness import (CALM, MARTLET, ROUND_ROBIN, Closed, RawClient, Suite, admin, cluster, end_process, folder, free_base_port, redis_server,
                      wait_until)
 
 suite = Suite("users")
@@ -326,7 +326,7 @@ def default_user(_):
 
 
 if __name__ == "__main__":
-    with cluster(3, [*CALM, "node.loops=2", f"security.password={PASSWORD}"]) as three:
+    with cluster(3, [*CALM, "node.loops=2", ROUND_ROBIN, f"security.password={PASSWORD}"]) as three:
         three.wait_ready()
         suite.check_all(three)
     suite.end()

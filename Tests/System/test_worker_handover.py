@@ -4,7 +4,7 @@ import threading
 
 import harness
 
-SETTINGS = ("raft.election-timeout=5s", "cluster.shards=2", "node.loops=2", "journal.snapshot-after=1mb")
+SETTINGS = ("raft.election-timeout=5s", "cluster.shards=2", "node.loops=2", harness.ROUND_ROBIN, "journal.snapshot-after=1mb")
 ROUNDS = 6
 # The loop in the middle moves it to a worker.
 SCRIPT = """

@@ -38,6 +38,7 @@ extension LoopCore {
     mutating func open(_ origin: SessionOrigin, now: Moment) -> SessionIndex {
         let index = services.connections.open(origin, now: now)
         if services.connections[index].usesForwarding { forwarding.open(index) }
+        migrator.open(index)
         return index
     }
 
@@ -101,6 +102,52 @@ extension LoopCore {
         let id = services.connections.id(of: index)
         services.outbox.add(.dropClient(id))
         clientClosed(id, now: now)
+    }
+
+    // MARK: Migration
+
+    /// The loop for new standalone clients and proxies; `nil` if any will do.
+    package var loopOfDatabaseZero: Int? {
+        guard services.settings.hasLoopAffinity else { return nil }
+        return services.cluster.loop(ofDatabase: services.cluster.plainDatabaseZero)
+    }
+
+    mutating func considerMigration(of index: SessionIndex, now: Moment) {
+        // Logins are checked again once the users are current, which would miss a client between two loops.
+        guard case .current = administration.userKnowledge else { return }
+        migrator.noteRead(of: index, subscribers, now: now, using: &services)
+    }
+
+    /// Performs ``LoopEffect/migrateClients``.
+    ///
+    /// `detach` posts a client and its socket to the given loop, or returns `false` to keep them here. It must not call the core.
+    package mutating func migrateClients(
+        now: Moment, detach: (ConnectionID, MigratingClient, _ loop: Int) -> Bool
+    ) {
+        for (index, loop) in migrator.takeDepartures(services.connections, subscribers) {
+            var written = forwarding.groupsWrittenElsewhere(by: index)
+            for shard in replicas.shards.indices
+            where services.connections[index].lastWrite(to: shard) > 0 {
+                written.append(replicas.shards[shard].group)
+            }
+            let id = services.connections.id(of: index)
+            let client = MigratingClient(services.connections[index], writtenGroups: written)
+            if detach(id, client, loop) { clientClosed(id, now: now) }
+        }
+        migrator.barrier.release(into: &services.outbox)
+        startReleasedQueries(now: now)
+    }
+
+    /// Takes over a client from another loop. Its unread input is executed at the end of the turn.
+    package mutating func clientMigrated(_ client: MigratingClient, now: Moment) -> ConnectionID {
+        services.statistics.clientMigrations += 1
+        let index = open(client.origin, now: now)
+        client.restore(into: &services.connections[index])
+        forwarding.noteEarlierWrites(to: client.writtenGroups, by: index)
+        services.connections.suspend(index, until: .migration, now: now)
+        // Its user may have been changed or deleted meanwhile.
+        adoptUser(of: index, now: now)
+        return services.connections.id(of: index)
     }
 
     // MARK: RDB transfers
@@ -450,6 +497,7 @@ extension LoopCore {
         case .memory: replicas.memory.isJustCounted
         case .longReply: !isSendingReply(to: index)
         case .turn: !services.isTurnSpent
+        case .migration: !migrator.holds(index)
         case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause:
             services.connections.isOver(reason, for: index, now: now)
         }

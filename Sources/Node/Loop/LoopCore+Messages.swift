@@ -545,7 +545,12 @@ extension LoopCore {
 
     private mutating func receive(_ work: RelayedWork, from loop: Int, now: Moment) {
         switch work {
-        case .frame(let node, let frame): receive(frame, from: node, isRelayed: true, now: now)
+        case .frame(let node, let frame):
+            if node != services.settings.nodeID { services.statistics.relayedFrames += 1 }
+            receive(frame, from: node, isRelayed: true, now: now)
+        case .migration(let message):
+            migrator.barrier.receive(message, from: loop, into: &services.outbox)
+            startReleasedQueries(now: now)
         case .reply(let connection, let sequence, let bytes):
             guard let index = services.connections.session(connection) else { return }
             let reply = services.connections.beginReply(

@@ -23,8 +23,25 @@ extension LoopCore {
             query, for: .client(ticket), asksOtherLoops: asksOthers, using: &services)
         if case .replicas = query { services.connections[index].waitNumber = number }
         if services.connections[index].isStandaloneClient { askPeers(query, number, now: now) }
-        answerPart(of: number, query, now: now)
+        if asksOthers {
+            askAllLoops(query, number, now: now)
+        } else {
+            answerPart(of: number, query, now: now)
+        }
         return dispositionOfQuery(of: index)
+    }
+
+    /// Sends a query to the other loops and does this loop's part, unless it must wait for migrating clients.
+    mutating func askAllLoops(_ query: NodeQuery, _ number: UInt64, now: Moment) {
+        if migrator.barrier.deferIfRaised(query, number: number) { return }
+        services.outbox.postToOtherLoops(.query(number, query))
+        answerPart(of: number, query, now: now)
+    }
+
+    mutating func startReleasedQueries(now: Moment) {
+        for (number, query) in migrator.barrier.takeReleasedQueries() {
+            askAllLoops(query, number, now: now)
+        }
     }
 
     func dispositionOfQuery(of index: SessionIndex) -> Disposition {

@@ -32,6 +32,7 @@ extension LoopCore {
         services.connections[index].noteActivity(now: now.boot)
         services.statistics.inputByteCount += bytes.count
         services.connections[index].receivedByteCount &+= bytes.count
+        if services.settings.hasLoopAffinity { considerMigration(of: index, now: now) }
         if services.connections[index].input.isEmpty,
             services.connections[index].waitReason == nil
         {

@@ -34,6 +34,7 @@ package struct LoopCore: ~Copyable {
     var subscribers = Subscribers()
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
+    var migrator: ClientMigrator
     /// Requests that came one by one in this turn.
     var arrivals: [Arrival] = []
     /// Whether requests had to wait for this turn.
@@ -57,6 +58,7 @@ package struct LoopCore: ~Copyable {
         crashes: [CrashMark] = [], bootID: UInt64, seed: UInt64, now: Moment
     ) throws(LoopStartFailure) {
         startedAt = now
+        migrator = ClientMigrator(loopCount: settings.loopCount)
         administration = LoopAdministration(users: UserTable(settings))
         var services = LoopServices(settings, seed: seed)
         do throws(LuaEngine.Refusal) {
@@ -161,6 +163,7 @@ package struct LoopCore: ~Copyable {
                 now: now.boot, in: &services.connections, into: &services.outbox)
         }
         if !followerReads.isIdle { followerReads.sendRequests(now: now, replicas, &services) }
+        migrator.endTurn(using: &services)
         services.outbox.endTurn(now: now.boot)
         hasWaitedForTurn = services.isTurnSpent || hasExchanged
         services.endTurn()

@@ -415,7 +415,7 @@ extension LoopCore {
         case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .readIndex,
             .output,
             .pendingReplies,
-            .turn,
+            .turn, .migration,
             nil:
             false
         }

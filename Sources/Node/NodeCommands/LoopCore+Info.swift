@@ -180,6 +180,8 @@ extension LoopCore {
         section.add("martlet_forwards_resent", statistics.forwardRefusals)
         section.add("martlet_unknown_outcomes", statistics.unknownOutcomes)
         section.add("martlet_stalled_clients", statistics.stalledClients)
+        section.add("martlet_client_migrations", statistics.clientMigrations)
+        section.add("martlet_relayed_frames", statistics.relayedFrames)
         section.add("martlet_longest_turn_usec", statistics.longestTurn)
         section.add("martlet_longest_turn_cpu_usec", statistics.longestProcessorTurn)
         section.add("martlet_turns_over_5ms", statistics.longTurns)

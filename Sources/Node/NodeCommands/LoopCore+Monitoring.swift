@@ -285,7 +285,7 @@ extension LoopCore {
             let count = peerQueries.relay(
                 query, of: asker, for: number, now: now.boot, using: &services)
             gathers.addParts(count, to: number)
-            answerPart(of: number, query.nodeQuery, now: now)
+            askAllLoops(query.nodeQuery, number, now: now)
         case .answered(let outcome): conclude(outcome)
         case nil: break
         }

@@ -278,14 +278,17 @@ extension LoopCore {
     }
 
     /// This loop's answer to ``NodeQuery/redirect(_:)``.
-    func findRedirect(of options: TrackingOptions) -> QueryResult {
-        client(withID: options.redirect ?? 0).map { .client(key(of: $0)) } ?? .done
+    mutating func findRedirect(of options: TrackingOptions) -> QueryResult {
+        guard let index = client(withID: options.redirect ?? 0) else { return .done }
+        migrator.pin(index)
+        return .client(key(of: index))
     }
 
     /// Returns whether the notice's target is a client of this loop.
     mutating func deliver(_ notice: RedirectNotice, now: Moment) -> Bool {
         var target = subscribers.redirectReceivers.target(of: notice)
         if target == nil, let index = client(withID: notice.target) {
+            migrator.pin(index)
             target = services.connections.id(of: index)
         }
         guard let target, services.connections.session(target) != nil else { return false }

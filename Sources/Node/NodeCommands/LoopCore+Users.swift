@@ -236,7 +236,7 @@ extension LoopCore {
         services.connections.hasRestrictions = isWaiting || administration.users.hasRestrictions
     }
 
-    private mutating func adoptUser(of index: SessionIndex, now: Moment) {
+    mutating func adoptUser(of index: SessionIndex, now: Moment) {
         guard services.connections[index].isAuthenticated,
             let login = services.connections[index].client?.login
         else { return logOut(index) }

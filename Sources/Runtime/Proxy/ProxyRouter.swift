@@ -18,7 +18,7 @@ struct ProxyRoute: Equatable, Sendable {
 
 /// Connects one event loop of a node to the proxies. Confined to that loop.
 ///
-/// A proxy has one connection to a node, and the other loops send through the loop that accepted it. Loop 0 announces every
+/// A proxy has one connection to a node, and the other loops send through the loop that owns it. Loop 0 announces every
 /// connect and disconnect, so that all loops see them in the same order.
 final class ProxyRouter {
     enum Mail: Sendable {

@@ -359,7 +359,8 @@ package struct Connections: ~Copyable {
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
                 && sessions[index].replies.readyByteCount <= settings.limits.outputPauseByteCount
                     / 2
-        case .backlog, .longRequest, .busy, .memory, .longReply, .leader, .pause, .turn: true
+        case .backlog, .longRequest, .busy, .memory, .longReply, .leader, .pause, .turn, .migration:
+            true
         }
     }
 
@@ -386,7 +387,8 @@ package struct Connections: ~Copyable {
             case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
                 .busy(let awaited), .round(let awaited):
                 awaited == group
-            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, .readIndex,
+            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, .migration,
+                .readIndex,
                 nil:
                 false
             }

@@ -44,12 +44,15 @@ package enum WaitReason: Equatable, Sendable {
     case pause(PauseKind)
     /// The loop has done as much as it may in one turn.
     case turn
+    /// The client is about to move to its database's event loop.
+    case migration
 
     /// Whether each turn must look if it is over. Otherwise the connections know when it is, and the client costs
     /// nothing until then.
     package var isPolled: Bool {
         switch self {
-        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .pause, .turn: true
+        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .pause, .turn, .migration:
+            true
         case .round, .readIndex, .replies, .output, .pendingReplies: false
         }
     }

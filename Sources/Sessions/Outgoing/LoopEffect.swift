@@ -13,6 +13,8 @@ package enum LoopEffect: Sendable {
     case dropClient(ConnectionID)
     case pauseClient(ConnectionID)
     case resumeClient(ConnectionID)
+    /// Call ``LoopCore/migrateClients(now:detach:)``, and post the clients to their loops ahead of later effects.
+    case migrateClients
     /// Best effort: dropped while there is no link.
     case frame(to: NodeID, PeerFrame, LinkKind)
     /// Call ``LoopCore/linkIsFree(to:now:)`` once the bulk link to the node has taken all frames.

@@ -28,6 +28,7 @@ package enum RelayedWork: Sendable {
     case monitorLine([UInt8])
     case lastMonitorGone
     case script(ScriptNotice)
+    case migration(MigrationBarrier.Message)
 }
 
 /// Names a connection of this node.

@@ -111,6 +111,12 @@ package struct ClusterView: Sendable {
     /// The loop of this node that hosts the group's replica, if the node has one.
     package func loop(of group: GroupID) -> Int { group.loop(of: loopCount) }
 
+    /// The loop of a database's shard; `nil` for the sharded keyspace, and before bootstrap.
+    package func loop(ofDatabase database: DatabaseID) -> Int? {
+        guard let slot = database.slot, let group = directory.shard(of: slot) else { return nil }
+        return loop(of: group)
+    }
+
     /// The error that sends a client to a node.
     package func movedError(_ slot: SlotID, to node: NodeID) -> String? {
         primary(of: directory.shard(of: slot) ?? .directory, on: node).map {

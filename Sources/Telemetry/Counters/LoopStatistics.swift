@@ -15,6 +15,10 @@ package struct LoopStatistics: Equatable, Sendable {
     package var parked = 0
     /// Clients closed because they took none of their output, though there was much of it.
     package var stalledClients = 0
+    /// Clients that have moved here from another event loop.
+    package var clientMigrations = 0
+    /// Frames of peers and proxies that another event loop received for this one.
+    package var relayedFrames = 0
     package var refusals = 0
     /// Requests of clients that were answered `-UNCERTAIN`.
     package var unknownOutcomes = 0
@@ -114,6 +118,8 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.recoveredReplies -= baseline.recoveredReplies
         rest.unknownOutcomes -= baseline.unknownOutcomes
         rest.stalledClients -= baseline.stalledClients
+        rest.clientMigrations -= baseline.clientMigrations
+        rest.relayedFrames -= baseline.relayedFrames
         rest.keyspaceHits -= baseline.keyspaceHits
         rest.keyspaceMisses -= baseline.keyspaceMisses
         rest.receivedMessages -= baseline.receivedMessages

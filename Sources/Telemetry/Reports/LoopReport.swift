@@ -102,6 +102,8 @@ package struct LoopReport: Sendable {
         statistics.redirections += other.statistics.redirections
         statistics.unknownOutcomes += other.statistics.unknownOutcomes
         statistics.stalledClients += other.statistics.stalledClients
+        statistics.clientMigrations += other.statistics.clientMigrations
+        statistics.relayedFrames += other.statistics.relayedFrames
         statistics.snapshotsTaken += other.statistics.snapshotsTaken
         statistics.snapshotsInstalled += other.statistics.snapshotsInstalled
         statistics.entriesReadBack += other.statistics.entriesReadBack

@@ -33,6 +33,7 @@ extension NodeConfiguration {
         growth = settings.growth
         leavesOnStop = settings.leavesOnStop
         loopCount = settings.loopCount
+        hasLoopAffinity = settings.connectionPlacementName == "database"
         durability = settings.durability
         segmentByteCount = settings.segmentByteCount
         retentionMilliseconds = settings.retentionMilliseconds
