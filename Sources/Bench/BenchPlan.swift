@@ -13,6 +13,7 @@ package struct BenchPlan: Sendable {
     package var addresses: [Address]
     /// Whether the servers are asked who leads which slot.
     package var isCluster = false
+    package var database = 0
     package var workload = Workload.set
     /// Connections, spread evenly over the servers or leaders.
     package var clientCount = 50

@@ -30,8 +30,8 @@ final class LoadConnection {
     private var wasRefused = false
     /// Requests that are answered, and count once the batch's confirmation is; `nil` when none is to come.
     private var unconfirmedCount: Int?
-    /// Whether the reply to AUTH is still to come.
-    private var awaitsPassword = false
+    /// The unanswered AUTH and SELECT requests; the first has been sent.
+    private var setup: [(subject: String, request: [UInt8])] = []
 
     init(generator: LoadGenerator, number: Int, node: LoadNode) {
         self.generator = generator
@@ -85,12 +85,23 @@ final class LoadConnection {
             )
         }
         socket.resume()
-        guard let login = generator.plan.access.login else { return becomeReady() }
-        awaitsPassword = true
-        var request: [UInt8] = []
-        request.append(request: login)
-        let bytes = request
-        guard socket.send(bytes.span) == bytes.count else {
+        if let login = generator.plan.access.login {
+            var request: [UInt8] = []
+            request.append(request: login)
+            setup.append(("the password", request))
+        }
+        if generator.plan.database != 0 {
+            var request: [UInt8] = []
+            request.append(
+                request: ["SELECT", "\(generator.plan.database)"].map { Array($0.utf8) })
+            setup.append(("the database", request))
+        }
+        continueSetup()
+    }
+
+    private func continueSetup() {
+        guard let bytes = setup.first?.request else { return becomeReady() }
+        guard socket?.send(bytes.span) == bytes.count else {
             return generator.fail(.unreachable("\(node.address) is not reading requests"))
         }
     }
@@ -168,7 +179,7 @@ final class LoadConnection {
 
     /// Checks the replies in `bytes` and counts them; returns how many bytes whole replies took.
     private func check(_ bytes: Span<UInt8>) -> Int {
-        guard !awaitsPassword else { return checkPassword(bytes) }
+        guard setup.isEmpty else { return checkSetup(bytes) }
         var (position, good, moved, refused) = (0, 0, 0, 0)
         loop: while answeredCount < batch.count, position < bytes.count {
             let key = batch.keys[answeredCount]
@@ -230,16 +241,16 @@ final class LoadConnection {
 
     // MARK: Start
 
-    private func checkPassword(_ bytes: Span<UInt8>) -> Int {
+    private func checkSetup(_ bytes: Span<UInt8>) -> Int {
         let ok = [UInt8]("+OK\r\n".utf8)
         guard bytes.count >= ok.count else { return 0 }
         guard [UInt8](copying: bytes) == ok else {
             let answer = String(decoding: [UInt8](copying: bytes), as: UTF8.self)
-            generator.fail(.wrongReply("\(node.address) refuses the password: \(answer)"))
+            generator.fail(.wrongReply("\(node.address) refuses \(setup[0].subject): \(answer)"))
             return bytes.count
         }
-        awaitsPassword = false
-        becomeReady()
+        setup.removeFirst()
+        continueSetup()
         return ok.count
     }
 }

@@ -83,6 +83,9 @@ struct BenchCommand: ParsableCommand {
         @Option(help: "Connections, spread over the servers or leaders.")
         var clients = 50
 
+        @Option(help: "Database to select.")
+        var database = 0
+
         @Option(help: "Pipeline depth per connection.")
         var pipeline = 1
 
@@ -132,6 +135,7 @@ struct BenchCommand: ParsableCommand {
                     }
                 }
                 plan.requestsPerSecond = rate
+                plan.database = database
                 plan.access = try server.access()
                 plan.workload = command
                 plan.clientCount = clients
