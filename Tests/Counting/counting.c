@@ -13,6 +13,7 @@
 #include <execinfo.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -415,6 +416,7 @@ COUNTED(int, pthread_cond_timedwait, cond_wait,
         (condition, mutex, end))
 COUNTED(int, pthread_cond_signal, cond_signal, (pthread_cond_t *condition), (condition))
 COUNTED(int, pthread_cond_broadcast, cond_signal, (pthread_cond_t *condition), (condition))
+COUNTED(int, sem_post, cond_signal, (sem_t *semaphore), (semaphore))
 
 int pthread_setname_np(pthread_t thread, const char *name)
 {

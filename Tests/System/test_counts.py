@@ -38,14 +38,13 @@ LARGE_COPIES = 0.1
 # A read has one more: the compiler builds its context, of 145 bytes, in one place and moves it to another.
 READ_COPIES = 1 + LARGE_COPIES
 
-# How often the loop's thread may call into the system a batch; anything else not at all. A turn
-# waits once or twice: libuv looks without waiting first, since it measures how long it idles. And it
-# reads its thread's processor time, which is a system call (other clocks are not).
-READ_CALLS = {"read": 1, "write": 1, "epoll_wait": 2, "clock_gettime": 1}
+# The system calls that the loop's thread may make for a batch; any other is a failure. Its CPU clock is read at most once a
+# turn, and `cpu_clock_is_sampled` has a second bound.
+READ_CALLS = {"recv": 1, "send": 1, "epoll_wait": 2, "clock_gettime": 1}
 WRITE_CALLS = {
-    "periodic": {"read": 1, "write": 1, "pwrite": 1, "epoll_wait": 2, "clock_gettime": 1},
+    "periodic": READ_CALLS | {"pwrite": 1},
     # A second turn once the disk's thread has written and synced, which wakes the loop.
-    "sync": {"read": 2, "write": 1, "epoll_wait": 4, "clock_gettime": 2},
+    "sync": READ_CALLS | {"read": 1, "epoll_wait": 4, "clock_gettime": 2},
 }
 DISK_CALLS = {"periodic": {}, "sync": {"pwrite": 1, "fdatasync": 1, "write": 1}}
 # At most so many wake another thread, each of which may be a futex call.
@@ -219,7 +218,7 @@ def check(node, name, allocations, calls, disk_calls, wakes, large_copies=LARGE_
         if too_many or SHOW_SITES:
             print(f"       allocations a batch by call site, {what}:\n{sites()}")
         # Fewer than one each would mean that they aren't seen.
-        for call in ("read", "write"):
+        for call in ("recv", "send"):
             if loop[call] < 1 - CALL_SLACK:
                 faults.append(f"{what}: {loop[call]:.2f} of {call} a batch, at least 1 is needed")
         faults += exceeded(what, loop.system_calls(), calls)
@@ -254,6 +253,24 @@ def allocations_are_seen(periodic, sync):
     for what, found in (("allocations", after.allocations - before.allocations),
                         ("deallocations", after["free"] - before["free"])):
         assert found >= 1000, f"{found} {what} are seen of 1000 requests that have some"
+
+
+@suite.test
+def cpu_clock_is_sampled(periodic, sync):
+    """the thread's CPU clock is read at most once a millisecond"""
+    begin, before = time.monotonic(), periodic.counting.read("loop-0")
+    periodic.run_batches(request(["PING"]), len(b"+PONG\r\n"), 2000)
+    readings = periodic.counting.read("loop-0")["clock_gettime"] - before["clock_gettime"]
+    assert readings <= (time.monotonic() - begin) * 1000 + 10, readings
+
+
+@suite.test
+def short_pause(periodic, sync):
+    """a client that is paused until its write is durable stays in epoll"""
+    before = sync.counting.read("loop-0")
+    sync.run_batches(request(["SET", "k", "v"]) + request(["CLIENT", "NO-TOUCH", "OFF"]), 2 * len(b"+OK\r\n"), 50)
+    calls = sync.counting.read("loop-0")["epoll_ctl"] - before["epoll_ctl"]
+    assert calls < 10, calls
 
 
 @suite.test
