@@ -289,6 +289,7 @@ extension Replicas {
             step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
         // There may be more to do: the next tick goes on.
         if step.doneCount >= expiryStepCount { lastExpiryAt = .zero }
+        shards[applying.shard].expiryPacer.noteStep(reachedLimit: step.doneCount >= expiryStepCount)
         if applying.batch != nil { services.statistics.expiredKeys += step.removedCount }
         serveWaiters(
             for: step.changed, on: applying.shard, context: &applying.context, now: now,

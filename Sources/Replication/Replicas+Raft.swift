@@ -334,16 +334,39 @@ extension Replicas {
         guard now.boot.milliseconds(since: lastExpiryAt) >= 100 else { return }
         lastExpiryAt = now.boot
         for index in shards.indices where shards[index].isLeader && shards[index].isReady {
-            guard shards[index].kind == .shard, !shards[index].raft.lacksRoom(now: now),
-                shards[index].raft.hasCommittedOwnTerm, !shards[index].isExpiring,
-                !shards[index].isHalted, !shards[index].holdsWrites,
-                let deadline = shards[index].machine?.earliestDeadlineBound,
-                deadline <= shards[index].stamp(now: now)
+            guard !shards[index].isExpiring, appendExpiry(to: index, now: now, using: &services)
             else { continue }
-            let full = fullDatabases(of: index, now: now).encode()
-            appendCommand(full.span, at: .none, kind: .expire, to: index, using: &services)
             shards[index].open.isExpiring = true
         }
+    }
+
+    /// Adds the steps that the ``ExpiryPacer`` grants to a batch that is about to be closed.
+    @inline(never)
+    mutating func paceExpiry(of index: ShardIndex, now: Moment, using services: inout LoopServices)
+    {
+        guard shards[index].isLeader, shards[index].isReady, !shards[index].raft.isTransferring,
+            !isSplitting(index), !shards[index].open.isPaced
+        else { return }
+        shards[index].open.isPaced = true
+        let writeCount = shards[index].open.commandCount
+        for _ in 0..<shards[index].expiryPacer.takeSteps(forWrites: writeCount) {
+            guard appendExpiry(to: index, now: now, using: &services) else { return }
+        }
+    }
+
+    /// Adds an expiry step to the open batch if something is due, and returns whether it did.
+    private mutating func appendExpiry(
+        to index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) -> Bool {
+        guard shards[index].kind == .shard, !shards[index].raft.lacksRoom(now: now),
+            shards[index].raft.hasCommittedOwnTerm,
+            !shards[index].isHalted, !shards[index].holdsWrites,
+            let deadline = shards[index].machine?.earliestDeadlineBound,
+            deadline <= shards[index].stamp(now: now)
+        else { return false }
+        let full = fullDatabases(of: index, now: now).encode()
+        appendCommand(full.span, at: .none, kind: .expire, to: index, using: &services)
+        return true
     }
 
     /// Raises the apply level of shards to the cluster's, which every node knows. An entry does it, so all replicas begin with

@@ -217,6 +217,9 @@ package struct Replicas: ~Copyable {
     /// Makes entries of what has reached the shards, and writes them.
     package mutating func closeBatches(now: Moment, using services: inout LoopServices) {
         for index in shards.indices where shards[index].hasToPropose {
+            if shards[index].expiryPacer.hasBacklog {
+                paceExpiry(of: index, now: now, using: &services)
+            }
             closeBatch(of: index, now: now, using: &services)
         }
         flushJournal(now: now, using: &services)

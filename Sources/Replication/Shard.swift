@@ -50,6 +50,8 @@ package struct Batch: Sendable {
     package var lastOperation: UInt64 = 0
     /// Whether one of the commands removes expired keys.
     var isExpiring = false
+    /// Whether the ``ExpiryPacer`` has counted it. A batch stays open if Raft refuses it.
+    var isPaced = false
     /// Whether one of them evicts keys.
     var isEvicting = false
     /// Whether one of the commands is a part of a long request, or has it run.
@@ -167,6 +169,7 @@ package struct Shard: ~Copyable {
     var handOverTerm = Term.zero
     /// Whether it waits in the loop's ``BacklogQueue``.
     var isInBacklog = false
+    var expiryPacer = ExpiryPacer()
 
     package var open = Batch()
     /// That of ``open``; empty until its first command.
