@@ -82,7 +82,7 @@ package struct KeyChanges: Sendable {
     package mutating func removeAll() {
         changes.removeAll(keepingCapacity: changes.count < 1 << 10)
         keys.removeAll(keepingCapacity: keys.count < 1 << 16)
-        dues = []
+        if !dues.isEmpty { dues = [] }
         haveRemovedAll = false
     }
 }

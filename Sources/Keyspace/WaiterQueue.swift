@@ -27,24 +27,33 @@ package struct WaiterQueue: ~Copyable {
         }
     }
 
-    /// By number.
-    private var waiters = BlockTree()
+    /// Where a reply goes, in the caller's encoding.
+    package typealias Client = (session: UInt64, sequence: UInt64, version: UInt8)
+
+    private struct Record {
+        let number: UInt64
+        /// `nil` once it is removed.
+        var waiter: Waiter?
+        var keys: SmallArray<UInt64>
+        var client: Client?
+    }
+
+    /// In the order of their numbers. Removed ones stay until they are the majority.
+    private var records: [Record] = []
+    package private(set) var count = 0
     /// By the hash of a key that is waited for, and the line.
     private var lines = BlockTree()
     /// By ``place(_:of:)``, and the number.
     private var numbersByLine = BlockTree()
     /// The hashes of ``lines``, to learn quickly that nobody waits for a key.
     private var keys = HashFilter()
-    /// By number, what ``setClient(_:of:)`` was given.
-    private var clients = BlockTree()
     private var nextNumber: UInt64 = 1
     /// The last requests that were dropped, by number: see ``wasDropped(_:)``.
     private var dropped = BlockTree()
 
     package init() {}
 
-    package var count: Int { waiters.count }
-    package var isEmpty: Bool { waiters.count == 0 }
+    package var isEmpty: Bool { count == 0 }
 
     /// What stands for a key in the queue. Two keys may have the same: then a request is tried once too often.
     package static func hash(of key: Span<UInt8>, in database: DatabaseID) -> UInt64 {
@@ -59,30 +68,24 @@ package struct WaiterQueue: ~Copyable {
     ///   - waiter: The request.
     ///   - keys: The hashes of the keys that it waits for.
     /// - Returns: Its number.
-    package mutating func add(_ waiter: Waiter, keys: [UInt64]) -> UInt64 {
+    package mutating func add(_ waiter: Waiter, keys: SmallArray<UInt64>) -> UInt64 {
         let number = nextNumber
         nextNumber += 1
         insert(waiter, keys: keys, number: number)
         return number
     }
 
-    private mutating func insert(_ waiter: Waiter, keys: [UInt64], number: UInt64) {
-        var bytes: [UInt8] = []
-        bytes.append(waiter.database.rawValue | (waiter.tag.isSet ? taggedBit : 0))
-        if waiter.tag.isSet { waiter.tag.encode(into: &bytes) }
-        bytes.append(littleEndian: waiter.slot.rawValue)
-        bytes.append(littleEndian: waiter.line)
-        bytes.append(littleEndian: UInt32(keys.count))
+    private mutating func insert(_ waiter: Waiter, keys: SmallArray<UInt64>, number: UInt64) {
         for key in keys {
-            bytes.append(littleEndian: key)
-            lines.set(BlockTreeKey(key, waiter.line), to: Span<UInt8>())
             let place = Self.place(waiter.line, of: key)
             numbersByLine.set(BlockTreeKey(place, number), to: Span<UInt8>())
+            if lines.has(BlockTreeKey(key, waiter.line)) { continue }
+            lines.set(BlockTreeKey(key, waiter.line), to: Span<UInt8>())
             if self.keys.isFull { renewFilter() }
             self.keys.insert(key)
         }
-        bytes.append(contentsOf: waiter.request)
-        waiters.set(BlockTreeKey(0, number), to: bytes.span)
+        records.append(Record(number: number, waiter: waiter, keys: keys))
+        count += 1
     }
 
     /// What stands for a line of a key.
@@ -100,14 +103,21 @@ package struct WaiterQueue: ~Copyable {
     }
 
     package mutating func remove(_ number: UInt64) {
-        guard let (waiter, keys) = find(number) else { return }
-        for key in keys {
-            let place = Self.place(waiter.line, of: key)
-            numbersByLine.remove(BlockTreeKey(place, number))
-            if next(in: place, after: 0) == nil { lines.remove(BlockTreeKey(key, waiter.line)) }
+        guard let index = index(of: number), let line = records[index].waiter.take()?.line else {
+            return
         }
-        waiters.remove(BlockTreeKey(0, number))
-        clients.remove(BlockTreeKey(0, number))
+        for key in exchange(&records[index].keys, with: SmallArray()) {
+            let place = Self.place(line, of: key)
+            numbersByLine.remove(BlockTreeKey(place, number))
+            if next(in: place, after: 0) == nil { lines.remove(BlockTreeKey(key, line)) }
+        }
+        count -= 1
+        if records.count > 2 * count + 16 { compact() }
+    }
+
+    private mutating func compact() {
+        records.removeAll { $0.waiter == nil }
+        if records.capacity > 8 * count + 256 { records = records.map { $0 } }
     }
 
     /// Removes a request that nothing has served or answered, and will not.
@@ -144,23 +154,46 @@ package struct WaiterQueue: ~Copyable {
 
     // MARK: Look up
 
-    package func has(_ number: UInt64) -> Bool { waiters.find(BlockTreeKey(0, number)) != nil }
+    package func has(_ number: UInt64) -> Bool { index(of: number) != nil }
 
-    package subscript(number: UInt64) -> Waiter? { find(number)?.waiter }
+    package subscript(number: UInt64) -> Waiter? {
+        index(of: number).flatMap { records[$0].waiter }
+    }
 
-    private func find(_ number: UInt64) -> (waiter: Waiter, keys: [UInt64])? {
-        guard let found = waiters.find(BlockTreeKey(0, number)) else { return nil }
-        let bytes = [UInt8](copying: found)
-        do throws(DecodingFailure) {
-            return try Self.decode(bytes, in: 0..<bytes.count)
-        } catch {
-            preconditionFailure("waiter \(number): \(error.what)")
+    /// - Complexity: O(1) if no later number is missing from ``records``, else O(log n).
+    private func index(of number: UInt64) -> Int? {
+        guard number < nextNumber else { return nil }
+        var low = records.count - Int(min(nextNumber - number, UInt64(records.count)))
+        var high = records.count
+        while low < high, records[low].number != number {
+            let middle = (low + high) / 2
+            if records[middle].number < number { low = middle + 1 } else { high = middle }
+        }
+        guard low < records.count, records[low].number == number, case .some = records[low].waiter
+        else { return nil }
+        return low
+    }
+
+    /// Calls `visit` with each request's number and encoding, the oldest first.
+    private func forEachEncoded(_ visit: (UInt64, Span<UInt8>) -> Void) {
+        var bytes: [UInt8] = []
+        for record in records {
+            guard let waiter = record.waiter else { continue }
+            bytes.removeAll(keepingCapacity: true)
+            bytes.append(waiter.database.rawValue | (waiter.tag.isSet ? taggedBit : 0))
+            if waiter.tag.isSet { waiter.tag.encode(into: &bytes) }
+            bytes.append(littleEndian: waiter.slot.rawValue)
+            bytes.append(littleEndian: waiter.line)
+            bytes.append(littleEndian: UInt32(record.keys.count))
+            for key in record.keys { bytes.append(littleEndian: key) }
+            bytes.append(contentsOf: waiter.request)
+            visit(record.number, bytes.span)
         }
     }
 
     private static func decode(
         _ bytes: [UInt8], in range: Range<Int>
-    ) throws(DecodingFailure) -> (waiter: Waiter, keys: [UInt64]) {
+    ) throws(DecodingFailure) -> (waiter: Waiter, keys: SmallArray<UInt64>) {
         var reader = ByteReader(bytes, in: range)
         let first = try reader.read(UInt8.self, "database of a waiter")
         let database = DatabaseID(rawValue: first & ~taggedBit)
@@ -175,7 +208,7 @@ package struct WaiterQueue: ~Copyable {
         guard let database, slot.rawValue < SlotID.count, Int(keyCount) <= range.count / 8 else {
             throw DecodingFailure(what: "waiter", offset: range.lowerBound)
         }
-        var keys: [UInt64] = []
+        var keys = SmallArray<UInt64>()
         for _ in 0..<keyCount { keys.append(try reader.read(UInt64.self, "key of a waiter")) }
         let request = Array(bytes[reader.offset..<range.upperBound])
         return (
@@ -187,18 +220,11 @@ package struct WaiterQueue: ~Copyable {
     package func mayWait(for key: UInt64) -> Bool { keys.mayContain(key) }
 
     /// The numbers of all requests, the oldest first.
-    package var numbers: [UInt64] {
-        var numbers: [UInt64] = []
-        waiters.forEach(in: .first ... .last) { key, _ in
-            numbers.append(key.low)
-            return true
-        }
-        return numbers
-    }
+    package var numbers: [UInt64] { records.compactMap { $0.waiter == nil ? nil : $0.number } }
 
     /// The lines of requests that wait for a key; each is known to ``next(in:after:)``.
-    package func lines(waitingFor key: UInt64) -> [UInt64] {
-        var places: [UInt64] = []
+    package func lines(waitingFor key: UInt64) -> SmallArray<UInt64> {
+        var places = SmallArray<UInt64>()
         lines.forEach(in: BlockTreeKey(key, 0)...BlockTreeKey(key, .max)) { line, _ in
             places.append(Self.place(line.low, of: key))
             return true
@@ -208,13 +234,10 @@ package struct WaiterQueue: ~Copyable {
 
     /// The oldest request of a line with a higher number than `number`.
     package func next(in line: UInt64, after number: UInt64) -> UInt64? {
-        var next: UInt64?
-        let behind = BlockTreeKey(line, number + 1)...BlockTreeKey(line, .max)
-        numbersByLine.forEach(in: behind) { key, _ in
-            next = key.low
-            return false
+        guard let key = numbersByLine.firstKey(notBefore: BlockTreeKey(line, number + 1)) else {
+            return nil
         }
-        return next
+        return key.high == line ? key.low : nil
     }
 
     /// How many requests wait for a key, as `line` of it, and have a lower number than `number`.
@@ -229,30 +252,26 @@ package struct WaiterQueue: ~Copyable {
 
     // MARK: Who waits
 
-    /// Keeps what is needed to answer a request; some bytes of the caller's.
-    package mutating func setClient(_ client: Span<UInt8>, of number: UInt64) {
-        clients.set(BlockTreeKey(0, number), to: client)
+    /// Keeps what is needed to answer a request.
+    package mutating func setClient(_ client: Client?, of number: UInt64) {
+        if let index = index(of: number) { records[index].client = client }
     }
 
-    package mutating func forgetClient(of number: UInt64) {
-        clients.remove(BlockTreeKey(0, number))
-    }
+    package mutating func forgetClient(of number: UInt64) { setClient(nil, of: number) }
 
     /// What ``setClient(_:of:)`` was given; `nil` when the request came from another replica.
-    package func client(of number: UInt64) -> [UInt8]? {
-        guard let client = clients.find(BlockTreeKey(0, number)) else { return nil }
-        return [UInt8](copying: client)
+    package func client(of number: UInt64) -> Client? {
+        index(of: number).flatMap { records[$0].client }
     }
 
     // MARK: State
 
     package func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: nextNumber)
-        bytes.append(littleEndian: UInt32(waiters.count))
-        waiters.forEach(in: .first ... .last) { key, payload in
-            bytes.append(littleEndian: key.low)
+        bytes.append(littleEndian: UInt32(count))
+        forEachEncoded { number, payload in
+            bytes.append(littleEndian: number)
             bytes.append(counted: payload)
-            return true
         }
     }
 
@@ -277,9 +296,8 @@ package struct WaiterQueue: ~Copyable {
     package func stateHash() -> UInt64 {
         guard nextNumber > 1 else { return 0 }
         var hash = mixed(nextNumber)
-        waiters.forEach(in: .first ... .last) { key, payload in
-            hash = mixed(Entry.hash(of: payload, secret: hash ^ key.low))
-            return true
+        forEachEncoded { number, payload in
+            hash = mixed(Entry.hash(of: payload, secret: hash ^ number))
         }
         return hash
     }

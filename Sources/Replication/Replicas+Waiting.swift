@@ -108,6 +108,7 @@ extension Replicas {
             }
             position += 1
         }
+        if local.waitingReads.isEmpty { return }
         for key in changed.hashes {
             for line in local.waitingReads.lines(waitingFor: key) {
                 guard let wakeup = blocked.wake(line, on: shard) else { continue }

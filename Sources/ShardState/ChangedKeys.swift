@@ -4,7 +4,7 @@ import Primitives
 /// The keys that writes have changed and somebody may wait for, by what stands for them in a ``WaiterQueue``; each once,
 /// in the order of their last changes.
 package struct ChangedKeys {
-    package private(set) var hashes: [UInt64] = []
+    package private(set) var hashes = SmallArray<UInt64>()
     /// A database whose keys all went at once.
     package private(set) var emptied: DatabaseID?
 
@@ -12,7 +12,7 @@ package struct ChangedKeys {
 
     package init() {}
 
-    package init(_ hashes: [UInt64]) { self.hashes = Self.distinct(hashes) }
+    package init(_ hashes: [UInt64]) { self.hashes = SmallArray(Self.distinct(hashes)) }
 
     /// All keys of a database.
     package init(of database: DatabaseID) { emptied = database }
@@ -24,26 +24,28 @@ package struct ChangedKeys {
     package init(
         _ changes: borrowing KeyChanges, in database: DatabaseID, where mayWait: (UInt64) -> Bool
     ) {
-        var all: [UInt64] = []
+        var all = SmallArray<UInt64>()
         changes.forEach { kind, key in
             // Nobody can be served because a key will end at another time.
             guard kind != .deadline else { return }
             let hash = WaiterQueue.hash(of: key, in: database)
             if all.last != hash, mayWait(hash) { all.append(hash) }
         }
-        all.reverse()
-        hashes = Self.distinct(all)
-        hashes.reverse()
+        hashes = all.count > 1 ? SmallArray(Self.distinct(all.reversed()).reversed()) : all
         if changes.haveRemovedAll { emptied = database }
     }
 
     /// Adds those that aren't among these from `start` on.
     package mutating func append(_ others: ChangedKeys, from start: Int = 0) {
         guard others.hashes.count < 16 else {
-            hashes = hashes[..<start] + Self.distinct(hashes[start...] + others.hashes)
+            hashes = SmallArray(
+                hashes[..<start] + Self.distinct(Array(hashes[start...]) + others.hashes))
             return
         }
-        for hash in others.hashes where !hashes[start...].contains(hash) { hashes.append(hash) }
+        for hash in others.hashes
+        where !(start..<hashes.count).contains(where: { hashes[$0] == hash }) {
+            hashes.append(hash)
+        }
     }
 
     /// The same hashes without those that have come before.

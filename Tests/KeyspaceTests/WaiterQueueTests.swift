@@ -40,7 +40,7 @@ import Testing
             if members.isEmpty || random.below(100) < 55 {
                 let keys = (0...random.below(3)).map { _ in hashes[random.below(hashes.count)] }
                 let line = UInt64(random.below(3))
-                let number = queue.add(Self.waiter(line: line), keys: keys)
+                let number = queue.add(Self.waiter(line: line), keys: SmallArray(keys))
                 members.append(Member(number: number, line: line, keys: keys))
             } else {
                 let removed = members.remove(at: random.below(members.count)).number

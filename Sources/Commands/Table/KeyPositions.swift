@@ -100,6 +100,14 @@ package struct KeyPositions: Sendable {
         return indices
     }
 
+    /// The index of the key if `request` certainly has just one. Unlike ``indices(in:after:)``, it doesn't allocate.
+    package func onlyIndex(in request: borrowing Request) -> Int? {
+        guard first > 0, let range = range(in: request, after: 0), range.count == 1 else {
+            return nil
+        }
+        return range.lowerBound
+    }
+
     /// Whether the request says where its keys are; a script's may have none.
     package func areNamed(in request: borrowing Request) -> Bool {
         first > 0 && range(in: request, after: 0) != nil

@@ -100,6 +100,16 @@ package struct BlockTreeKey: Comparable, Sendable {
 
     func has(_ key: BlockTreeKey) -> Bool { find(key) != nil }
 
+    var firstKey: BlockTreeKey? { first.map { $0.key(at: $0.removedCount) } }
+    var lastKey: BlockTreeKey? { last.map { $0.key(at: $0.count - 1) } }
+
+    func firstKey(notBefore key: BlockTreeKey) -> BlockTreeKey? {
+        guard let leaf = leaf(for: key) else { return nil }
+        let index = leaf.index(notBefore: key)
+        if index < leaf.count { return leaf.key(at: index) }
+        return leaf == last ? nil : self.key(at: position(of: key))
+    }
+
     private func leaf(for key: BlockTreeKey) -> BlockTreeLeaf? {
         guard var node = root else { return first }
         while node.level > 1 { node = node.node(at: node.index(of: key)) }

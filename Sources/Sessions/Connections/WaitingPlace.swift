@@ -32,27 +32,22 @@ package enum WaitEnding: UInt8, Sendable {
 }
 
 extension WaiterQueue {
-    /// Stores the ticket for a request's reply. The queue keeps only bytes.
+    /// Stores the ticket for a request's reply.
     package mutating func setTicket(_ ticket: ReplyTicket, of number: UInt64) {
-        var bytes: [UInt8] = []
-        bytes.append(littleEndian: UInt32(ticket.session.index.rawValue))
-        bytes.append(littleEndian: ticket.session.generation)
-        bytes.append(littleEndian: ticket.sequence)
-        bytes.append(ticket.version.rawValue)
-        setClient(bytes.span, of: number)
+        let session =
+            UInt64(ticket.session.index.rawValue) << 32 | UInt64(ticket.session.generation)
+        setClient((session, ticket.sequence, ticket.version.rawValue), of: number)
     }
 
     /// `nil` if the request came to another replica, or has been answered.
     package func ticket(of number: UInt64) -> ReplyTicket? {
-        guard let bytes = client(of: number) else { return nil }
-        var reader = ByteReader(bytes)
-        guard let index = try? reader.read(UInt32.self, "session"),
-            let generation = try? reader.read(UInt32.self, "generation"),
-            let sequence = try? reader.read(UInt64.self, "sequence"),
-            let version = (try? reader.read(UInt8.self, "version")).flatMap(RESPVersion.init)
-        else { preconditionFailure("a ticket of \(bytes.count) bytes") }
-        return ReplyTicket(
-            session: SessionReference(index: SessionIndex(Int(index)), generation: generation),
-            sequence: sequence, version: version)
+        guard let client = client(of: number) else { return nil }
+        guard let version = RESPVersion(rawValue: client.version) else {
+            preconditionFailure("a ticket for RESP\(client.version)")
+        }
+        let session = SessionReference(
+            index: SessionIndex(Int(client.session >> 32)),
+            generation: UInt32(truncatingIfNeeded: client.session))
+        return ReplyTicket(session: session, sequence: client.sequence, version: version)
     }
 }

@@ -405,10 +405,15 @@ package struct CommandExecutor: ~Copyable {
 
     /// What stands in a ``WaiterQueue`` for the keys that a request waits for: not for the list that it moves an element to.
     package func awaitedKeys(of request: borrowing Request, row: Int, in database: DatabaseID)
-        -> [UInt64]
+        -> SmallArray<UInt64>
     {
+        if let index = table.rows[row].keys.onlyIndex(in: request) {
+            var keys = SmallArray<UInt64>()
+            keys.append(WaiterQueue.hash(of: request[index], in: database))
+            return keys
+        }
         let keys = keyHashes(of: request, row: row, in: database) ?? []
-        return table.commands[row].keys.flags.count > 1 ? Array(keys.prefix(1)) : keys
+        return SmallArray(keys.prefix(table.commands[row].keys.flags.count > 1 ? 1 : .max))
     }
 
     /// What stands in a ``WaiterQueue`` for the keys of a request, or of a transaction's commands; `nil` for a write

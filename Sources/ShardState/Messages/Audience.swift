@@ -388,6 +388,7 @@ package struct Audience {
     package mutating func tellChangedKeys(
         by writer: (address: ForwardOrigin.Key, id: ConnectionID)?
     ) {
+        if changedKeys.isEmpty { return }
         var work = 0
         for index in listeners.indices where listeners[index].wantsKeys {
             let isOwn = listeners[index].address.origin == writer?.address
