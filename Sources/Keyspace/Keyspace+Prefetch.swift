@@ -65,14 +65,12 @@ extension Keyspace {
         return EntryAhead(entry: entry)
     }
 
-    /// Later steps, from 0 on: load more and more of a stream, which lies in many places.
-    ///
-    /// - Returns: Whether the key has a stream, and there is more of it.
-    package func prefetchStream(step: Int) -> Bool {
+    /// The entry that the third step has loaded, if it is a stream.
+    package var stream: EntryAhead {
         guard let table = unsafe table, let entry = unsafe table.pointee.block?.firstEntry(hash),
             entry.type == .stream
-        else { return false }
-        return entry.prefetchStream(step: step)
+        else { return EntryAhead() }
+        return EntryAhead(entry: entry)
     }
 }
 
@@ -98,6 +96,11 @@ package struct EntryAhead {
 
     /// Fourth step: loads the end of a longer one, where its use is noted and the elements of a collection are counted.
     package func prefetchEnd() { entry?.prefetchEnd() }
+
+    /// Later steps for a ``KeyAhead/stream``, from 0 on: each follows one more pointer.
+    ///
+    /// - Returns: Whether there is more to load.
+    package func prefetchStream(step: Int) -> Bool { entry?.prefetchStream(step: step) ?? false }
 }
 
 extension Entry {

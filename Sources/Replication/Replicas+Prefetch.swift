@@ -9,7 +9,7 @@ import ShardState
 /// last step makes a look-up faster; the others are there so that no step has to wait.
 extension Replicas {
     /// Parses the first requests in `bytes`, finds their commands and slots, and prefetches their keys, so that serving them
-    /// need not wait for each in turn. It assumes that the first argument is the key, as it nearly always is.
+    /// need not wait for each in turn. Only a first argument is prefetched.
     ///
     /// The key of a write that only the log can answer is prefetched when that is applied: else it would be out of the
     /// processor's reach again by then.
@@ -29,13 +29,25 @@ extension Replicas {
             let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
             var hints = RequestHints()
             let outline: Outline
+            var needsKey = !isQueued
             if parsed.isKept {
                 let request = ahead.request(parsed, in: rest)
                 outline = Outline(request)
                 let facts = recent.facts
                 (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
                 (hints.isSimple, hints.isSimpleRead) = (facts.isSimple, facts.isSimpleRead)
-                if facts.isOnlyLogged || facts.isSimpleRead { mayHaveRun = true }
+                if facts.isSimpleRead {
+                    mayHaveRun = true
+                } else if facts.isOnlyLogged {
+                    (mayHaveRun, needsKey) = (true, false)
+                } else if !facts.isSimple {
+                    // The requests behind it would be parsed again after its reply.
+                    if facts.alwaysBlocks {
+                        ahead.append(parsed, hints)
+                        break
+                    }
+                    if !facts.beginsWithKey { needsKey = false }
+                }
             } else {
                 outline = Outline(of: rest, by: parser)
                 if outline.byteCount == 0 { break }
@@ -46,7 +58,7 @@ extension Replicas {
                 let slot = database.slot ?? SlotID(key: name)
                 // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
                 if database.isSharded { hints.slot = slot }
-                if !isQueued, !hints.isOnlyLogged {
+                if needsKey {
                     keys.append(
                         prefetchTable(of: name, at: KeyLocation(slot: slot, database: database)))
                 }
@@ -175,7 +187,7 @@ extension Replicas {
             hasStreams = true
             let isReader =
                 request.count > 6 && request[1].count == 5
-                && request[1].equalsIgnoringCase(text: "group")
+                && request[0].count == "xreadgroup".utf8.count
             return request.arguments[isReader ? request.count - 2 : 1]
         case UInt8(ascii: "e") where request[0][1] | 0x20 == UInt8(ascii: "v"):
             return request.count > 3 ? request.arguments[3] : nil
@@ -275,12 +287,18 @@ private struct KeysAhead: ~Copyable {
 
     /// Takes the steps that streams need besides.
     func prefetchStreams() {
+        var streams = InlineArray<16, EntryAhead>(repeating: EntryAhead())
+        var streamCount = 0
+        // Often a client does several things with one stream.
+        for index in 0..<count where index == 0 || keys[index].hash != keys[index - 1].hash {
+            streams[streamCount] = keys[index].stream
+            streamCount &+= 1
+        }
         var (step, hasMore) = (0, true)
         while hasMore {
             hasMore = false
-            // Often a client does several things with one stream.
-            for index in 0..<count where index == 0 || keys[index].hash != keys[index - 1].hash {
-                if keys[index].prefetchStream(step: step) { hasMore = true }
+            for index in 0..<streamCount where streams[index].prefetchStream(step: step) {
+                hasMore = true
             }
             step += 1
         }

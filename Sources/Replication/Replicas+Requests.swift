@@ -75,7 +75,11 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, using services: inout LoopServices
     ) -> Bool {
-        guard request.count < services.executor.table.rows[row].onlyLoggedCount,
+        // Behind the client's own write there is no dry run.
+        guard
+            request.count < services.executor.table.rows[row].onlyLoggedCount
+                || !services.executor.table.rows[row].mayGrow
+                    && isBehindOwnWrite(requester.session, shard, services),
             hasCertainRoom(shard, for: request.bytes.count, services),
             services.connections[requester.session].roundReadCount == 0
         else { return false }

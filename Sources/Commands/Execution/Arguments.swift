@@ -13,10 +13,17 @@ extension Span<UInt8> {
     /// The same for a word that is not written where this is called.
     package func equalsIgnoringCase(text: String) -> Bool { equalsIgnoringCase(text.utf8.span) }
 
-    private func equalsIgnoringCase(_ other: Span<UInt8>) -> Bool {
-        guard other.count == count else { return false }
-        for index in 0..<count where lowercased(self[index]) != lowercased(other[index]) {
-            return false
+    @inline(__always)
+    func equalsIgnoringCase(_ other: Span<UInt8>) -> Bool {
+        other.count == count && matchesIgnoringCase(ofSameLength: other)
+    }
+
+    private func matchesIgnoringCase(ofSameLength other: Span<UInt8>) -> Bool {
+        if !isEmpty, (self[0] ^ other[0]) & ~0x20 != 0 { return false }
+        var start = 0
+        while start < count {
+            if lowercasedWord(from: start) != other.lowercasedWord(from: start) { return false }
+            start &+= 8
         }
         return true
     }

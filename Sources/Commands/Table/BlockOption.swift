@@ -4,7 +4,8 @@ import RESP
 /// seconds, as its first or last argument, `timeout:double`.
 package struct BlockOption: Sendable {
     private struct Option {
-        var name: String
+        var name: [UInt8]
+        var isBlock: Bool
         /// How many words belong to it; `nil` if all that follow do.
         var valueCount: Int?
     }
@@ -23,10 +24,24 @@ package struct BlockOption: Sendable {
         }
         let start = line.arguments.firstIndex { $0.token != nil } ?? line.arguments.endIndex
         options = line.arguments[start...].compactMap { argument in
-            argument.token.map { Option(name: $0, valueCount: argument.valueCount) }
+            argument.token.map {
+                Option(
+                    name: Array($0.utf8), isBlock: $0 == "BLOCK", valueCount: argument.valueCount)
+            }
         }
-        guard options.contains(where: { $0.name == "BLOCK" }) else { return nil }
+        guard options.contains(where: \.isBlock) else { return nil }
         first = line.names.count + start
+    }
+
+    /// Whether every request has the time, as an argument without a token.
+    package var isMandatory: Bool { options.isEmpty }
+
+    /// Whether any argument could be the token `BLOCK`: much cheaper than ``index(in:)``.
+    package static func mayBe(in request: borrowing Request) -> Bool {
+        for index in 0..<request.count where request.arguments[index].byteCount == 5 {
+            if request[index][0] | 0x20 == UInt8(ascii: "b") { return true }
+        }
+        return false
     }
 
     /// The index of the time; `nil` when the request doesn't ask to wait.
@@ -36,10 +51,10 @@ package struct BlockOption: Sendable {
         while index + 1 < request.count {
             let word = request[index]
             // What belongs to an option may be any word.
-            guard let option = options.first(where: { word.equalsIgnoringCase(text: $0.name) }),
+            guard let option = options.first(where: { word.equalsIgnoringCase($0.name.span) }),
                 let valueCount = option.valueCount
             else { return nil }
-            if option.name == "BLOCK" { return index + 1 }
+            if option.isBlock { return index + 1 }
             index += 1 + valueCount
         }
         return nil

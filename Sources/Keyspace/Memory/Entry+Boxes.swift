@@ -92,7 +92,7 @@ extension Entry {
         nonmutating unsafeMutableAddress { unsafe box(.stream) }
     }
 
-    /// See ``KeyAhead/prefetchStream(step:)``.
+    /// See ``EntryAhead/prefetchStream(step:)``.
     func prefetchStream(step: Int) -> Bool {
         if step > 0 { return stream.prefetch(step: step) }
         unsafe prefetchValue(at: UnsafePointer(box(.stream) as UnsafeMutablePointer<Stream>))

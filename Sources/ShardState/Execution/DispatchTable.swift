@@ -75,6 +75,8 @@ package struct DispatchTable: Sendable {
         package var isPlainRead = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
         package var isBudgeted = false
+        /// Whether it ``isBlocking`` and has a mandatory timeout, like `BRPOP`.
+        package var alwaysBlocks = false
         /// One flag for both, so that routing tests other commands only once.
         package var isScriptOrFlush = false
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
@@ -280,6 +282,7 @@ package struct DispatchTable: Sendable {
                 runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
                 differsByReplica: repliesOfOneReplica.contains(command.fullName)))
         rows[rows.count - 1].isScriptOrFlush = runsScript || command.name == "flushdb"
+        rows[rows.count - 1].alwaysBlocks = command.block?.isMandatory == true
         rows[rows.count - 1].isBudgeted =
             runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)
         rows[rows.count - 1].isSimple =
@@ -315,7 +318,8 @@ package struct DispatchTable: Sendable {
 
     /// Whether a request asks to wait until it can be served.
     package func mayWait(_ request: borrowing Request, _ row: Int) -> Bool {
-        commands[row].block?.index(in: request) != nil
+        rows[row].alwaysBlocks
+            || BlockOption.mayBe(in: request) && commands[row].block?.index(in: request) != nil
     }
 
     /// Whether other requests may overtake a long one. Not a blocking one: they would overtake its cancellation too.

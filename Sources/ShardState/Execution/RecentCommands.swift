@@ -18,6 +18,10 @@ package struct RecentCommands {
         package var isPlainWrite = false
         /// Whether its one key is the first argument, and no stream's.
         package var hasPlainKey = false
+        /// Whether its first argument is a key.
+        package var beginsWithKey = false
+        /// Whether its client is suspended until it is answered, whatever its options.
+        package var alwaysBlocks = false
     }
 
     /// The bytes with which a request begins, up to the end of its command's name.
@@ -57,7 +61,8 @@ package struct RecentCommands {
     }
 
     private var last = Command()
-    private var before = Command()
+    private var second = Command()
+    private var third = Command()
 
     package init() {}
 
@@ -83,10 +88,17 @@ package struct RecentCommands {
         _ bytes: Span<UInt8>, into ahead: inout RequestsAhead<Note>, by parser: RequestParser,
         _ table: borrowing DispatchTable
     ) -> ParsedRequest {
-        let parsed = ahead.parse(bytes, by: parser)
-        swap(&last, &before)
         let isLongEnough = bytes.count >= Beginning.byteCount
-        if isLongEnough, last.beginning.isOf(bytes) { return parsed }
+        swap(&last, &second)
+        var isKnown = isLongEnough && last.beginning.isOf(bytes)
+        if !isKnown {
+            swap(&last, &third)
+            isKnown = isLongEnough && last.beginning.isOf(bytes)
+        }
+        if isKnown {
+            return ahead.parse(bytes, count: last.argumentCount, name: last.name, by: parser)
+        }
+        let parsed = ahead.parse(bytes, by: parser)
         last = Command()
         guard parsed.isKept else { return parsed }
         find(ahead.request(parsed, in: bytes), in: table)
@@ -103,6 +115,8 @@ package struct RecentCommands {
         last.facts.row = Int16(row)
         guard table.rows[row].acceptsCount(request.count) else { return }
         last.facts.isOnlyLogged = request.count < table.rows[row].onlyLoggedCount
+        last.facts.beginsWithKey = table.rows[row].keys.first == 1
+        last.facts.alwaysBlocks = table.rows[row].alwaysBlocks
         last.facts.isSimple = table.rows[row].isSimple
         last.facts.isSimpleRead = table.rows[row].isPlainRead && last.facts.isSimple
         last.facts.isPlainWrite = table.rows[row].isPlainWrite

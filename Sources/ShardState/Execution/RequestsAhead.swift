@@ -8,7 +8,7 @@ package struct RequestsAhead<Note>: ~Copyable {
     private let addressOnly = OwnedAddressOnly()
     private var items: InlineArray<16, (parsed: ParsedRequest, note: Note)>
     /// The arguments of the requests, one request after the other, as far as there is room.
-    private var arguments = InlineArray<96, Argument>(
+    private var arguments = InlineArray<128, Argument>(
         repeating: Argument(offset: 0, byteCount: 0))
     private var argumentCount = 0
     private var count = 0
