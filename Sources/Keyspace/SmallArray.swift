@@ -27,6 +27,12 @@ package struct SmallArray<Element>: RandomAccessCollection, ExpressibleByArrayLi
         }
     }
 
+    package mutating func reserveCapacity(_ capacity: Int) {
+        guard capacity > 1 else { return }
+        if tail == nil { tail = [] }
+        tail?.reserveCapacity(capacity - 1)
+    }
+
     @inline(__always)
     package mutating func append(_ element: Element) {
         guard head != nil else { return head = element }

@@ -14,7 +14,7 @@ struct GroupReading {
     /// Entries that it gets from other consumers.
     private var claimed: [ClaimedEntry] = []
     /// Those that it gets of its own, or new ones.
-    private var ids: [StreamID] = []
+    private var ids = SmallArray<StreamID>()
 
     /// So long after a consumer was seen last, it counts as seen again though there is nothing for it: each time
     /// takes an entry of the log.
@@ -227,7 +227,7 @@ struct GroupReading {
     ) {
         guard let range = newRange(in: stream) else { return }
         let limit = options.count - claimed.count
-        ids.reserveCapacity(min(limit, stream.count(in: range)))
+        if limit > 1 { ids.reserveCapacity(min(limit, stream.count(in: range))) }
         var byteCount = 0
         var lastOfOthers: StreamID?
         let name = stream[group: group].name

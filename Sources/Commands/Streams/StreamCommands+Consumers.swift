@@ -8,7 +8,21 @@ extension StreamCommands {
 
     static let xreadgroup: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try StreamReadOptions(parsing: request, .xreadgroup)
+        guard options.keys.count > 1 else {
+            var reading = CollectionOfOne(
+                try GroupReading(request, options, key: options.keys.lowerBound, keyspace, &context)
+            )
+            return try read(&reading, request, options, &keyspace, &context, &reply)
+        }
         var readings = try groupReadings(request, options, keyspace, &context)
+        try read(&readings, request, options, &keyspace, &context, &reply)
+    }
+
+    private static func read(
+        _ readings: inout some MutableCollection<GroupReading>, _ request: borrowing Request,
+        _ options: StreamReadOptions,
+        _ keyspace: inout Keyspace, _ context: inout ExecutionContext, _ reply: inout ReplyWriter
+    ) throws(CommandError) {
         var (madeByteCount, work) = (0, 0)
         for reading in readings {
             work += reading.work(request, options, keyspace, context)
@@ -73,7 +87,8 @@ extension StreamCommands {
     }
 
     private static func answer(
-        _ readings: [GroupReading], _ request: borrowing Request, _ options: StreamReadOptions,
+        _ readings: some Collection<GroupReading>, _ request: borrowing Request,
+        _ options: StreamReadOptions,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext,
         _ reply: inout ReplyWriter
     ) {
@@ -98,9 +113,10 @@ extension StreamCommands {
         guard let stream, let group = keyspace[stream].findGroup(request[2]) else {
             return reply.integer(0)
         }
-        try request.checkStreamIDs(3..<request.count)
-        var count = 0
-        for index in 3..<request.count
+        let first = try StreamID(argument: request[3])
+        try request.checkStreamIDs(4..<request.count)
+        var count = keyspace[stream].acknowledge(first, in: group) ? 1 : 0
+        for index in 4..<request.count
         where keyspace[stream].acknowledge(request.streamID(index), in: group) { count += 1 }
         reply.integer(count)
     }

@@ -75,6 +75,11 @@ extension Span<UInt8> {
         for index in start..<count {
             let digit = self[index] &- UInt8(ascii: "0")
             guard digit <= 9 else { return nil }
+            // Up to 19 digits can't overflow.
+            if count < 20 {
+                number = number &* 10 &+ UInt64(digit)
+                continue
+            }
             let (product, overflow) = number.multipliedReportingOverflow(by: 10)
             let (sum, carry) = product.addingReportingOverflow(UInt64(digit))
             guard !overflow, !carry else { return nil }

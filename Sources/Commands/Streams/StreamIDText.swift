@@ -15,13 +15,20 @@ struct StreamIDText {
     }
 
     private mutating func put(_ number: UInt64) {
-        var rest = number
+        var (rest, index) = (number, first)
+        while rest >= 100 {
+            let pair = UInt8(truncatingIfNeeded: rest % 100)
+            rest /= 100
+            index &-= 2
+            characters[index] = UInt8(ascii: "0") &+ pair / 10
+            characters[index &+ 1] = UInt8(ascii: "0") &+ pair % 10
+        }
         repeat {
-            let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)
-            first -= 1
-            characters[first] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: digit)
-            rest = quotient
+            index &-= 1
+            characters[index] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
+            rest /= 10
         } while rest > 0
+        first = index
     }
 
     var bytes: Span<UInt8> {

@@ -26,10 +26,7 @@ extension ReplyWriter {
     /// The entry with `id`, which must be there.
     mutating func entry(_ id: StreamID, of stream: borrowing Stream) {
         if isDiscarding { return }
-        stream.forEachEntry(in: id...id) { id, entry in
-            self.entry(id, entry)
-            return false
-        }
+        stream.withEntry(id) { entry(id, $0) }
     }
 
     /// Announces and writes an array of up to `limit` entries of `range`, from the last to the first when `isReversed`.

@@ -159,7 +159,9 @@ extension BlockTree {
         let isNearlyFull = leaf.removedCount > 0 && byteCount > fullCapacity / 4 * 3
         if byteCount <= fullCapacity, !(isAtEnd && isNearlyFull) {
             // Where elements come and go, as many more will soon need room.
-            let capacity = capacity(for: leaf.removedCount > 0 ? byteCount * 3 / 2 : byteCount)
+            let roomOfShortQueue = isAtEnd ? min(8 * (payload.count + packing.width + 2), 512) : 0
+            let room = leaf.removedCount > 0 ? max(byteCount / 2, roomOfShortQueue) : 0
+            let capacity = capacity(for: byteCount + room)
             let block = BlockTreeLeaf.allocate(capacity: capacity, packing: packing, era: era)
             block.append(leaf.indices, of: leaf)
             block.insert(key, payload, at: index - leaf.removedCount)

@@ -148,8 +148,9 @@ package struct BlockTreeKey: Comparable, Sendable {
     ) {
         guard let first else { return }
         guard root != nil else {
-            let end = first.index(behind: range.upperBound)
             let start = first.index(notBefore: range.lowerBound)
+            if start == first.count { return }
+            let end = first.index(behind: range.upperBound)
             _ = first.forEach(in: start..<end, isReversed: isReversed, visit)
             return
         }
@@ -163,6 +164,16 @@ package struct BlockTreeKey: Comparable, Sendable {
                 isReversed ? start == leaf.removedCount : end == leaf.count
             else { return }
         } while path.move(isReversed: isReversed)
+    }
+
+    /// Calls `visit` with the elements from the first on, until it returns false. Within the first block it needs no search.
+    @inline(__always)
+    func forEachFromFirst(_ visit: (BlockTreeKey, Span<UInt8>) -> Bool) {
+        guard let first else { return }
+        for index in first.indices where !visit(first.key(at: index), first.payload(at: index)) {
+            return
+        }
+        if first != last { forEach(in: key(at: first.indices.count)...(.last), visit) }
     }
 
     // MARK: Free, a part at a time

@@ -56,6 +56,7 @@ struct BlockTreeKeyPacking: Equatable {
     }
 
     /// The least word whose key is not before `key`; `nil` if there is none.
+    @inline(__always)
     func leastWord(notBefore key: BlockTreeKey) -> UInt64? {
         guard key.high >= base.high else { return 0 }
         let high = key.high &- base.high

@@ -201,7 +201,6 @@ import Glibc
     func index(notBefore key: BlockTreeKey) -> Int {
         let packing = packing
         guard !packing.isWhole else { return indexAmongWhole(notBefore: key) }
-        prefetchSlots()
         guard let least = packing.leastWord(notBefore: key) else { return count }
         // The processor would mispredict half of the branches that depend on keys: the sign of a difference
         // chooses the half instead.
@@ -209,6 +208,9 @@ import Glibc
         var index = removedCount
         var length = count &- index
         var place = slot(index) &+ 2
+        // Queues mostly ask for their first element.
+        if length == 0 || load(at: place) & mask >= least { return index }
+        if length > 8 { prefetchSlots() }
         while length > 0 {
             let half = (length &+ 1) &>> 1
             let last = place &- (half &- 1) &* stride
@@ -223,6 +225,13 @@ import Glibc
 
     /// Loads the header and the first payloads into the processor's cache.
     func prefetch() { unsafe martlet_prefetch_two(base) }
+
+    /// Loads what removing the first element and appending another need. The header should be loaded already.
+    func prefetchEnds() {
+        unsafe martlet_prefetch(base + slot(removedCount))
+        unsafe martlet_prefetch(base + slot(count))
+        unsafe martlet_prefetch_two(base + (Self.headerByteCount &+ payloadByteCount))
+    }
 
     /// Asks for all slots at once, of which a search would ask for one after the other.
     private func prefetchSlots() {
@@ -246,6 +255,7 @@ import Glibc
 
     /// The index of the first element behind `key`; the count if there is none.
     func index(behind key: BlockTreeKey) -> Int {
+        if key == .last { return count }
         let index = index(notBefore: key)
         return hasKey(key, at: index) ? index + 1 : index
     }

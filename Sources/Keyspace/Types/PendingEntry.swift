@@ -116,6 +116,8 @@ struct PendingReference {
             UInt64(bitPattern: deliveryTime &- ShortNumber.signed(delay)), sequence)
     }
 
+    static func hasConsumer(_ payload: Span<UInt8>) -> Bool { payload[0] != 0 }
+
     func payload(_ deliveryTime: Int64) -> ShortNumbers {
         var numbers = ShortNumbers()
         numbers.append(consumer.map { UInt64($0) + 1 } ?? 0)

@@ -6,12 +6,20 @@ enum ShortNumber {
     /// Reads the number at `offset`, and moves past it.
     ///
     /// - Returns: `nil` when the bytes end early, or hold it in more of them than it needs.
+    @inline(__always)
     static func read(_ bytes: Span<UInt8>, at offset: inout Int) -> UInt64? {
         guard offset < bytes.count else { return nil }
         let first = bytes[offset]
         offset += 1
         guard first >= 0x80 else { return UInt64(first) }
-        return readRest(of: first) {
+        return readRest(of: first, in: bytes, at: &offset)
+    }
+
+    @inline(never)
+    private static func readRest(of first: UInt8, in bytes: Span<UInt8>, at offset: inout Int)
+        -> UInt64?
+    {
+        readRest(of: first) {
             guard offset < bytes.count else { return nil }
             offset += 1
             return bytes[offset - 1]

@@ -8,6 +8,7 @@ extension Stream {
             entries.first?.prefetch()
             parts.prefetch()
         }
+        if step == 2, !parts.isEmpty { entries.first?.prefetchEnds() }
         return !parts.isEmpty && (step == 1 || parts.value.prefetch(step: step))
     }
 }
@@ -19,7 +20,8 @@ extension StreamParts {
             schedule.prefetch()
             return true
         }
-        if step == 3, !schedule.isEmpty { schedule.value.entries.first?.prefetch() }
+        if step == 3, !schedule.isEmpty { schedule.value.entries.last?.prefetch() }
+        if step == 4, !schedule.isEmpty { schedule.value.entries.last?.prefetchEnds() }
         // Of several groups any may be the one.
         guard groups.count == 1 else { return false }
         if step == 3 {
@@ -39,7 +41,14 @@ extension StreamGroup {
             consumers.prefetch()
             return true
         }
-        if consumers.count == 1 { consumers[0].prefetch() }
+        guard consumers.count == 1, !consumers[0].isEmpty else { return false }
+        if step == 5 {
+            consumers[0].prefetch()
+            pendingEntries.first?.prefetchEnds()
+            deliveries.first?.prefetchEnds()
+            return true
+        }
+        consumers[0].value.pendingIDs.first?.prefetch()
         return false
     }
 }

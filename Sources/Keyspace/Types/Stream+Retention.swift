@@ -56,7 +56,10 @@ extension Stream {
     /// - Returns: Whether the group had something of it.
     package mutating func acknowledge(_ id: StreamID, in group: Int) -> Bool {
         guard self[group: group].removePending(id) else { return false }
-        if parts.value.retention.removesDone, !isNeeded(id) { _ = removeEntry(id) }
+        guard parts.value.retention.removesDone else { return true }
+        if groupCount == 1 && id <= self[group: group].lastID || !isNeeded(id) {
+            _ = removeEntry(id)
+        }
         return true
     }
 
@@ -103,7 +106,8 @@ extension Stream {
         guard !parts.isEmpty else { return Entry.noDeadline }
         // A sweep takes many steps, and lets others go first.
         let sweepTime = parts.value.sweepStart == nil ? Entry.noDeadline : parts.value.sweepTime
-        return min(sweepTime, scheduledTime, parts.value.groupsDue, endOfFirst)
+        let due = min(min(sweepTime, scheduledTime), parts.value.groupsDue)
+        return parts.value.retention.longestAge > 0 ? min(due, endOfFirst) : due
     }
 
     /// When the first entry is too old. Several go at once.

@@ -44,8 +44,8 @@ package struct Stream: ~Copyable {
 
     package var count: Int { entries.count }
     /// `nil` of an empty stream.
-    package var firstEntryID: StreamID? { count == 0 ? nil : entryID(at: 0) }
-    package var lastEntryID: StreamID? { count == 0 ? nil : entryID(at: count - 1) }
+    package var firstEntryID: StreamID? { entries.firstKey.map { StreamID($0) } }
+    package var lastEntryID: StreamID? { entries.lastKey.map { StreamID($0) } }
 
     package func hasEntry(_ id: StreamID) -> Bool { entries.has(BlockTreeKey(id)) }
 
@@ -54,6 +54,12 @@ package struct Stream: ~Copyable {
 
     /// The ID of the entry with `position` others before it.
     package func entryID(at position: Int) -> StreamID { StreamID(entries.key(at: position)) }
+
+    /// Calls `visit` with the entry that has `id`, if there is one.
+    package func withEntry(_ id: StreamID, _ visit: (borrowing StreamEntry) -> Void) {
+        guard let payload = entries.find(BlockTreeKey(id)) else { return }
+        visit(StreamEntry(payload, table: names.bytes.span))
+    }
 
     /// Calls `visit` with the entries of `range` in their order, or from the last to the first, until it
     /// returns false.

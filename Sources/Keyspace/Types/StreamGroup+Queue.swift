@@ -43,6 +43,7 @@ extension StreamGroup {
     }
 
     private func firstWaiting(after start: Int64? = nil, upTo end: Int64) -> (Int64, StreamID)? {
+        if queue.value.waiting.count == 0 { return nil }
         var first: (Int64, StreamID)?
         let start = start.map { BlockTreeKey(Self.key(ofTime: $0), .max) } ?? .first
         let end = BlockTreeKey(Self.key(ofTime: end), .max)
@@ -89,7 +90,7 @@ extension StreamGroup {
     mutating func deliver(
         to consumer: Int, limit: Int, byteLimit: Int, mayWait: Bool, now: Int64,
         entries: borrowing BlockTree, _ source: inout Source
-    ) -> [StreamID] {
+    ) -> SmallArray<StreamID> {
         let room = min(limit, room(now: now))
         guard room > 0 else {
             let settings = queue.value.settings
@@ -97,11 +98,11 @@ extension StreamGroup {
                 queue.value.resumption = queue.value.deliveries.time(
                     whenFree: 1, ofPeriod: settings.ratePeriod, after: now)
             }
-            return []
+            return SmallArray()
         }
         removeLeft()
         source.now = now
-        var ids: [StreamID] = []
+        var ids = SmallArray<StreamID>()
         var byteCount = 0
         while ids.count < room, byteCount < byteLimit, let next = next(entries, &source) {
             var pending = next.pending
@@ -246,9 +247,9 @@ extension StreamGroup {
         }
         var due = queue.value.resumption
         let limit = queue.value.settings.acknowledgementTime
-        deliveries.forEach(in: .first ... .last) { key, payload in
+        deliveries.forEachFromFirst { key, payload in
             let time = Self.time(ofKey: key.high)
-            if PendingReference(trusted: payload, time).consumer == nil {
+            if !PendingReference.hasConsumer(payload) {
                 due = min(due, queue.value.present)
             } else if limit > 0 {
                 due = min(due, min(max(time, 0), .max - limit) + limit)
@@ -372,7 +373,7 @@ extension Stream {
     package mutating func deliver(
         from group: Int, to consumer: Int, limit: Int, byteLimit: Int, mayWait: Bool, now: Int64,
         work: inout Int
-    ) -> [StreamID] {
+    ) -> SmallArray<StreamID> {
         let table = names.bytes
         var source = StreamGroup.Source(names: table.span, StreamProgress(of: self))
         let rest = source.rest

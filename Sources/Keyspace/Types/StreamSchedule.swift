@@ -76,7 +76,9 @@ struct StreamSchedule: ~Copyable {
     /// The first millisecond from `time` on before which not too much is due.
     private func timeWithRoom(from time: UInt64) -> UInt64 {
         // Nearly always all that is scheduled fits into any one.
-        guard load(of: entries.totals) >= Self.loadAtOnce else { return time }
+        guard load(of: entries.totals) >= Self.loadAtOnce, let last = entries.lastKey,
+            last.high >= time
+        else { return time }
         let before = load(before: time)
         func isFull(_ count: UInt64) -> Bool {
             load(before: time + count) - before >= Int(count) * Self.loadAtOnce
@@ -127,7 +129,7 @@ struct StreamSchedule: ~Copyable {
     }
 
     private mutating func findDue() {
-        due = entries.count == 0 ? Entry.noDeadline : Int64(entries.key(at: 0).high)
+        due = entries.firstKey.map { Int64($0.high) } ?? Entry.noDeadline
     }
 
     /// Adds the entry that follows one that comes again.
@@ -164,7 +166,8 @@ struct StreamSchedule: ~Copyable {
         let time = UInt64(due)
         var (count, byteCount) = (0, 0)
         var again: [(id: StreamID, bytes: [UInt8])] = []
-        entries.forEach(in: BlockTreeKey(time, 0)...BlockTreeKey(time, .max)) { key, bytes in
+        entries.forEachFromFirst { key, bytes in
+            guard key.high == time else { return false }
             let entry = ScheduledEntry(trusted: bytes)
             if !isMemoryFull || !entry.isRecurring { enter(StreamID(key), entry.payload) }
             if entry.isRecurring { again.append((StreamID(key), [UInt8](copying: bytes))) }
