@@ -51,7 +51,6 @@ extension Keyspace {
         }
         let home = block.home(hash)
         unsafe martlet_prefetch(block.address(ofBucket: home))
-        // Only insertions and removals advance a resize, so most keys may stay in the older block for long.
         block.older?.prefetchBucket(hash)
         return BucketAhead(block: block, home: home)
     }
@@ -153,6 +152,13 @@ extension TableBlock {
 
     @inline(never)
     private func firstEntryOutOfLine(_ hash: UInt64) -> Entry? { firstEntry(hash) }
+
+    /// For a walk in hash order: loads the entries of the next group of eight homes, and the buckets of the group after it.
+    func prefetchGroups(after hash: UInt64) {
+        let next = home(hash &+ 8 &<< shift) & ~7
+        for index in next..<next &+ 8 { prefetchEntry(ofBucket: index) }
+        unsafe martlet_prefetch_two(address(ofBucket: home(hash &+ 16 &<< shift) & ~7))
+    }
 
     func prefetchEntry(ofBucket index: Int) {
         let word = self[index]

@@ -98,6 +98,7 @@ extension Keyspace {
             return Self.slotCost
         }
         var found: [Entry] = []
+        found.reserveCapacity(2 * Self.keysAtOnce)
         let next = table.scan(from: walk.hash, limit: Self.keysAtOnce, secret: hashSecret) {
             found.append($0)
         }

@@ -255,6 +255,12 @@ package struct Keyspace: ~Copyable {
         if changes.areHeard { changes.dues.append((due, [UInt8](copying: entry.key))) }
     }
 
+    /// Advances the resize of a numbered database's table. Otherwise only insertions and removals do, and lookups probe two
+    /// tables for as long as the set of keys stays the same.
+    package mutating func continueResize(bucketCount: Int) {
+        if isWhole { tables[0].continueResize(bucketCount: bucketCount, secret: hashSecret) }
+    }
+
     // MARK: Entries
 
     func check(_ place: borrowing Place) {

@@ -169,6 +169,7 @@ package struct Replicas: ~Copyable {
     package mutating func tick(now: Moment, using services: inout LoopServices) {
         for index in shards.indices where !shards[index].isRetired {
             noteBacklog(of: index, now: now, using: &services)
+            if shards[index].isReady { shards[index].machine?.continueResizes() }
             shards[index].raft.tick(now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
         }

@@ -3,6 +3,11 @@ extension StateMachine {
         keyspace.isDefragmenting || heldDatabases.contains { $0.keyspace.isDefragmenting }
     }
 
+    /// Called once per tick; takes about 0.1 ms for each table that is being resized.
+    package func continueResizes() {
+        for database in heldDatabases { database.keyspace.continueResize(bucketCount: 2048) }
+    }
+
     /// See ``Keyspace/defragment(limit:)``.
     package func defragment(limit: Int) {
         if let database = heldDatabases.first(where: { $0.keyspace.isDefragmenting }) {

@@ -83,6 +83,11 @@ struct EntryTable {
 
     // MARK: Size
 
+    /// Moves up to `bucketCount` buckets of a resize in progress.
+    mutating func continueResize(bucketCount: Int, secret: UInt64) {
+        if let block { move(bucketCount, into: block, secret: secret) }
+    }
+
     private mutating func roomForOneMore(secret: UInt64) -> TableBlock {
         guard let block else {
             let first = TableBlock(capacity: 4)
@@ -191,6 +196,9 @@ struct EntryTable {
         while visited < limit, seen / 10 < limit {
             let first = max(range << shift, start)
             let last = range << shift | width
+            if range & 7 == 0, block.capacity > Self.stepwiseCapacity {
+                block.prefetchGroups(after: first)
+            }
             visited += Self.visit(first...last, of: block, secret: secret, visit)
             if let older = block.older {
                 visited += Self.visit(first...last, of: older, secret: secret, visit)
