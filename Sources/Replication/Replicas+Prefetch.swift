@@ -31,8 +31,10 @@ extension Replicas {
             let outline: Outline
             var needsKey = !isQueued
             if parsed.isKept {
-                let request = ahead.request(parsed, in: rest)
-                outline = Outline(request)
+                do {
+                    let request = ahead.request(parsed, in: rest)
+                    outline = Outline(request)
+                }
                 let facts = recent.facts
                 (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
                 (hints.isSimple, hints.isSimpleRead) = (facts.isSimple, facts.isSimpleRead)
