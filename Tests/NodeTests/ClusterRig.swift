@@ -531,6 +531,15 @@ final class ClusterRig {
         }
     }
 
+    /// Delivers a message that ``delivers`` has held back.
+    func deliver(_ message: RaftMessage) {
+        var body: [UInt8] = []
+        message.encodeSized(into: &body)
+        core(Int(message.to.node.rawValue) - 1).core.frameReceived(
+            from: message.from.node, PeerFrame(type: .sizedConsensus, body: body), now: now)
+        settle()
+    }
+
     private func deliver(_ frame: PeerFrame, from: Int, to: Int, _ loop: Int) {
         // A test may have registered a node that there isn't.
         guard machines.indices.contains(to), !machines[to].boxes.isEmpty else { return }

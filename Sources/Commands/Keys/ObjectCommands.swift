@@ -128,8 +128,8 @@ enum ObjectCommands {
                     keys: "RO", tips: "nondeterministic_output",
                     differs: """
                         Works with any `maxmemory-policy`. The counter is 5 after one access and \
-                        grows by 8 with each doubling. Reads are recorded on the leader that \
-                        served them, and also on followers if eviction is enabled.
+                        grows by 8 with each doubling. Reads are recorded on the leader, \
+                        and also on followers if eviction is enabled.
                         """,
                     body: .read(freq)),
                 .help(of: "OBJECT", since: "6.2.0", .generic),
@@ -139,7 +139,7 @@ enum ObjectCommands {
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
                     differs: """
-                        Reads are recorded on the leader that served them, and also on followers \
+                        Reads are recorded on the leader, and also on followers \
                         if eviction is enabled. Read times do not survive a restart.
                         """,
                     body: .read(idletime)),

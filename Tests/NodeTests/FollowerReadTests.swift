@@ -1,0 +1,194 @@
+import Consensus
+import Primitives
+import Testing
+import Topology
+
+@testable import Node
+
+/// Node 0 leads; `reader` is a client of node 1.
+@Suite struct FollowerReadTests {
+    private let rig: ClusterRig
+    private let writer: ClusterRig.Client
+    private let reader: ClusterRig.Client
+    private let get = ["GET", "k"]
+    private var servedCount: Int { rig.counters(1).followerReads }
+
+    init() throws {
+        rig = try ClusterRig()
+        rig.link()
+        (writer, reader) = (rig.connect(0, .plain), rig.connect(1, .plain))
+        set("a")
+        // The first read probes the leader.
+        #expect(rig.run([get], on: reader) == bulk("a"))
+    }
+
+    private func bulk(_ value: String) -> String { "$\(value.utf8.count)\r\n\(value)\r\n" }
+
+    private func set(_ words: String...) {
+        #expect(rig.run([["SET", "k"] + words], on: writer) == "+OK\r\n")
+    }
+
+    /// Runs `body` while read index responses are lost, and returns them.
+    @discardableResult
+    private func holdingResponses(_ body: () -> Void) -> [RaftMessage] {
+        var held: [RaftMessage] = []
+        rig.delivers = { _, _, message in
+            guard case .readIndexResponse = message.body else { return true }
+            held.append(message)
+            return false
+        }
+        body()
+        rig.delivers = { _, _, _ in true }
+        return held
+    }
+
+    @Test func oneReadIndexServesAllClientsOfATurn() {
+        set("b")
+        let clients = (0..<10).map { _ in rig.connect(1, .plain) }
+        let before = rig.counters(1)
+        for client in clients { rig.receive(Array(repeating: get, count: 40), on: client) }
+        rig.settle()
+        for client in clients {
+            #expect(rig.take(client) == String(repeating: bulk("b"), count: 40))
+        }
+        #expect(servedCount == 400 && rig.counters(1).forwards == before.forwards)
+        #expect(rig.counters(1).readIndexRequests == before.readIndexRequests + 1)
+    }
+
+    @Test func pipelineReadsItsOwnWrites() {
+        let gets = Array(repeating: get, count: 8)
+        #expect(
+            rig.run(gets + [["SET", "k", "b"]] + gets, on: reader) == String(
+                repeating: bulk("a"), count: 8) + "+OK\r\n" + String(repeating: bulk("b"), count: 8)
+        )
+        #expect(servedCount == 8)
+    }
+
+    @Test func laterInputNeedsALaterReadIndex() throws {
+        let held = holdingResponses {
+            #expect(rig.run([get], on: reader) == "")
+            set("b")
+            #expect(rig.run([get], on: reader) == "")
+        }
+        rig.deliver(try #require(held.first))
+        #expect(rig.take(reader) == bulk("a") + bulk("b"))
+        #expect(servedCount == 2)
+    }
+
+    @Test func readIndexFromBeforeTheClientsWriteIsNotUsed() throws {
+        let held = holdingResponses {
+            #expect(rig.run([get], on: reader) == "")
+            // FLUSHALL holds back the read until it is done.
+            #expect(rig.run([["FLUSHALL"], get], on: reader) == "")
+        }
+        try #require(held.count == 2)
+        holdingResponses { held.forEach(rig.deliver) }
+        rig.advance(milliseconds: 200)
+        #expect(rig.take(reader) == bulk("a") + "+OK\r\n$-1\r\n")
+        #expect(servedCount == 1)
+    }
+
+    @Test func followerPastTheReadIndexForwards() throws {
+        let held = holdingResponses { #expect(rig.run([get], on: reader) == "") }
+        for value in ["b", "c"] { set(value) }
+        rig.deliver(try #require(held.first))
+        #expect(rig.take(reader) == bulk("c"))
+        #expect(servedCount == 0)
+    }
+
+    @Test func laggingFollowerForwardsUntilItHasCaughtUp() {
+        rig.delivers = { _, to, message in if case .append = message.body { to != 1 } else { true }
+        }
+        set("b")
+        #expect(rig.run([get], on: reader) == bulk("b"))
+        #expect(servedCount == 0)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 300)
+        for _ in 0..<2 { #expect(rig.run([get], on: reader) == bulk("b")) }
+        #expect(servedCount == 1)
+    }
+
+    @Test func lostResponsesDelayOnlyTheFirstRead() {
+        holdingResponses {
+            #expect(rig.run([get], on: reader) == "")
+            rig.advance(milliseconds: 100)
+            #expect(rig.take(reader) == bulk("a"))
+            for _ in 0..<10 {
+                #expect(rig.run([get], on: reader) == bulk("a"))
+                rig.advance(milliseconds: 30)
+            }
+        }
+    }
+
+    @Test func waitingReadSurvivesTheLeader() {
+        rig.crash(0)
+        rig.unlink(0)
+        #expect(rig.run([get], on: reader) == "")
+        rig.advance(milliseconds: 1500)
+        #expect(rig.take(reader) == bulk("a"))
+    }
+
+    @Test func writeBehindAWaitingReadSurvivesItsConnection() {
+        holdingResponses {
+            #expect(rig.run([get, ["SET", "k", "b"]], on: reader) == "")
+            rig.disconnect(reader)
+        }
+        #expect(rig.run([get], on: writer) == bulk("b"))
+    }
+
+    @Test func expiryGoesByTheLeadersClock() {
+        set("b", "PX", "25")
+        rig.advance(milliseconds: 20)
+        #expect(rig.run([["PTTL", "k"]], on: reader) == ":5\r\n")
+        #expect(servedCount == 1)
+        rig.advance(milliseconds: 10)
+        #expect(rig.run([get], on: reader) == "$-1\r\n")
+    }
+
+    @Test(
+        arguments: [
+            (["GET", "k"], true), (["MGET", "k", "none", "other"], true),
+            (["MGET", "k", "none"], true), (["TTL", "k"], false),
+        ], [1, 20])
+    func leaderLearnsOfAccesses(example: ([String], isUse: Bool), count: Int) {
+        _ = rig.run([["SET", "other", "x"]], on: writer)
+        rig.advance(milliseconds: 5000)
+        _ = rig.run(Array(repeating: example.0, count: count), on: reader)
+        #expect(servedCount == count)
+        #expect(
+            rig.run([["OBJECT", "IDLETIME", "k"]], on: reader)
+                == (example.isUse ? ":0\r\n" : ":5\r\n"))
+    }
+
+    @Test func quorumReadsAreConfirmedByARound() throws {
+        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
+        rig.link()
+        let client = rig.connect(1, .plain)
+        for _ in 0..<2 { #expect(rig.run([get], on: client) == "$-1\r\n") }
+        #expect(rig.counters(1).followerReads == 1)
+        rig.delivers = { _, _, message in
+            if case .heartbeatResponse = message.body { false } else { true }
+        }
+        #expect(rig.run([get], on: client) == "")
+    }
+
+    @Test func olderClusterIsNotAsked() throws {
+        let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.followerReads - 1)
+        #expect(rig.run([get], on: rig.connect(1, .plain)) == "$-1\r\n")
+        #expect(rig.counters(1).readIndexRequests == 0)
+    }
+
+    @Test func responseToAnEarlierProcessIsIgnored() throws {
+        var (former, queue) = (
+            ReadIndexQueue<Int>(seed: 1 << 40), ReadIndexQueue<Int>(seed: 1 << 50)
+        )
+        _ = (former.add(1, now: .zero), queue.add(1, now: .zero))
+        let numbers = [former.takeRequest(now: .zero), queue.takeRequest(now: .zero)]
+        let response = RaftMessage.ReadIndex(index: LogIndex(3), entryTerm: Term(1), clock: 0)
+        queue.receive(response, number: try #require(numbers[0]), now: .zero)
+        #expect(queue.readIndex == nil)
+        queue.receive(response, number: try #require(numbers[1]), now: .zero)
+        #expect(queue.readIndex == response)
+    }
+}
