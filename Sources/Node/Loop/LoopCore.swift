@@ -127,7 +127,11 @@ package struct LoopCore: ~Copyable {
         if hasWaitedForTurn { resumeSuspended(now: now) }
         useArrivals(now: now)
         if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
-        replicas.applyCommitted(now: now, using: &services)
+        if !followerReads.isIdle || !readIndexResponder.isIdle
+            || !services.settings.raft.servesFollowerReads || !replicas.defersApplying()
+        {
+            replicas.applyCommitted(now: now, using: &services)
+        }
         if !followerReads.isIdle { serveFollowerReads(now: now) }
         if !readIndexResponder.isIdle { readIndexResponder.respond(&replicas, now: now, &services) }
         if services.cluster.finishSplits() { followShards(now: now) }
