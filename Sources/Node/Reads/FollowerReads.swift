@@ -14,14 +14,15 @@ import ShardState
 /// so each reply is the one that the leader would have given. In every other case the input is forwarded.
 struct FollowerReads: ~Copyable {
     /// A session's input, up to a position.
-    private struct Waiter {
+    struct Waiter {
         var session: SessionReference
         var receivedByteCount: Int
         /// If this changes, the session may have written something that the read index lacks.
         var nextReply: UInt64
     }
 
-    private struct Follower {
+    /// Not private: Swift 6.3 would fail to link its metadata into the targets that own a ``LoopCore``.
+    struct Follower {
         var queue: ReadIndexQueue<Waiter>
         /// Of the unanswered requests.
         var term = Term.zero
