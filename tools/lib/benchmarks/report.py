@@ -6,12 +6,13 @@ from collections.abc import Sequence
 import harness
 
 from .jobs import (blocked_readers, blocking_pops, cache, element_sizes, failover, keys_at_rest, large_values, loop_affinity,
-                   loop_stalls, pubsub, snapshots, standalone_port, thread_scaling, throughput)
+                   loop_stalls, pubsub, read_scaling, snapshots, standalone_port, thread_scaling, throughput)
 from .rounds import Result
 
 DOCS = harness.ROOT / "docs"
 # The single-row sections between throughput and pub/sub, in page order.
 SECTIONS = {
+    read_scaling.ROW: read_scaling.markdown,
     thread_scaling.ROW: thread_scaling.markdown,
     loop_affinity.ROW: loop_affinity.markdown,
     failover.ROW: failover.markdown,
