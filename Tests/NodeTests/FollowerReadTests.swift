@@ -78,6 +78,7 @@ import Topology
     @Test func readIndexFromBeforeTheClientsWriteIsNotUsed() throws {
         let held = holdingResponses {
             #expect(rig.run([get], on: reader) == "")
+            rig.advance(milliseconds: 10)
             // FLUSHALL holds back the read until it is done.
             #expect(rig.run([["FLUSHALL"], get], on: reader) == "")
         }

@@ -232,6 +232,11 @@ extension LoopCore {
         return .accepted
     }
 
+    /// See ``LoopSettings/applyPauseMilliseconds``.
+    package mutating func setApplyPause(milliseconds: Int) {
+        services.settings.applyPauseMilliseconds = milliseconds
+    }
+
     /// Sets a key in the state of this replica alone, as a fault of memory would.
     package mutating func spoil(_ key: [UInt8], of group: GroupID) {
         guard let index = replicas.shardIndexes[group], let machine = replicas.shards[index].machine

@@ -38,6 +38,9 @@ struct ReadIndexQueue<Waiter> {
     /// The number of the request to send now, if any.
     mutating func takeRequest(now: Instant) -> UInt64? {
         guard needsRequest else { return nil }
+        if let last = unanswered.last, now.nanoseconds(since: last.sentAt) < spacingNanoseconds {
+            return nil
+        }
         needsRequest = false
         unanswered.append((nextNumber, now))
         nextNumber += 1
@@ -79,3 +82,5 @@ struct ReadIndexQueue<Waiter> {
 }
 
 private let probeMilliseconds = 20
+/// A request waits this long for the response to the previous one. Batches then grow on a fast network, and overlap on a slow one.
+private let spacingNanoseconds: UInt64 = 500_000

@@ -110,6 +110,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .promiseWaived,
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
+            .followerAheadOfLeader, .followerBehindReadIndex,
         ]
         let ofFailovers: [Self] = [
             .attemptNotPinned, .attemptNotFenced, .settledEarly, .receiptFloorIgnored,

@@ -7,6 +7,7 @@ import Workloads
 struct Drills {
     private static let roundCount = 40
     private static let scriptRoundCount = 4
+    private static let readRoundCount = 3
     private static let failoverRoundCount = 10
     /// Longer than a cancellation takes to reach the leader from another node or loop.
     private static let cancellationWindow: UInt64 = .milliseconds(150)
@@ -25,7 +26,7 @@ struct Drills {
     ]
 
     let world: World
-    private let clients: DrillClients
+    let clients: DrillClients
     let producer = DrillClients.numbers.lowerBound
     private(set) var key = ""
 
@@ -55,6 +56,12 @@ struct Drills {
         for round in 0..<Self.scriptRoundCount where world.isFaultless {
             key = "script\(round)"
             runScripts(isSlow: round == 0)
+            for client in DrillClients.numbers { disconnect(client) }
+        }
+        for round in 0..<Self.readRoundCount
+        where world.isFaultless && world.plan.raft.servesFollowerReads {
+            key = "reads\(round)"
+            readCounterEverywhere()
             for client in DrillClients.numbers { disconnect(client) }
         }
     }

@@ -30,7 +30,7 @@ def run(options: Options) -> Iterator[Result]:
             rounds: dict[str, list[Result]] = {name: [] for name in sides}
             for number in range(options.rounds):
                 load = Load("get", CLIENTS, pipeline, keys=1000 if options.quick else KEYS, seconds=options.seconds,
-                            warmup=min(options.warmup, WARMUP_SECONDS), seed=number + 1)
+                            warmup=min(options.warmup, WARMUP_SECONDS), seed=number + 1, rate=None)
                 for name in alternating(sides, number):
                     rounds[name].append(sides[name](load))
             cases.append({"pipeline": pipeline, **rounds})
