@@ -128,7 +128,7 @@ package struct LoopCore: ~Copyable {
         useArrivals(now: now)
         if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
         if !followerReads.isIdle || !readIndexResponder.isIdle
-            || !services.settings.raft.servesFollowerReads || !replicas.defersApplying()
+            || !replicas.defersApplying()
         {
             replicas.applyCommitted(now: now, using: &services)
         }
