@@ -7,17 +7,17 @@ import subprocess
 import harness
 
 from . import machine, report
-from .jobs import (blocked_readers, blocking_pops, cache, element_sizes, failover, keys_at_rest, large_values, loop_affinity,
-                   loop_stalls, pubsub, read_scaling, snapshots, standalone_port, thread_scaling, throughput)
+from .jobs import (blocked_readers, cache, element_sizes, failover, keys_at_rest, large_values, loop_affinity,
+                   loop_stalls, pubsub, queues, read_scaling, snapshots, standalone_port, thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution, which is also the order of rows in benchmarks.json.
-JOBS = (standalone_port, throughput, read_scaling, thread_scaling, loop_affinity, failover, snapshots, keys_at_rest, blocked_readers, blocking_pops,
+JOBS = (standalone_port, queues, throughput, read_scaling, thread_scaling, loop_affinity, failover, snapshots, keys_at_rest, blocked_readers,
         element_sizes, loop_stalls, large_values, pubsub, cache)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
-GROUPS = {"standalone-port": standalone_port.ROWS}
+GROUPS = {"standalone-port": standalone_port.ROWS, "queues": queues.ROWS}
 
 
 def parse_arguments(description: str) -> argparse.Namespace:

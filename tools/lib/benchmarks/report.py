@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 import harness
 
-from .jobs import (blocked_readers, blocking_pops, cache, element_sizes, failover, keys_at_rest, large_values, loop_affinity,
-                   loop_stalls, pubsub, read_scaling, snapshots, standalone_port, thread_scaling, throughput)
+from .jobs import (blocked_readers, cache, element_sizes, failover, keys_at_rest, large_values, loop_affinity,
+                   loop_stalls, pubsub, queues, read_scaling, snapshots, standalone_port, thread_scaling, throughput)
 from .rounds import Result
 
 DOCS = harness.ROOT / "docs"
@@ -21,7 +21,6 @@ SECTIONS = {
     keys_at_rest.RESTART: keys_at_rest.restart_markdown,
     element_sizes.ROW: element_sizes.markdown,
     blocked_readers.ROW: blocked_readers.markdown,
-    blocking_pops.ROW: blocking_pops.markdown,
     loop_stalls.ROW: loop_stalls.markdown,
     large_values.ROW: large_values.markdown,
 }
@@ -71,7 +70,11 @@ def markdown(document: Result) -> str:
     if leading := leading_results(document):
         runs = dict.fromkeys(describe(result.get("run", document)) for result in leading)
         lines += standalone_port.markdown(leading, ". ".join(runs))
-        if len(leading) == len(results):
+    if queue_rows := [result for result in results if result["row"] in queues.ROWS]:
+        runs = dict.fromkeys(describe(result.get("run", document), has_rounds=False) for result in queue_rows)
+        lines += queues.markdown(queue_rows, ". ".join(runs))
+    if leading or queue_rows:
+        if len(leading) + len(queue_rows) == len(results):
             return "\n".join(lines) + "\n"
         lines += ["", "## Setup of the other benchmarks"]
     lines += [
@@ -82,7 +85,8 @@ def markdown(document: Result) -> str:
         f"Throughput is the median of {document['rounds']} rounds of {document['seconds']:g} s, alternating between Martlet and its "
         "peer. **Pairs of figures are Martlet/peer.** `sync` and `periodic` are the durability modes. Unless noted, one `periodic` "
         "node is compared with Redis using `appendfsync everysec`.",
-        *other_runs([result for result in results if result["row"] not in (cache.ROW, *standalone_port.ROWS)], facts["redis"])]
+        *other_runs([result for result in results if result["row"] not in (cache.ROW, *standalone_port.ROWS, *queues.ROWS)],
+                    facts["redis"])]
     if rows := [result for result in results if "redis_benchmark_throughput" in result]:
         lines += throughput.markdown(rows)
     for row, render in SECTIONS.items():

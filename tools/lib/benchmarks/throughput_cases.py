@@ -2,11 +2,10 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from . import delayed_queues
 from .peers import ALWAYS, EVERYSEC
 
 COLLECTIONS = ("lpush", "rpop", "lrange", "sadd", "sismember", "zadd", "zrange", "zrangebyscore")
-OWN_SCRIPTS = ("lock-script", "sliding-script", "loop-script")
+OWN_SCRIPTS = ("sliding-script", "loop-script")
 
 
 class Case(NamedTuple):
@@ -42,7 +41,6 @@ SETUPS = [
                  Case("periodic-lock-16", "lock", 16, "lock-script"),
                  Case("periodic-rate-16", "rate", 16, "window-script"),
                  Case("periodic-exact-rate-16", "rate", 16, "sliding-script"),
-                 Case("periodic-delayed-16", "delayed", delayed_queues.PIPELINE, "delayed-script"),
                  Case("periodic-set-1", "set", 1), Case("periodic-get-1", "get", 1)]),
     # LPUSH is the last: it leaves much data behind.
     Setup(nodes=1, settings=("durability=periodic",), ours="1 node, periodic", peer_options=EVERYSEC,

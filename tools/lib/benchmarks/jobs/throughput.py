@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 import certificates
 import harness
 
-from .. import delayed_queues, valkey_servers
+from .. import valkey_servers
 from ..formatting import pair, ratio, table
 from ..load_generator import CLIENTS, KEYS, VALUE_BYTES, cluster_addresses, martlet_bench
 from ..options import Options
@@ -26,22 +26,18 @@ LABELS = {"xrange": "XRANGE of 100 entries", "multi": "MULTI, 4 SETs, EXEC",
           "rpop": "RPOP, LPUSH in a list of 100", "lrange": "LRANGE of 100", "sadd": "SADD, SREM in a set of 100",
           "sismember": "SISMEMBER in a set of 100", "zadd": "ZADD, ZREM in a sorted set of 100",
           "zrange": "ZRANGE of 100", "zrangebyscore": "ZRANGEBYSCORE, 10 of 100",
-          "lock-script": "SET PX, unlock script", "sliding-script": "sliding-window script",
-          "loop-script": "script of 100 SETs",
-          "delayed": f"XADD DELAY {delayed_queues.DELAY_MS}, XREADGROUP, XACK, "
-                     f"{CLIENTS * delayed_queues.PIPELINE} queues"}
+          "sliding-script": "sliding-window script", "loop-script": "script of 100 SETs"}
 # Labels of the peer's substitute workloads.
 SCRIPTS = {"lock-script": "SET PX, unlock script", "window-script": "script, fixed windows",
            "sliding-script": "script, sliding windows",
-           "set-waitaof": "WAITAOF 1 1 after each pipeline",
-           "delayed-script": "ZADD, polling script"}
+           "set-waitaof": "WAITAOF 1 1 after each pipeline"}
 # Streams of 100 entries, and collections: fewer keys.
 STREAM_KEYS = 1000
 # How redis-benchmark is told to send what it has no test for; others it can't send.
 VALUE = "x" * VALUE_BYTES
 WORDS = {"hgetall": ["HGETALL", "ten:__rand_int__"], "xadd": ["XADD", "add:__rand_int__", "*", "field", VALUE],
          "multi": None, "xreadgroup": None, "xrange": None, "lock": None, "rate": None,
-         "delayed": None, **dict.fromkeys(COLLECTIONS + OWN_SCRIPTS)}
+         **dict.fromkeys(COLLECTIONS + OWN_SCRIPTS)}
 
 
 def redis_benchmark(port: int, command: str, pipeline: int, requests: int, tls: Sequence[str]) -> float | None:
@@ -81,15 +77,7 @@ class Row:
         pids = [node["pid"] for node in cluster.nodes]
         addresses = cluster_addresses(cluster)
 
-        def delayed(side: type[delayed_queues.Martlet | delayed_queues.Redis], port: int, pid: int) -> Result:
-            return delayed_queues.measure(
-                side, port, CLIENTS, options.seconds, options.warmup, lambda: cpu_seconds([pid]))
-
         def ours() -> None:
-            if self.command == "delayed":
-                self.nodes = 1
-                self.ours.append(delayed(delayed_queues.Martlet, cluster.nodes[0]["cluster_port"], pids[0]))
-                return
             # One of the scripts makes up keys without a tag.
             where = ["--port", cluster.nodes[0]["plain_port"]] if self.command in OWN_SCRIPTS else ["--cluster", addresses]
             report = martlet_bench(*load, *where, "--command", self.command, "--pids", ",".join(map(str, pids)))
@@ -99,7 +87,6 @@ class Row:
         def peer() -> None:
             begin, cpu = time.monotonic(), cpu_seconds(pids)
             self.peer.append(
-                delayed(delayed_queues.Redis, port, peer_pids[0]) if self.command == "delayed" else
                 martlet_bench(*load, "--port", port, "--command", self.substitute or self.command,
                               "--pids", ",".join(map(str, peer_pids)))["median"])
             self.idle.append((cpu_seconds(pids) - cpu) / (time.monotonic() - begin))
