@@ -47,6 +47,17 @@ import Testing
         #expect(longest < 1000)
     }
 
+    @Test("a resize ends without further changes, and loses no key") func backgroundResize() {
+        var keyspace = Keyspace(hashSecret: 1, isWhole: true)
+        let keys = (0...3072).map { Array("key:\($0)".utf8) }
+        for key in keys { Self.set(key, in: &keyspace) }
+        let before = keyspace.tables[0].bucketCount
+        for _ in 0..<4 { keyspace.continueResize(bucketCount: 1024) }
+        let after = keyspace.tables[0].bucketCount
+        let foundCount = keys.count { keyspace.locate($0.span, now: 0).isPresent }
+        #expect(before == 4096 + 8192 && after == 8192 && foundCount == keys.count)
+    }
+
     @Test("nor do those that are left when a table shrinks", arguments: [false, true])
     func removal(isBackwards: Bool) {
         var keyspace = Keyspace(hashSecret: 1, isWhole: true)

@@ -67,6 +67,18 @@ import Testing
         }
     }
 
+    @Test("finds old requests and their clients after many others have left") func compaction() {
+        var queue = WaiterQueue()
+        for _ in 1...1000 {
+            let number = queue.add(Self.waiter(), keys: [7])
+            queue.setClient((session: number, sequence: 0, version: 2), of: number)
+            if number % 97 != 0 { queue.remove(number) }
+        }
+        let sessions = (0...1001).compactMap { queue.client(of: $0)?.session }
+        let numbers = queue.numbers
+        #expect(sessions == numbers && numbers == (1...10).map { $0 * 97 })
+    }
+
     @Test("knows that nobody waits for most keys") func filter() {
         var random = SeededGenerator(seed: 1)
         var queue = WaiterQueue()

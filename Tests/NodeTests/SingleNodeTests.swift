@@ -191,6 +191,21 @@ import Testing
         #expect(reply.hasPrefix("*2\r\n$1\r\n0\r\n*100\r\n"))
     }
 
+    @Test("writes drain an expiry backlog between two ticks") func expiryKeepsUp() throws {
+        let rig = try founded()
+        let client = rig.connect()
+        for batch in 0..<6 {
+            _ = rig.run(
+                (0..<500).map { ["SET", "{a}\(batch):\($0)", "1", "PX", "50"] }, on: client)
+        }
+        for _ in 0..<30 where rig.counters().expiredKeys == 0 { rig.advance(milliseconds: 10) }
+        #expect(rig.counters().expiredKeys == 500)
+        for _ in 0..<3 {
+            _ = rig.run(Array(repeating: ["SET", "{a}", "1"], count: 500), on: client)
+        }
+        #expect(rig.counters().expiredKeys == 3000)
+    }
+
     @Test("an expired key is gone, and so is its memory") func expiry() throws {
         let rig = try founded()
         let client = rig.connect()
