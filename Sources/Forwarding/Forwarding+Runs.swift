@@ -38,6 +38,18 @@ extension Forwarding {
         return true
     }
 
+    /// Keeps a run of new requests that a shard of this event loop has accepted.
+    package mutating func noteRunHere(
+        _ run: borrowing RequestRun, _ bytes: Span<UInt8>, from first: ReplyTicket,
+        of group: GroupID, using services: borrowing LoopServices
+    ) {
+        let session = first.session.index
+        clients[session].requests.forget(before: services.connections[session].replies.head)
+        clients[session].requests.append(
+            run, bytes, sequence: first.sequence, number: nil, group: group, version: first.version,
+            since: .zero, now: .zero)
+    }
+
     /// Delivers replies as long as each is its client's oldest pending one, and returns the item behind them.
     @inline(__always)
     mutating func nextItem(

@@ -157,10 +157,11 @@ package struct UnansweredRequests: Sendable {
                 bytes: start..<droppedByteCount + bytes.count, byteCount: request.count))
     }
 
-    /// Keeps a run of requests that were just sent. `sequence` and `number` are those of the first.
+    /// Keeps a run of requests that were just sent. `sequence` and `number` are those of the first; a local shard's have no number.
+    @inline(__always)
     mutating func append(
         _ run: borrowing RequestRun, _ requests: Span<UInt8>, sequence: UInt64,
-        number: ForwardNumber, group: GroupID, version: RESPVersion, since: LogIndex, now: Instant
+        number: ForwardNumber?, group: GroupID, version: RESPVersion, since: LogIndex, now: Instant
     ) {
         var (start, number) = (droppedByteCount + bytes.count, number)
         bytes.append(copying: requests)
@@ -171,10 +172,11 @@ package struct UnansweredRequests: Sendable {
                     Record(
                         sequence: sequence &+ UInt64(index), group: group,
                         location: KeyLocation(slot: slot, database: run.database),
-                        isWrite: run.isWrite, version: version, state: .sent(number, at: now),
+                        isWrite: run.isWrite, version: version,
+                        state: number.map { .sent($0, at: now) } ?? .here,
                         since: since, bytes: start..<start &+ byteCount, byteCount: byteCount))
                 start &+= byteCount
-                number.number &+= 1
+                number?.number &+= 1
             }
         }
     }

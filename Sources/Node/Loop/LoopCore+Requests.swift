@@ -474,6 +474,11 @@ extension LoopCore {
         let isStandalone = services.connections[index].isStandaloneClient
         let limit =
             services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+        if isStandalone, let slot = database.slot {
+            return PipelineRuns.write(
+                &ahead, in: bytes, at: KeyLocation(slot: slot, database: database), of: index,
+                limit: limit, now: now, &replicas, &forwarding, &services)
+        }
         var ticket = ReplyTicket(
             session: services.connections.reference(to: index), sequence: 0,
             version: services.connections[index].version)

@@ -76,6 +76,52 @@ enum PipelineRuns {
         return used
     }
 
+    /// Logs up to `limit` ``RequestHints/isOnlyLogged`` writes of an admitted standalone client to a numbered database that this event
+    /// loop leads. They share one shard lookup, and one copy for resending.
+    ///
+    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
+    @inline(never)
+    static func write(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, at location: KeyLocation,
+        of index: SessionIndex,
+        limit: Int, now: Moment, _ replicas: inout Replicas, _ forwarding: inout Forwarding,
+        _ services: inout LoopServices
+    ) -> Int {
+        guard let shard = replicas.shard(of: location.slot), replicas.servesAnyKey(shard, now: now)
+        else { return 0 }
+        let group = replicas.shards[shard].group
+        let first = ReplyTicket(
+            session: services.connections.reference(to: index),
+            sequence: services.connections[index].replies.next,
+            version: services.connections[index].version)
+        var operation = PendingOperation(ticket: first, location: location)
+        var run = RequestRun(database: location.database, isWrite: true)
+        while run.count < limit, let (parsed, hints) = ahead.peek(after: run.count),
+            hints.isOnlyLogged
+        {
+            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: run.byteCount))
+            guard !PartitionKey.isOne(request[1]), request.bytes.count < replicas.memory.obtainable,
+                replicas.hasCertainRoom(shard, for: request.bytes.count, services),
+                run.count > 0
+                    || forwarding.beginRequest(
+                        of: Requester(index), to: group,
+                        at: .here(replicas.shards[shard].view.term), using: services)
+            else { break }
+            (operation.ticket.sequence, operation.row) = (
+                services.connections[index].replies.append(), hints.row
+            )
+            replicas.take(request.bytes, as: operation, on: shard, using: &services)
+            run.append(slot: location.slot, byteCount: request.bytes.count)
+        }
+        guard run.count > 0 else { return 0 }
+        forwarding.noteRunHere(
+            run, bytes.extracting(first: run.byteCount), from: first, of: group, using: services)
+        ahead.skip(run.count)
+        services.statistics.commands += run.count
+        services.connections[index].noteCommand(Int(operation.row))
+        return run.byteCount
+    }
+
     /// Serves a client's simple reads from shards that this event loop leads, or from the follower that has their read index. The client must
     /// have no pending replies.
     ///
