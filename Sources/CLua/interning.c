@@ -19,6 +19,7 @@ static uint32_t hash_of(martlet_lua *engine, const char *bytes, size_t count) {
   }
   spend(engine, STRING_UNITS + (int64_t)(count / 5));
   uint32_t hash = (uint32_t)count;
+#pragma clang loop unroll_count(8)
   while (count > 0) hash ^= (hash << 5) + (hash >> 2) + (uint8_t)bytes[--count];
   return hash;
 }

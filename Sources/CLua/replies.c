@@ -23,7 +23,15 @@ void martlet_lua_write(martlet_lua *engine, const char *bytes, size_t count) {
 
 static void write_text(martlet_lua *engine, const char *text) { martlet_lua_write(engine, text, strlen(text)); }
 
-void martlet_lua_write_head(martlet_lua *engine, char type, int64_t number) {
+// Out of line, so that short heads don't pay for its stack frame.
+__attribute__((noinline)) static void write_long_head(martlet_lua *engine, char type, int64_t number) {
+  char line[24] = {type};
+  size_t count = 1 + (size_t)martlet_lua_write_integer(number, line + 1);
+  memcpy(line + count, "\r\n", 2);
+  martlet_lua_write(engine, line, count + 2);
+}
+
+__attribute__((always_inline)) void martlet_lua_write_head(martlet_lua *engine, char type, int64_t number) {
   if (number >= 0 && number < 100) {
     size_t digit_count = number < 10 ? 1 : 2;
     char *head = extend(engine, digit_count + 3);
@@ -33,10 +41,7 @@ void martlet_lua_write_head(martlet_lua *engine, char type, int64_t number) {
     memcpy(head + 1 + digit_count, "\r\n", 2);
     return;
   }
-  char line[24] = {type};
-  size_t count = 1 + (size_t)martlet_lua_write_integer(number, line + 1);
-  memcpy(line + count, "\r\n", 2);
-  martlet_lua_write(engine, line, count + 2);
+  write_long_head(engine, type, number);
 }
 
 void martlet_lua_write_bulk(martlet_lua *engine, const char *bytes, size_t count) {
