@@ -220,10 +220,16 @@ package struct Keyspace: ~Copyable {
     @discardableResult
     package mutating func expireStep(now: Int64, limit: Int, isMemoryFull: Bool = false) -> Int {
         var done = 0
+        var prefetched = (due: Int64.min, untilDone: 0)
         while done < limit, let entry = expiries.firstExpired(now: now) {
+            let due = entry.due
+            if entry.type == .stream, due != prefetched.due || done >= prefetched.untilDone {
+                expiries.prefetchFirstStreams()
+                prefetched = (due, done + 48)
+            }
             // The key ends, unless the time of an element comes first.
             var isLast = true
-            if entry.deadline > entry.due {
+            if entry.deadline > due {
                 let addedCount = entry.type == .stream ? entry.stream.addedCount : 0
                 switch takeEarliestElement(of: entry, now: now, isMemoryFull: isMemoryFull) {
                 case .removed(let isLastElement):

@@ -233,6 +233,11 @@ import Glibc
         unsafe martlet_prefetch_two(base + (Self.headerByteCount &+ payloadByteCount))
     }
 
+    /// The step after ``prefetchEnds()``.
+    func prefetchFirstPayload() {
+        unsafe martlet_prefetch_two(base + (Self.headerByteCount &+ start(removedCount)))
+    }
+
     /// Asks for all slots at once, of which a search would ask for one after the other.
     private func prefetchSlots() {
         var place = slot(count &- 1)

@@ -123,6 +123,34 @@ struct ExpiryHeap {
         return nil
     }
 
+    /// Prefetches up to 64 streams that share the earliest deadline, as those of one batch of writes do.
+    func prefetchFirstStreams() {
+        guard let deadline = earliestDeadline else { return }
+        var places = InlineArray<64, Int>(repeating: 0)
+        var (count, next) = (1, 0)
+        while next < count {
+            let firstChild = places[next] * 4 + 1
+            next += 1
+            for child in firstChild..<firstChild + 4
+            where child < items.count && count < places.count && items[child].deadline == deadline {
+                self[child].prefetch()
+                places[count] = child
+                count += 1
+            }
+        }
+        for step in 0...5 {
+            for index in 1..<count {
+                let entry = self[places[index]]
+                guard entry.type == .stream else { continue }
+                if step == 0 {
+                    _ = entry.prefetchStream(step: 0)
+                } else {
+                    entry.stream.prefetchDue(step: step)
+                }
+            }
+        }
+    }
+
     // MARK: Order
 
     private mutating func removeItem(at index: Int) {

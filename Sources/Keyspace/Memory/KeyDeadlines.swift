@@ -73,6 +73,8 @@ struct KeyDeadlines {
         others.removeAll()
     }
 
+    func prefetchFirstStreams() { listed.prefetchFirstStreams() }
+
     /// The entry that is due first, if that is at most `now`.
     mutating func firstExpired(now: Int64) -> Entry? {
         func earlier(_ one: Entry?, _ other: Entry?) -> Entry? {

@@ -9,11 +9,33 @@ extension Stream {
             parts.prefetch()
         }
         if step == 2, !parts.isEmpty { entries.first?.prefetchEnds() }
+        if step == 3, !parts.isEmpty { entries.first?.prefetchFirstPayload() }
         return !parts.isEmpty && (step == 1 || parts.value.prefetch(step: step))
+    }
+
+    /// The same for promoting a scheduled entry, in steps 1 to 5.
+    func prefetchDue(step: Int) {
+        guard step > 2 else { return _ = prefetch(step: step) }
+        if !parts.isEmpty { parts.value.prefetchDue(step: step) }
     }
 }
 
 extension StreamParts {
+    fileprivate func prefetchDue(step: Int) {
+        let scheduled = schedule.isEmpty ? nil : schedule.value.entries.first
+        switch step {
+        case 3:
+            scheduled?.prefetch()
+            if groups.count == 1 { groups[0].prefetch() }
+        case 4:
+            scheduled?.prefetchEnds()
+            guard groups.count == 1 else { return }
+            groups[0].value.deliveries.first?.prefetch()
+            groups[0].value.queue.prefetch()
+        default: scheduled?.prefetchFirstPayload()
+        }
+    }
+
     fileprivate func prefetch(step: Int) -> Bool {
         if step == 2 {
             groups.prefetch()
