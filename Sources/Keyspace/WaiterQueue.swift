@@ -116,7 +116,11 @@ package struct WaiterQueue: ~Copyable {
     }
 
     private mutating func compact() {
-        records.removeAll { $0.waiter == nil }
+        // Requests usually leave in order, and then none has to be swapped.
+        var first = 0
+        while first < records.count, case .none = records[first].waiter { first += 1 }
+        records.removeFirst(first)
+        if records.count > count { records.removeAll { $0.waiter == nil } }
         if records.capacity > 8 * count + 256 { records = records.map { $0 } }
     }
 

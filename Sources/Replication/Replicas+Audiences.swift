@@ -122,7 +122,9 @@ extension Replicas {
     ) {
         let local = shards[shard].local
         let machine = shards[shard].ownedMachine
-        local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
+        if local.audience.hasChangedKeys {
+            local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
+        }
         guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
         if tag.isSet {
             local.receipts.add(

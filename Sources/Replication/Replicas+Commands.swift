@@ -330,7 +330,7 @@ extension Replicas {
         if context.report.wait != nil {
             services.connections.cancelReply(reply)
             beginWait(
-                of: request, row: row, at: location, on: shard, context,
+                of: request, row: row, at: location, on: shard, context.report,
                 for: operation?.ticket, tag: tag, now: now, using: &services)
             return true
         }
@@ -378,13 +378,15 @@ extension Replicas {
     @inline(never)
     mutating func beginWait(
         of request: borrowing Request, row: Int, at location: KeyLocation, on shard: ShardIndex,
-        _ context: borrowing ExecutionContext, for ticket: ReplyTicket?, tag: RequestTag,
+        _ report: borrowing CommandReport, for ticket: ReplyTicket?, tag: RequestTag,
         now: Moment,
         using services: inout LoopServices
     ) {
-        guard let wait = context.report.wait else { return }
+        guard let wait = report.wait else { return }
         shards[shard].ownedMachine.forgetChanges(in: location.database)
-        shards[shard].local.audience.tellChangedKeys(by: nil)
+        if shards[shard].local.audience.hasChangedKeys {
+            shards[shard].local.audience.tellChangedKeys(by: nil)
+        }
         beginWait(
             wait, request, row: row, at: location, on: shard, isRead: false, for: ticket, tag: tag,
             now: now,

@@ -85,7 +85,7 @@ extension Replicas {
                     wait, request, row: row, at: location, on: index, isRead: true, for: ticket,
                     now: now, using: &services)
                 : beginWait(
-                    of: request, row: row, at: location, on: index, context, for: ticket,
+                    of: request, row: row, at: location, on: index, context.report, for: ticket,
                     tag: suspended.tag, now: now,
                     using: &services)
         }

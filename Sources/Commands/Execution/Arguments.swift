@@ -13,19 +13,21 @@ extension Span<UInt8> {
     /// The same for a word that is not written where this is called.
     package func equalsIgnoringCase(text: String) -> Bool { equalsIgnoringCase(text.utf8.span) }
 
-    @inline(__always)
     func equalsIgnoringCase(_ other: Span<UInt8>) -> Bool {
-        other.count == count && matchesIgnoringCase(ofSameLength: other)
-    }
-
-    private func matchesIgnoringCase(ofSameLength other: Span<UInt8>) -> Bool {
-        if !isEmpty, (self[0] ^ other[0]) & ~0x20 != 0 { return false }
-        var start = 0
-        while start < count {
-            if lowercasedWord(from: start) != other.lowercasedWord(from: start) { return false }
-            start &+= 8
+        guard other.count == count else { return false }
+        for index in 0..<count where lowercased(self[index]) != lowercased(other[index]) {
+            return false
         }
         return true
+    }
+
+    /// The same for a literal of up to 8 bytes, which compiles to a comparison with a constant. Only for frequent options, because
+    /// inlining it costs build time.
+    @inline(__always)
+    func isKeyword(_ word: StaticString) -> Bool {
+        precondition(word.utf8CodeUnitCount <= 8, "a keyword of more than 8 bytes")
+        return count == word.utf8CodeUnitCount
+            && lowercasedWord(from: 0) == word.bytes.lowercasedWord(from: 0)
     }
 
     /// Up to 8 bytes from `start` on, in lower case, the first in the lowest place.

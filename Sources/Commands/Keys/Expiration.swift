@@ -21,9 +21,9 @@ struct Expiration {
 
     /// What the option `word` says of the number that argument `argument` is; `nil` when it is no such option.
     init?(_ word: Span<UInt8>, argument: Int) {
-        if word.equalsIgnoringCase("ex") {
+        if word.isKeyword("ex") {
             self.init(argument: argument, unit: .seconds, isRelative: true)
-        } else if word.equalsIgnoringCase("px") {
+        } else if word.isKeyword("px") {
             self.init(argument: argument, unit: .milliseconds, isRelative: true)
         } else if word.equalsIgnoringCase("exat") {
             self.init(argument: argument, unit: .seconds, isRelative: false)

@@ -12,7 +12,7 @@ struct GroupReading {
     /// The consumer gets again what it has pending behind this one; `nil`: it gets new entries.
     private let historyStart: StreamID?
     /// Entries that it gets from other consumers.
-    private var claimed: [ClaimedEntry] = []
+    private var claimed = SmallArray<ClaimedEntry>()
     /// Those that it gets of its own, or new ones.
     private var ids = SmallArray<StreamID>()
 
@@ -178,8 +178,9 @@ struct GroupReading {
             takeAgain(after: historyStart, consumer, options.count, &stream, now: now)
         } else {
             if let idleTime = options.claimedIdleTime {
-                claimed = stream.claimIdle(
-                    idleTime, for: consumer, of: group, limit: options.count, &context)
+                claimed = SmallArray(
+                    stream.claimIdle(
+                        idleTime, for: consumer, of: group, limit: options.count, &context))
             }
             if claimed.count < options.count {
                 if isQueue {

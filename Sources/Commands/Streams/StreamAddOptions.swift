@@ -155,7 +155,7 @@ struct StreamAddOptions {
         let word = request[index]
         let followingCount = request.count - index - 1
         if followingCount > 0 {
-            if word.equalsIgnoringCase("maxlen") {
+            if word.isKeyword("maxlen") {
                 return try takeLimit(request, index + 1) { text throws(CommandError) in
                     let count = try text.integerArgument()
                     guard count >= 0 else {
@@ -164,12 +164,12 @@ struct StreamAddOptions {
                     return .count(Int(count))
                 }
             }
-            if word.equalsIgnoringCase("minid") {
+            if word.isKeyword("minid") {
                 return try takeLimit(request, index + 1) { text throws(CommandError) in
                     .id(try StreamID(argument: text))
                 }
             }
-            if word.equalsIgnoringCase("limit") {
+            if word.isKeyword("limit") {
                 let limit = try request[index + 1].integerArgument()
                 guard limit >= 0 else { throw CommandError("ERR The LIMIT argument must be >= 0.") }
                 removalLimit = limit

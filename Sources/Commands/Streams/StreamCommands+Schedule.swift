@@ -9,7 +9,7 @@ enum EntryTime {
     /// - Returns: `nil` when `word` is neither.
     /// - Throws: When `value` is no such time.
     init?(_ word: Span<UInt8>, _ value: Span<UInt8>) throws(CommandError) {
-        if word.equalsIgnoringCase("delay") {
+        if word.isKeyword("delay") {
             self = .after(try value.duration("DELAY"))
         } else if word.equalsIgnoringCase("at") {
             self = .at(try value.duration("AT", from: 0))

@@ -54,24 +54,24 @@ struct StreamReadOptions {
     ) throws(CommandError) -> Int {
         let word = request[index]
         let followingCount = request.count - index - 1
-        if word.equalsIgnoringCase("noack") {
+        if word.isKeyword("noack") {
             guard command == .xreadgroup else { throw .onlyForGroups("NOACK") }
             needsNoAcknowledgement = true
             return index + 1
         }
         guard followingCount > 0 else { throw .syntax }
-        if word.equalsIgnoringCase("streams") {
+        if word.isKeyword("streams") {
             try takeKeys(request, behind: index)
-        } else if word.equalsIgnoringCase("count") {
+        } else if word.isKeyword("count") {
             let count = try request[index + 1].integerArgument()
             self.count = count > 0 ? Int(count) : .max
-        } else if word.equalsIgnoringCase("block") {
+        } else if word.isKeyword("block") {
             blockIndices.append(index)
             waitMilliseconds = try Self.waitMilliseconds(request[index + 1])
-        } else if word.equalsIgnoringCase("claim") {
+        } else if word.isKeyword("claim") {
             guard command == .xreadgroup else { throw .onlyForGroups("CLAIM") }
             claimedIdleTime = try Self.idleTime(request[index + 1])
-        } else if word.equalsIgnoringCase("group"), followingCount > 1 {
+        } else if word.isKeyword("group"), followingCount > 1 {
             guard command == .xreadgroup else { throw .onlyForGroups("GROUP") }
             groupIndex = index + 1
             return index + 3

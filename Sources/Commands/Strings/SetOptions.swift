@@ -57,9 +57,9 @@ struct SetOptions {
         _ request: borrowing Request, _ index: Int, of owner: Owner
     ) throws(CommandError) -> Bool {
         let word = request[index]
-        if word.equalsIgnoringCase("nx") {
+        if word.isKeyword("nx") {
             try setCondition(.isAbsent)
-        } else if word.equalsIgnoringCase("xx") {
+        } else if word.isKeyword("xx") {
             try setCondition(.isPresent)
         } else if owner == .set, word.equalsIgnoringCase("get") {
             answersOld = true

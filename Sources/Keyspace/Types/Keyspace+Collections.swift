@@ -113,14 +113,16 @@ extension Keyspace {
             let room = min(added, CompactLimits.largestItemByteCount)
             link(ElementBlock.allocate(key: key, type, room: room, era: era), at: &place)
         }
-        var entry = presentEntry(place)
-        precondition(entry.type == type, "a \(entry.type) taken for a \(type)")
+        // Borrowing the key from a variable would move that variable to the heap.
+        let original = presentEntry(place)
+        var entry = original
+        precondition(original.type == type, "a \(original.type) taken for a \(type)")
         undo?.value.willInsert(byteCount: element.count, at: position, of: entry)
         willChange(entry)
         let needed = entry.isCompact ? ElementBlock(entry).usedByteCount + added : 0
         if entry.isCompact, !compactLimits.admit(order, element, to: entry, byteCount: needed) {
             let spread = CollectionValue.spreadCopy(
-                of: entry, named: entry.key, secret: hashSecret, era: era)
+                of: original, named: original.key, secret: hashSecret, era: era)
             spread.deadline = entry.deadline
             replace(entry, with: spread, at: place)
             entry = spread

@@ -285,8 +285,9 @@ package struct Stream: ~Copyable {
         if parts.value.schedule.isEmpty {
             parts.value.schedule = Box(StreamSchedule(numbering: numbering))
         }
-        let payload = names.payload(of: fields)
-        return parts.value.schedule.value.add(payload.span, at: time, recurrence, undo: undo)
+        // A variable for the payload would be allocated on the heap.
+        return parts.value.schedule.value.add(
+            names.payload(of: fields).span, at: time, recurrence, undo: undo)
     }
 
     package func isScheduled(_ id: StreamID) -> Bool {

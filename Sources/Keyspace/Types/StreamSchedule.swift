@@ -55,9 +55,8 @@ struct StreamSchedule: ~Copyable {
     ) -> StreamID {
         let id = StreamID(timeWithRoom(from: UInt64(time)), numbering.sequence(of: addedCount))
         addedCount += 1
-        let bytes = ScheduledEntry.bytes(of: payload, recurrence)
         undo?.value.record(.scheduled(id))
-        insert(id, bytes.span, recurrence)
+        insert(id, ScheduledEntry.bytes(of: payload, recurrence).span, recurrence)
         return id
     }
 

@@ -99,6 +99,7 @@ package struct Audience {
     private var lastWords: [(address: Address, chunk: FeedChunk)] = []
     /// Keys that the present write has changed.
     private var changedKeys: [(database: DatabaseID, key: [UInt8])] = []
+    package var hasChangedKeys: Bool { @inline(__always) get { !changedKeys.isEmpty } }
     private var fault: NodeFault?
     /// Grows with each change of the subscriber counts; 0 until a loop mirrors them.
     private var countVersion: UInt64 = 0
@@ -388,7 +389,6 @@ package struct Audience {
     package mutating func tellChangedKeys(
         by writer: (address: ForwardOrigin.Key, id: ConnectionID)?
     ) {
-        if changedKeys.isEmpty { return }
         var work = 0
         for index in listeners.indices where listeners[index].wantsKeys {
             let isOwn = listeners[index].address.origin == writer?.address
