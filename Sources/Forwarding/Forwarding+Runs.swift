@@ -2,7 +2,7 @@ import Primitives
 import Sessions
 import ShardState
 
-/// The fast path for pipelines: a channel is looked up once for a run of requests or replies. Frames and state are the same as if they were handled one by one.
+/// The fast path for pipelines: a channel is looked up once for a run of requests or replies. The state is the same as if they were handled one by one.
 extension Forwarding {
     /// Sends a run of a client's new requests within its current attempt.
     ///
@@ -26,7 +26,10 @@ extension Forwarding {
             at: KeyLocation(slot: run[0].slot, database: run.database), version: version, .first,
             touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services),
             clients[session].channels[channel].pin == nil ? nil : tracking)
-        services.outbox.forward(run, bytes, first: first, to: target)
+        services.outbox.forward(
+            run, bytes, first: first,
+            isCompact: services.settings.compactsRuns
+                && services.cluster.directory.level >= ApplyLevel.compactRuns, to: target)
         let since = run.isWrite ? positions[group] ?? .zero : .zero
         clients[session].requests.forget(before: services.connections[session].replies.head)
         clients[session].requests.append(
@@ -83,6 +86,7 @@ extension Forwarding {
             services.connections.deliverInTurn(frame.extracting(reply.bytes), to: session)
         {
             (end, record) = (reply.bytes.upperBound, record &+ 1)
+            if reply.advance(in: frame) { continue }
             guard let next = ForwardFrame.WholeReply(at: reply.bytes.upperBound, of: frame),
                 next.channel == reply.channel
             else { break }

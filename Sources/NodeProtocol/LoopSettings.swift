@@ -60,6 +60,8 @@ package struct LoopSettings: Sendable {
     package var tracksHistory = false
     /// Whether simple requests skip the questions of routing. The simulator compares both ways.
     package var takesShortWay = true
+    /// Whether the fast path uses ``ApplyLevel/compactRuns``. Its frames then differ from those of the general path.
+    package var compactsRuns = true
     /// For the simulator: the node applies nothing for this long, a quarter of the time, as if other shards had a backlog.
     package var applyPauseMilliseconds = 0
     /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.

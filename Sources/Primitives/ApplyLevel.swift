@@ -61,6 +61,8 @@ package enum ApplyLevel {
     package static let remoteRedirects: UInt16 = 14
     /// Leaders give read indexes to followers, which report the keys that they have read.
     package static let followerReads: UInt16 = 14
+    /// A run of forwarded requests or replies shares one header.
+    package static let compactRuns: UInt16 = 14
     /// The highest that this build knows.
     package static let newest: UInt16 = 14
 }

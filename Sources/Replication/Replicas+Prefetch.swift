@@ -84,21 +84,25 @@ extension Replicas {
         var (offset, recent) = (offset, RecentCommands())
         let parser = RequestParser(limits: .unlimited)
         ahead.removeAll()
-        while !ahead.isFull, let item = ForwardFrame.OrdinaryRequest(at: offset, of: frame),
+        while !ahead.isFull, var item = ForwardFrame.OrdinaryRequest(at: offset, of: frame),
             let shard = shard(of: item.location.slot), shards[shard].group == item.channel.group
         {
-            offset = item.bytes.upperBound
-            let rest = frame.extracting(droppingFirst: item.bytes.lowerBound)
-            let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
-            var note = ForwardedAhead(item)
-            if parsed.byteCount == item.bytes.count, recent.facts.isSimple {
-                (note.simpleRow, note.isSimpleRead) = (recent.facts.row, recent.facts.isSimpleRead)
-                if !recent.facts.isOnlyLogged {
-                    let request = ahead.request(parsed, in: rest)
-                    keys.append(prefetchTable(of: request[1], at: item.location))
+            repeat {
+                offset = item.bytes.upperBound
+                let rest = frame.extracting(droppingFirst: item.bytes.lowerBound)
+                let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
+                var note = ForwardedAhead(item)
+                if parsed.byteCount == item.bytes.count, recent.facts.isSimple {
+                    (note.simpleRow, note.isSimpleRead) = (
+                        recent.facts.row, recent.facts.isSimpleRead
+                    )
+                    if !recent.facts.isOnlyLogged {
+                        let request = ahead.request(parsed, in: rest)
+                        keys.append(prefetchTable(of: request[1], at: item.location))
+                    }
                 }
-            }
-            ahead.append(parsed, note)
+                ahead.append(parsed, note)
+            } while !ahead.isFull && item.advance(in: frame)
         }
         keys.prefetch()
     }
@@ -274,7 +278,8 @@ private struct KeysAhead: ~Copyable {
     @inline(__always)
     mutating func append(_ key: KeyAhead) {
         keys[count] = key
-        count &+= 1
+        // Without a replica that serves the key, there is nothing to load.
+        if key.hash != 0 { count &+= 1 }
     }
 
     /// Takes the steps behind the first.

@@ -330,7 +330,7 @@ package struct Shard: ~Copyable {
 
     /// ``ownedMachine`` without counting the reference: it isn't lent during `body`.
     @inline(__always)
-    package func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
+    func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
         unsafe Unmanaged.passUnretained(ownedMachine)._withUnsafeGuaranteedRef(body)
     }
 

@@ -31,6 +31,72 @@ import Testing
         #expect(batched == single)
     }
 
+    /// A run of 16 requests of `size` bytes, whose slot changes once.
+    private func frame(size: Int, isCompact: Bool) -> [UInt8] {
+        var run = RequestRun(database: .whole(2), isWrite: false)
+        for position in 0..<16 { run.append(slot: SlotID(UInt16(position / 10)), byteCount: size) }
+        let requests = (0..<16 * size).map { UInt8($0 / size) }
+        var frame = ForwardFrame.begin(loop: 0, incarnation: 0)
+        ForwardFrame.append(
+            run, requests.span, first: item(0, isTracked: true), isCompact: isCompact, to: &frame)
+        return frame
+    }
+
+    private func items(of frame: [UInt8]) throws -> [String] {
+        var (reader, items) = (try ForwardReader(frame), [String]())
+        while let item = try reader.next() {
+            switch item {
+            case .request(_, _, _, _, _, _, _, let bytes), .reply(_, _, _, _, let bytes):
+                items.append(
+                    "\(item)".replacing(
+                        "\(bytes)", with: "\(bytes.count) \(frame[bytes].suffix(1))"))
+            default: items.append("\(item)")
+            }
+        }
+        return items
+    }
+
+    @Test(arguments: [20, 30_000]) func compactRunMeansTheSame(size: Int) throws {
+        let requests = [false, true].map { frame(size: size, isCompact: $0) }
+        let replies = requests.map { frame in
+            var (encoder, buffer, offset) = (
+                ForwardFrame.ReplyRunEncoder(), ByteBuffer(), ForwardFrame.headerByteCount
+            )
+            buffer.append(copying: frame.span.extracting(first: offset))
+            while let request = ForwardFrame.OrdinaryRequest(at: offset, of: frame.span) {
+                encoder.beginReply(to: request, in: &buffer)
+                buffer.append(copying: frame.span.extracting(request.bytes))
+                encoder.endReply(at: buffer.count - size, in: &buffer)
+                offset = request.bytes.upperBound
+            }
+            return buffer.take()
+        }
+        for frames in [requests, replies] {
+            #expect(try items(of: frames[0]).count == 16)
+            #expect(try items(of: frames[0]) == items(of: frames[1]))
+            #expect(frames[1].count < frames[0].count - 200)
+        }
+    }
+
+    @Test func corruptCompactRunIsReadAlikeOrRefused() {
+        var generator = SeededGenerator(seed: 57)
+        var refusedCount = 0
+        for _ in 0..<500 {
+            var frame = frame(size: 3, isCompact: true)
+            frame[generator.below(frame.count)] = UInt8(generator.below(256))
+            if (try? items(of: frame)) == nil { refusedCount += 1 }
+            guard
+                var item = ForwardFrame.OrdinaryRequest(
+                    at: ForwardFrame.headerByteCount, of: frame.span)
+            else { continue }
+            while case let offset = item.bytes.upperBound, item.advance(in: frame.span) {
+                let alone = ForwardFrame.OrdinaryRequest(at: offset, of: frame.span)
+                #expect(alone?.number == item.number && alone?.bytes == item.bytes)
+            }
+        }
+        #expect(refusedCount > 100)
+    }
+
     @Test func readersAgreeOnCorruptAndTruncatedItems() throws {
         var generator = SeededGenerator(seed: 56)
         let payload = [UInt8](repeating: 7, count: 12)

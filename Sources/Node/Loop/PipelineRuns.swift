@@ -169,7 +169,7 @@ enum PipelineRuns {
             let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
             let location = KeyLocation(slot: slot, database: database)
             guard !PartitionKey.isOne(request[1]),
-                reader.run(request, Int(hints.row), at: location, replicas, &services)
+                reader.run(request, Int(hints.row), at: location, &services)
             else { break }
             (count, used, row) = (count &+ 1, used &+ request.bytes.count, Int(hints.row))
             if isFollower { followerReads.accesses.add(reader.usedKeyHash, in: database) }
@@ -215,28 +215,35 @@ enum PipelineRuns {
         reader.select(shard, present: replicas.shards[shard].view.present, replicas)
         var (number, count, itemByteCount) = (first.number, 0, 0)
         var longReplyStart: Int?
+        var (encoder, head) = (ForwardFrame.ReplyRunEncoder(), first.head)
         services.executor.calls.begin()
         while longReplyStart == nil, let (parsed, note) = ahead.peek(after: count),
-            note.isSimpleRead, case let item = note.item, item.channel == first.channel,
-            item.number == number, item.version == first.version,
-            item.touchesKeys == first.touchesKeys, !item.isSubrequest, !services.isTurnSpent
+            note.isSimpleRead, case let item = note.item, item.number == number,
+            !services.isTurnSpent
         {
+            if item.head != head {
+                guard item.channel == first.channel, item.version == first.version,
+                    item.touchesKeys == first.touchesKeys, !item.isSubrequest
+                else { break }
+                head = item.head
+            }
             let request = ahead.request(parsed, in: frame.extracting(item.bytes))
-            ForwardFrame.beginReply(number, first.channel, in: &services.connections.writer.buffer)
+            encoder.beginReply(to: item, in: &services.connections.writer.buffer)
             services.connections.writer.begin(version: first.version)
-            guard reader.run(request, Int(note.simpleRow), at: item.location, replicas, &services)
+            guard reader.run(request, Int(note.simpleRow), at: item.location, &services)
             else { break }
             let start = services.connections.writer.replyStart
             if services.connections.writer.replyByteCount > services.settings.partByteCount {
                 longReplyStart = start
             } else {
-                ForwardFrame.endReply(at: start, in: &services.connections.writer.buffer)
+                encoder.endReply(at: start, in: &services.connections.writer.buffer)
                 itemByteCount = services.connections.writer.buffer.count
             }
             (count, number.number) = (count &+ 1, number.number &+ 1)
             reader.finish(
                 request, Int(note.simpleRow),
-                isFollowed: ahead.peek(after: count)?.note.item.channel == first.channel, &services)
+                isFollowed: ahead.peek(after: count)?.note.item.channel.connection
+                    == first.channel.connection, &services)
         }
         var items = exchange(&services.connections.writer.buffer, with: ByteBuffer())
         services.outbox.send(replies: items.span.extracting(first: itemByteCount), to: address)

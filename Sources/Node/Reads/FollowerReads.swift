@@ -253,7 +253,7 @@ struct FollowerReads: ~Copyable {
         var reader = PlainReader(for: requester.session, services)
         reader.select(shard, present: clock, replicas)
         let reply = services.connections.beginReply(to: requester)
-        guard reader.run(request, row, at: location, replicas, &services) else {
+        guard reader.run(request, row, at: location, &services) else {
             services.connections.cancelReply(reply)
             return false
         }

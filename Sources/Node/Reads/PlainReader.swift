@@ -11,6 +11,7 @@ import ShardState
 struct PlainReader: ~Copyable {
     private let session: SessionIndex
     private var context: ExecutionContext
+    private var machine: StateMachine?
     private(set) var shard = ShardIndex(-1)
 
     @inline(always)
@@ -28,7 +29,7 @@ struct PlainReader: ~Copyable {
     /// `present` is the leader's clock.
     @inline(always)
     mutating func select(_ shard: ShardIndex, present: Int64, _ replicas: borrowing Replicas) {
-        self.shard = shard
+        (self.shard, machine) = (shard, replicas.shards[shard].machine)
         (context.now, context.present) = (replicas.shards[shard].appliedStamp, present)
         context.index = replicas.shards[shard].appliedIndex.rawValue
     }
@@ -37,15 +38,14 @@ struct PlainReader: ~Copyable {
     @inline(always)
     mutating func run(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation,
-        _ replicas: borrowing Replicas, _ services: inout LoopServices
+        _ services: inout LoopServices
     ) -> Bool {
+        guard let machine else { return false }
         services.beginCall(row)
         context.uses.count = 0
-        let isFinal = replicas.shards[shard].withMachine {
-            services.executor.read(
-                plain: row, request, at: location, on: $0, &context,
-                into: &services.connections.writer)
-        }
+        let isFinal = services.executor.read(
+            plain: row, request, at: location, on: machine, &context,
+            into: &services.connections.writer)
         if isFinal {
             services.countLookups(context)
         } else {

@@ -36,17 +36,46 @@ extension ForwardFrame {
     /// A `request` or `subrequest` item that doesn't begin an attempt.
     package struct OrdinaryRequest {
         package let channel: ChannelKey
-        package let number: ForwardNumber
+        package private(set) var number: ForwardNumber
         package let location: KeyLocation
         package let version: RESPVersion
         package let isSubrequest: Bool
         package let touchesKeys: Bool
         /// See ``AttemptTracking``.
-        package let unanswered: UInt16?
+        package var unanswered: UInt16? {
+            unansweredAtHead.map { UInt16(clamping: Int($0) &+ Int(position)) }
+        }
+        private let unansweredAtHead: UInt16?
         /// Where the frame has the request.
-        package let bytes: Range<Int>
+        package private(set) var bytes: Range<Int>
+        /// The offset of the item that has its header, and its position behind that one.
+        package let head: Int
+        package private(set) var position: UInt8 = 0
 
         package init?(at offset: Int, of frame: Span<UInt8>) {
+            let continuation = RunContinuation(at: offset, of: frame)
+            self.init(head: continuation?.head ?? offset, of: frame)
+            if let continuation { move(to: continuation) }
+        }
+
+        /// Becomes the next item if that continues its run.
+        @inline(always)
+        package mutating func advance(in frame: Span<UInt8>) -> Bool {
+            guard let next = RunContinuation(at: bytes.upperBound, of: frame), next.head == head
+            else { return false }
+            move(to: next)
+            return true
+        }
+
+        @inline(always)
+        private mutating func move(to next: RunContinuation) {
+            number.number &+= UInt32(next.position) &- UInt32(position)
+            (position, bytes) = (next.position, next.bytes)
+        }
+
+        @inline(always)
+        private init?(head offset: Int, of frame: Span<UInt8>) {
+            head = offset
             guard let header = Header(at: offset, of: frame),
                 header.kind == Kind.request.rawValue || header.kind == Kind.subrequest.rawValue,
                 header.number.number > 0,
@@ -62,22 +91,75 @@ extension ForwardFrame {
             location = KeyLocation(slot: slot, database: database)
             isSubrequest = header.kind == Kind.subrequest.rawValue
             touchesKeys = flags & noTouchBit == 0
-            unanswered = flags & trackingBit == 0 ? nil : header.load(at: 25) as UInt16
+            unansweredAtHead = flags & trackingBit == 0 ? nil : header.load(at: 25) as UInt16
         }
     }
 
     /// A `reply` item that is not a chunk of a longer reply.
     package struct WholeReply {
         package let channel: ChannelKey
-        package let number: ForwardNumber
+        package private(set) var number: ForwardNumber
         /// Where the frame has the reply.
-        package let bytes: Range<Int>
+        package private(set) var bytes: Range<Int>
+        /// The offset of the item that has its header, and its position behind that one.
+        package let head: Int
+        package private(set) var position: UInt8 = 0
 
         package init?(at offset: Int, of frame: Span<UInt8>) {
+            let continuation = RunContinuation(at: offset, of: frame)
+            self.init(head: continuation?.head ?? offset, of: frame)
+            if let continuation { move(to: continuation) }
+        }
+
+        /// Becomes the next item if that continues its run.
+        @inline(always)
+        package mutating func advance(in frame: Span<UInt8>) -> Bool {
+            guard let next = RunContinuation(at: bytes.upperBound, of: frame), next.head == head
+            else { return false }
+            move(to: next)
+            return true
+        }
+
+        @inline(always)
+        private mutating func move(to next: RunContinuation) {
+            number.number &+= UInt32(next.position) &- UInt32(position)
+            (position, bytes) = (next.position, next.bytes)
+        }
+
+        @inline(always)
+        private init?(head offset: Int, of frame: Span<UInt8>) {
+            head = offset
             guard let header = Header(at: offset, of: frame), header.kind == Kind.reply.rawValue,
                 header.load(at: 21) as UInt64 == 0, let bytes = header.payload(sizedAt: 29)
             else { return nil }
             (channel, number, self.bytes) = (header.channel, header.number, bytes)
+        }
+    }
+
+    /// An item that takes its header from the head of its run.
+    struct RunContinuation {
+        let position: UInt8
+        let head: Int
+        let bytes: Range<Int>
+
+        @inline(always)
+        init?(at offset: Int, of frame: Span<UInt8>) {
+            guard frame.count &- offset > 8 else { return nil }
+            let word = frame.littleEndian(UInt64.self, at: offset)
+            guard UInt8(truncatingIfNeeded: word) == Kind.continuation.rawValue else { return nil }
+            position = UInt8(truncatingIfNeeded: word >> 8)
+            head = offset &- Int(word >> 16 & 0xFFFF)
+            let (start, end) = (offset &+ 8, offset &+ 8 &+ Int(word >> 32))
+            guard head >= headerByteCount, start < end, end <= frame.count else { return nil }
+            bytes = start..<end
+        }
+
+        /// `nil` if the head is too far back.
+        @inline(always)
+        static func header(position: Int, distance: Int, byteCount: Int) -> UInt64? {
+            guard position <= 0xFF, distance <= 0xFFFF else { return nil }
+            return UInt64(truncatingIfNeeded: byteCount << 32 | distance << 16 | position << 8)
+                | UInt64(Kind.continuation.rawValue)
         }
     }
 
@@ -123,29 +205,48 @@ extension ForwardFrame {
         }
     }
 
-    /// Begins a ``WholeReply`` whose bytes are then written in place. ``endReply(at:in:)`` completes it.
-    @inline(__always)
-    package static func beginReply(
-        _ number: ForwardNumber, _ channel: ChannelKey, in items: inout ByteBuffer
-    ) {
-        items.append(5, of: UInt64(Kind.reply.rawValue) | UInt64(channel.connection.index) << 8)
-        items.append(
-            8, of: UInt64(channel.connection.generation) | UInt64(channel.group.rawValue) << 32)
-        items.append(8, of: UInt64(number.attempt) | UInt64(number.number) << 32)
-        items.append(8, of: 0)
-        items.append(4, of: 0)
-    }
+    /// Encodes the headers of consecutive replies of one channel, whose bytes are written in place.
+    package struct ReplyRunEncoder {
+        private var head: Int?
+        private var position = 0
 
-    /// `start` is the offset of the reply's first byte.
-    @inline(__always)
-    package static func endReply(at start: Int, in items: inout ByteBuffer) {
-        items.store(littleEndian: UInt32(truncatingIfNeeded: items.count &- start), at: start &- 4)
+        @inline(always)
+        package init() {}
+
+        @inline(always)
+        package mutating func beginReply(to request: OrdinaryRequest, in items: inout ByteBuffer) {
+            position &+= 1
+            if request.position > 0, let head,
+                let header = RunContinuation.header(
+                    position: position, distance: items.count &- head, byteCount: 0)
+            {
+                return items.append(8, of: header)
+            }
+            (head, position) = (items.count, 0)
+            let (channel, number) = (request.channel, request.number)
+            items.append(5, of: UInt64(Kind.reply.rawValue) | UInt64(channel.connection.index) << 8)
+            items.append(
+                8, of: UInt64(channel.connection.generation) | UInt64(channel.group.rawValue) << 32)
+            items.append(8, of: UInt64(number.attempt) | UInt64(number.number) << 32)
+            items.append(8, of: 0)
+            items.append(4, of: 0)
+        }
+
+        /// `start` is the offset of the reply's first byte.
+        @inline(always)
+        package func endReply(at start: Int, in items: inout ByteBuffer) {
+            let byteCount = items.count &- start
+            guard byteCount > 0xFF else {
+                return items[start &- 4] = UInt8(truncatingIfNeeded: byteCount)
+            }
+            items.store(littleEndian: UInt32(truncatingIfNeeded: byteCount), at: start &- 4)
+        }
     }
 
     /// Appends an item for each request of a run. `first` describes the first one, which must not begin an attempt.
     static func append(
         _ run: borrowing RequestRun, _ requests: Span<UInt8>, first: ForwardItem,
-        to bytes: inout [UInt8]
+        isCompact: Bool = false, to bytes: inout [UInt8]
     ) {
         guard
             case .request(
@@ -155,16 +256,26 @@ extension ForwardFrame {
         let flags = flags(version, touchesKeys: touchesKeys, isTracked: tracking != nil)
         let common = UInt32(run.database.rawValue) | UInt32(flags) << 24
         bytes.append(addingCapacity: run.count * requestHeaderByteCount + run.byteCount) { items in
-            var offset = 0
+            var (offset, head, headIndex) = (0, 0, 0)
             for index in 0..<run.count {
                 let (slot, byteCount) = run[index]
-                append(.request, channel, to: &items)
-                append(number, to: &items)
-                items.append(littleEndian: common | UInt32(slot.rawValue) << 8)
-                if let tracking {
-                    items.append(littleEndian: UInt16(clamping: Int(tracking.unanswered) &+ index))
+                if isCompact, index > 0, slot == run[headIndex].slot,
+                    let header = RunContinuation.header(
+                        position: index &- headIndex, distance: items.count &- head,
+                        byteCount: byteCount)
+                {
+                    items.append(littleEndian: header)
+                } else {
+                    (head, headIndex) = (items.count, index)
+                    append(.request, channel, to: &items)
+                    append(number, to: &items)
+                    items.append(littleEndian: common | UInt32(slot.rawValue) << 8)
+                    if let tracking {
+                        items.append(
+                            littleEndian: UInt16(clamping: Int(tracking.unanswered) &+ index))
+                    }
+                    items.append(littleEndian: UInt32(truncatingIfNeeded: byteCount))
                 }
-                items.append(littleEndian: UInt32(truncatingIfNeeded: byteCount))
                 items.append(copying: requests.extracting(offset..<offset &+ byteCount))
                 offset &+= byteCount
                 number.number &+= 1

@@ -74,6 +74,9 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 20 receipt  UInt32 byte count · ``ReceiptPart``
 /// ```
 ///
+/// From level 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
+/// · `UInt8` its position in the run · `UInt16` the distance back to the head · `UInt32` byte count · bytes. Only such a request gets such a reply.
+///
 /// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
 /// in request 0 `UInt64` attempt · `UInt64` term.
 ///
@@ -105,6 +108,7 @@ package enum ForwardFrame {
         case verdict = 18
         case position = 19
         case receipt = 20
+        case continuation = 21
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -300,6 +304,7 @@ package struct ForwardReader {
     package let loop: Int
     package let incarnation: UInt64
     private var reader: ByteReader
+    private let frame: [UInt8]
 
     package enum Item {
         case request(
@@ -335,7 +340,7 @@ package struct ForwardReader {
     }
 
     package init(_ bytes: [UInt8]) throws(DecodingFailure) {
-        reader = ByteReader(bytes)
+        (reader, frame) = (ByteReader(bytes), bytes)
         loop = Int(try reader.read(UInt16.self, "loop"))
         incarnation = try reader.read(UInt64.self, "incarnation")
     }
@@ -355,12 +360,14 @@ package struct ForwardReader {
         guard let kind = ForwardFrame.Kind(rawValue: try reader.read(UInt8.self, "item")) else {
             throw DecodingFailure(what: "kind of an item", offset: start)
         }
+        if kind == .continuation { return try readContinuation(at: start) }
         let channel = ChannelKey(
             connection: ConnectionID(
                 index: try reader.read(UInt32.self, "connection"),
                 generation: try reader.read(UInt32.self, "connection")),
             group: GroupID(try reader.read(UInt32.self, "group")))
         switch kind {
+        case .continuation: preconditionFailure("a continuation has no channel")
         case .closed: return .closed(channel.connection)
         case .busy: return .busy(channel.group)
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
@@ -416,6 +423,21 @@ package struct ForwardReader {
                 bytes: try readBytes())
             return kind == .wishes ? .wishes(chunk) : .news(chunk)
         }
+    }
+
+    private mutating func readContinuation(at start: Int) throws(DecodingFailure) -> Item {
+        if let item = ForwardFrame.OrdinaryRequest(at: start, of: frame.span) {
+            try skip(to: item.bytes.upperBound)
+            return .request(
+                item.channel, item.number, item.location, item.version,
+                item.isSubrequest ? .subrequest : .first, touchesKeys: item.touchesKeys,
+                item.unanswered.map { AttemptTracking(unanswered: $0) }, bytes: item.bytes)
+        }
+        guard let item = ForwardFrame.WholeReply(at: start, of: frame.span) else {
+            throw DecodingFailure(what: "continuation of a run", offset: start)
+        }
+        try skip(to: item.bytes.upperBound)
+        return .reply(item.channel, item.number, before: 0, after: 0, bytes: item.bytes)
     }
 
     private mutating func readNumber() throws(DecodingFailure) -> ForwardNumber {

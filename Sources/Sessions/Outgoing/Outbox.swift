@@ -163,17 +163,20 @@ package struct Outbox: Sendable {
 
     /// Adds a run of requests, while there are no long items.
     package mutating func forward(
-        _ run: borrowing RequestRun, _ bytes: Span<UInt8>, first: ForwardItem,
+        _ run: borrowing RequestRun, _ bytes: Span<UInt8>, first: ForwardItem, isCompact: Bool,
         to target: ForwardTarget
     ) {
         switch target {
         case .here: preconditionFailure("a request of this loop's is sent elsewhere")
         case .loop(let loop):
             if requestsToLoops[loop] == nil { requestsToLoops[loop] = header }
-            ForwardFrame.append(run, bytes, first: first, to: &requestsToLoops[loop, default: []])
+            ForwardFrame.append(
+                run, bytes, first: first, isCompact: isCompact,
+                to: &requestsToLoops[loop, default: []])
         case .node(let node):
             let place = requests.index(of: node) ?? beginRequests(to: node)
-            ForwardFrame.append(run, bytes, first: first, to: &requests[valueAt: place])
+            ForwardFrame.append(
+                run, bytes, first: first, isCompact: isCompact, to: &requests[valueAt: place])
             if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
         }
     }

@@ -134,7 +134,7 @@ package struct SimulationPlan: Sendable {
         raft.snapshotRetryMilliseconds = generator.choice(of: [500, 2_000])
         raft.fault = bug?.raftFault
         // The other runs forward all reads, as proxies and nodes without a replica do.
-        raft.servesFollowerReads = seed % 2 == 1
+        raft.servesFollowerReads = seed % 2 == 1 || seed % 8 == 4
         segmentByteCount = generator.choice(of: [16, 32, 128]) << 10
         snapshotLogByteCount = generator.choice(of: [2, 6, 20]) << 10
         snapshotChunkByteCount = generator.choice(of: [256, 4 << 10])
