@@ -59,9 +59,8 @@ import Testing
     @Test(arguments: [20, 30_000]) func compactRunMeansTheSame(size: Int) throws {
         let requests = [false, true].map { frame(size: size, isCompact: $0) }
         let replies = requests.map { frame in
-            var (encoder, buffer, offset) = (
-                ForwardFrame.ReplyRunEncoder(), ByteBuffer(), ForwardFrame.headerByteCount
-            )
+            var (encoder, offset) = (ForwardFrame.ReplyRunEncoder(), ForwardFrame.headerByteCount)
+            var buffer = ByteBuffer()
             buffer.append(copying: frame.span.extracting(first: offset))
             while let request = ForwardFrame.OrdinaryRequest(at: offset, of: frame.span) {
                 encoder.beginReply(to: request, in: &buffer)
