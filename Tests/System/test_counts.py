@@ -29,8 +29,8 @@ VALUE = "v" * 16
 # How many allocations a batch may cost the loop's thread: one of a single request, of 16 in one
 # shard, of 64 in one, and of 16 in 16. As they are; a change that needs fewer lowers them.
 READ_ALLOCATIONS = (0, 0, 0, 0)
-# 1 a turn (2 when it waits for the disk), 1 an entry of the log, one for each shard written to, and 1 for 64 KiB of entries.
-WRITE_ALLOCATIONS = {"periodic": (2, 2, 2.1, 17), "sync": (3, 3, 3.1, 18)}
+# 1 a turn, 1 an entry of the log, one for each shard written to, and 1 for 64 KiB of entries.
+WRITE_ALLOCATIONS = {"periodic": (2, 2, 2.1, 17), "sync": (2.1, 2.1, 2.2, 17.2)}
 ALLOCATION_SLACK = 0.1
 # How often the loop's thread may copy 128 bytes or more for each request, beyond what it does once a turn
 # (arrays that grow): the compiler once copied the whole core of the loop twice for each.
