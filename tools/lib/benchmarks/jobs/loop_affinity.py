@@ -16,9 +16,8 @@ ROW = "standalone-loops"
 ROWS = (ROW,)
 CLIENTS, PIPELINE = 48, 16
 # A round has a fixed number of requests, so that CPU time can be divided by it: this many for each of --seconds.
-REQUESTS_PER_SECOND = 75_000
-# Many short rounds cancel out more of a machine's drift than a few long ones.
-ROUND_FACTOR = 3
+# By default, about 1 % of them are sent before their connection has migrated.
+REQUESTS_PER_SECOND = 300_000
 
 
 def measure_round(node: Result, command: str, databases: int, requests: int, load: list[object]) -> Result:
@@ -38,7 +37,7 @@ def measure_round(node: Result, command: str, databases: int, requests: int, loa
 def run(options: Options) -> Iterator[Result]:
     progress(f"== {ROW}: two event loops beside one, on the standalone port of one periodic node")
     load: list[object] = ["--keys", 1000 if options.quick else KEYS, "--size", VALUE_BYTES, "--pipeline", PIPELINE, "--warmup", 0]
-    requests = max(int(options.seconds * REQUESTS_PER_SECOND), 2 * CLIENTS * PIPELINE)
+    requests = max(0 if options.quick else int(options.seconds * REQUESTS_PER_SECOND), 20 * CLIENTS * PIPELINE)
     cases = []
     with harness.cluster(1, ["durability=periodic"]) as one, harness.cluster(1, ["durability=periodic", "node.loops=2"]) as two:
         nodes = {"one": one.nodes[0], "two": two.nodes[0]}
@@ -46,7 +45,7 @@ def run(options: Options) -> Iterator[Result]:
             measure_round(node, "get", 2, requests, [*load, "--fill"])
         for command, databases in itertools.product(("get", "set"), (1, 2)):
             rounds: dict[str, list[Result]] = {side: [] for side in nodes}
-            for number in range(1 if options.quick else ROUND_FACTOR * options.rounds):
+            for number in range(options.rounds):
                 for side in alternating(nodes, number):
                     rounds[side].append(measure_round(nodes[side], command, databases, requests, [*load, "--no-fill", "--seed", number + 1]))
             cases.append({"command": command, "databases": databases, **rounds})
