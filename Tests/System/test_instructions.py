@@ -7,6 +7,7 @@ two nodes only, so that no count includes replication.
 """
 import contextlib
 import hashlib
+import itertools
 import os
 import pathlib
 import re
@@ -31,6 +32,11 @@ INSTRUCTIONS = {
     "XADD": 6785,
     "MULTI": 5115,
     "EVALSHA": 19090,  # runs of one program differ by up to 200
+    "unlock script": 12300,
+    "XADD DELAY": 7620,
+    "work queue": 8670,
+    "blocked BRPOP": 11280,
+    "standalone SET": 3400,
     "forwarded SET": 2785,
     "forwarded GET": 2780,
     "leader of a forwarded SET": 5450,
@@ -56,6 +62,7 @@ SHOWN = 25
 
 VALUE = "v" * 16
 SCRIPT = "if tonumber(redis.call('GET', KEYS[1]) or 0) < 1e9 then return redis.call('INCRBY', KEYS[1], ARGV[1]) end"
+UNLOCK = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
 # Of a client, in seconds.
 TIMEOUT = 60
 
@@ -77,6 +84,9 @@ PIPELINES: dict[str, Callable[[list[str]], list[list[str]]]] = {
     "MULTI": lambda keys: [words for one, other in zip(keys[:4], keys[4:8], strict=True)
                            for words in (["MULTI"], ["SET", one, VALUE], ["SET", other, VALUE], ["EXEC"])],
     "EVALSHA": lambda keys: [["EVALSHA", hashlib.sha1(SCRIPT.encode()).hexdigest(), "1", f"{key}:script", "1"] for key in keys],
+    "unlock script": lambda keys: [words for key in keys[:8] for words in (
+        ["SET", f"{key}:lock", VALUE, "PX", "30000"], ["EVALSHA", hashlib.sha1(UNLOCK.encode()).hexdigest(), "1", f"{key}:lock", VALUE])],
+    "XADD DELAY": lambda keys: [["XADD", f"{key}:delayed", "DELAY", "3600000", "*", "field", VALUE] for key in keys],
 }
 
 
@@ -203,14 +213,29 @@ def check(node: Node, client: RawClient, name: str, pipeline: list[list[str]]) -
     node.counted()
     rounds = []
     for _ in range(ROUNDS):
-        if name == "XADD":
+        if name.startswith("XADD"):
             # What an entry costs depends on how many entries its stream has.
             send(client, [["DEL", words[1]] for words in pipeline], 1)
             send(client, pipeline, WARM_UP_BATCHES)
             node.control("--zero")
         send(client, pipeline, BATCHES_A_ROUND)
         rounds.append(node.counted())
-    requests = BATCHES_A_ROUND * len(pipeline)
+    compare(name, rounds, BATCHES_A_ROUND * len(pipeline))
+
+
+def check_batches(node: Node, name: str, run_batch: Callable[[], None], requests: int,
+                  prepare_round: Callable[[], None] = lambda: None) -> None:
+    """The same for a batch of `requests` that is not one fixed pipeline. The first round is the warm-up."""
+    rounds = []
+    for _ in range(ROUNDS):
+        prepare_round()
+        for _ in range(BATCHES_A_ROUND):
+            run_batch()
+        rounds.append(node.counted())
+    compare(name, rounds[1:], BATCHES_A_ROUND * requests)
+
+
+def compare(name: str, rounds: list[tuple[int, pathlib.Path]], requests: int) -> None:
     least, file = min(rounds)
     found, allowed = round(least / requests), INSTRUCTIONS[name]
     shown = ", ".join(f"{count / requests:.0f}" for count, _ in rounds)
@@ -237,7 +262,63 @@ def own_keys(name: str, servers: Servers) -> None:
         check(node, client, name, PIPELINES[name](keys(tag_of_keys(client, are_led_here=True))))
 
 
-@suite.test_each(*(name for name in INSTRUCTIONS if name not in PIPELINES))
+@suite.test
+def numbered_database(servers: Servers) -> None:
+    """a SET on the standalone port of its database's leader takes no more instructions than it did"""
+    with RawClient("127.0.0.1", servers.counted.plain_port, TIMEOUT) as client:
+        def forwards() -> list[bytes]:
+            return re.findall(rb"martlet_forwards:(\d+)", client.run("INFO", "stats"))
+
+        def select_is_local(database: int) -> bool:
+            before = forwards()
+            send(client, [["SELECT", str(database)], ["SET", "probe", ""]], 1)
+            return forwards() == before
+
+        assert any(map(select_is_local, range(1, 16))), "the node leads no numbered database"
+        check(servers.counted, client, "standalone SET", PIPELINES["SET"](keys("1000")))
+
+
+@suite.test
+def work_queue(servers: Servers) -> None:
+    """adding, reading and acknowledging an entry take no more instructions than they did"""
+    with RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT) as client:
+        queues = [f"{key}:queue" for key in keys(tag_of_keys(client, are_led_here=True))]
+        send(client, [["STREAM.SET", queue, "KEEP", "UNACKED", "GROUP", "group"] for queue in queues], 1)
+        stamps = itertools.count(1_700_000_000_000)
+
+        def run_batch() -> None:
+            stamp = next(stamps)
+            send(client, [words for queue in queues for words in (
+                ["XADD", queue, f"{stamp}-0", "field", VALUE], ["XREADGROUP", "GROUP", "group", "one", "COUNT", "1", "STREAMS", queue, ">"],
+                ["XACK", queue, "group", f"{stamp - 1}-0"])], 1)
+
+        check_batches(servers.counted, "work queue", run_batch, 3 * len(queues))
+        assert client.run("XLEN", queues[0]) == b":1\r\n"
+
+
+@suite.test
+def blocked_pop(servers: Servers) -> None:
+    """an LPUSH and the blocked BRPOP that it serves take no more instructions than they did"""
+    with contextlib.ExitStack() as stack:
+        producer, *workers = (stack.enter_context(RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT))
+                              for _ in range(1 + PIPELINE))
+        key = f"{{{tag_of_keys(producer, are_led_here=True)}}}jobs"
+
+        def block_workers() -> None:
+            # With all pops sent in advance, the workers block again in the same turn, however the processes are scheduled.
+            for worker in workers:
+                worker.send_raw(request(["BRPOP", key, "0"]) * BATCHES_A_ROUND)
+            wait_until(lambda: b"blocked_clients:%d\r" % PIPELINE in producer.run("INFO", "clients"), TIMEOUT, "all workers are blocked")
+            servers.counted.control("--zero")
+
+        def run_batch() -> None:
+            send(producer, [["LPUSH", key, VALUE]] * PIPELINE, 1)
+            assert all(worker.reply() == request([key, VALUE]) for worker in workers)
+
+        check_batches(servers.counted, "blocked BRPOP", run_batch, 2 * PIPELINE, block_workers)
+
+
+@suite.test_each(*(name for name in INSTRUCTIONS if name.startswith(("forwarded", "leader", "proxied"))))
 def forwarded(name: str, servers: Servers) -> None:
     """forwarding takes no more instructions than it did"""
     role, *_, command = name.split()
@@ -264,7 +345,8 @@ def main() -> None:
         proxy = stack.enter_context(node(path / "proxy", clock, free_base_port(), "--cluster.seeds", seeds, is_proxy=True))
         wait_until(proxy.serves, 60, "the proxy serves")
         with RawClient("127.0.0.1", counted.plain_port, TIMEOUT) as client:
-            assert client.run("SCRIPT", "LOAD", SCRIPT).startswith(b"$40")
+            for script in (SCRIPT, UNLOCK):
+                assert client.run("SCRIPT", "LOAD", script).startswith(b"$40")
         with clock.slowed():
             counted.control("--instr=on")
             proxy.control("--instr=on")
