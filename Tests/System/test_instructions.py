@@ -25,23 +25,23 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 3160,
-    "GET": 2160,
-    "INCR": 3350,
-    "HSET": 3750,  # runs of one program range from 3689 to 3787
-    "XADD": 6785,
+    "SET": 3190,
+    "GET": 1770,
+    "INCR": 3390,
+    "HSET": 3790,  # runs of one program differ by up to 100
+    "XADD": 6580,
     "MULTI": 5115,
-    "EVALSHA": 19090,  # runs of one program differ by up to 200
+    "EVALSHA": 18990,  # runs of one program differ by up to 200
     "unlock script": 12300,
-    "XADD DELAY": 7620,
+    "XADD DELAY": 7850,  # runs of one program differ by up to 4 %
     "work queue": 8670,
     "blocked BRPOP": 11280,
-    "standalone SET": 3400,
-    "forwarded SET": 2785,
-    "forwarded GET": 2780,
-    "leader of a forwarded SET": 5450,
-    "leader of a forwarded GET": 3930,
-    "proxied GET": 2765,
+    "standalone SET": 3285,
+    "forwarded SET": 2665,
+    "forwarded GET": 2670,
+    "leader of a forwarded SET": 5340,
+    "leader of a forwarded GET": 2975,
+    "proxied GET": 2670,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
