@@ -2,6 +2,7 @@
 import contextlib
 import dataclasses
 import functools
+import math
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -76,6 +77,11 @@ CASES = (
 ROWS = tuple(case.name for case in CASES)
 
 
+def advantage(ours: Result, peer: Result) -> float:
+    """Not a number if Martlet's CPU clock did not tick, which happens in quick rounds."""
+    return peer[CPU] / ours[CPU] if ours[CPU] else math.nan
+
+
 def compare(case: Case, servers: dict[str, Server], options: Options) -> Result:
     rounds: dict[str, list[Result]] = {name: [] for name in servers}
     for number in range(options.rounds):
@@ -86,7 +92,7 @@ def compare(case: Case, servers: dict[str, Server], options: Options) -> Result:
     ours = rounds.pop("martlet")
     peer = min(rounds, key=lambda name: medians(rounds[name])[CPU])
     theirs = rounds.pop(peer)
-    return {"row": case.name, "workload": case.label, "peer": peer, "ratio": medians(theirs)[CPU] / medians(ours)[CPU],
+    return {"row": case.name, "workload": case.label, "peer": peer, "ratio": advantage(medians(ours), medians(theirs)),
             "martlet_median": medians(ours), "peer_median": medians(theirs), "martlet_rounds": ours, "peer_rounds": theirs,
             "slower_peers": rounds, "seconds": options.seconds}
 
@@ -107,7 +113,7 @@ def run(options: Options) -> Iterator[Result]:
 
 
 def cells(result: Result) -> list[str]:
-    ratios = [peer[CPU] / ours[CPU] for ours, peer in zip(result["martlet_rounds"], result["peer_rounds"], strict=True)]
+    ratios = [advantage(ours, peer) for ours, peer in zip(result["martlet_rounds"], result["peer_rounds"], strict=True)]
     return [result["workload"], result["peer"], pair(result, CPU, ".1f"), f"**{result['ratio']:.2f}**" + " **slower**" * (result["ratio"] < 1),
             f"{min(ratios):.2f}–{max(ratios):.2f}", pair(result, "throughput", ",.0f")]
 
