@@ -67,22 +67,6 @@ extension Replicas {
         }
     }
 
-    /// Whether this turn should only start the disk on newly received entries. A large committed entry is then applied during their
-    /// fsync, instead of delaying it. Never true twice in a row.
-    package mutating func defersApplying() -> Bool {
-        guard mayHaveToApply, !hasApplyBacklog, journal.hasOpenRecords, canFlush else {
-            return false
-        }
-        for index in shards.indices where mayApply(index) {
-            if shards[index].entry(at: shards[index].appliedIndex.next)?.byteCount ?? 0
-                >= largeEntryByteCount
-            {
-                hasApplyBacklog = true
-            }
-        }
-        return hasApplyBacklog
-    }
-
     private var hasReadsToServe: Bool {
         @inline(__always) get { blocked.hasRunnableWakeup { shards[$0].loan == nil } }
     }
@@ -281,6 +265,3 @@ extension Replicas {
 
 /// For how many turns one shard of the backlog is applied alone before another may be chosen.
 private let exclusiveTurnCount = 8
-
-/// Applying such an entry takes much longer than an additional turn.
-private let largeEntryByteCount = 8 << 10

@@ -127,11 +127,7 @@ package struct LoopCore: ~Copyable {
         if hasWaitedForTurn { resumeSuspended(now: now) }
         useArrivals(now: now)
         if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
-        if !followerReads.isIdle || !readIndexResponder.isIdle
-            || !replicas.defersApplying()
-        {
-            replicas.applyCommitted(now: now, using: &services)
-        }
+        replicas.applyCommitted(now: now, using: &services)
         if !followerReads.isIdle { serveFollowerReads(now: now) }
         if !readIndexResponder.isIdle { readIndexResponder.respond(&replicas, now: now, &services) }
         if services.cluster.finishSplits() { followShards(now: now) }
