@@ -16,7 +16,9 @@ extension CommandError {
         "ERR the key is one of those that the partitions of sharded streams have")
     package static let unknownFate = CommandError(
         "UNCERTAIN the write's fate is not known: it may or may not have been done")
-    package static let lostRead = CommandError("TRYAGAIN the read could not be served in its place")
+    package static let lostRead = CommandError(
+        "TRYAGAIN the read could not be served in its place in the pipeline: the shard's leader was lost"
+    )
     package static let lostTooOften = CommandError(
         "TRYAGAIN the request was lost with each leader that was asked, and is not sent again")
     package static let clusterDown = CommandError("CLUSTERDOWN The cluster is down")

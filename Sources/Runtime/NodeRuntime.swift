@@ -52,7 +52,7 @@ package final class NodeRuntime: Sendable {
         if folder.journalCount != configuration.loopCount {
             configuration.log(
                 .warning,
-                "the data directory has \(folder.journalCount) journals, so the node runs as many event "
+                "the data directory was created with loops = \(folder.journalCount), so the node runs as many event "
                     + "loops; loops = \(configuration.loopCount) applies only to new data directories"
             )
         }

@@ -88,6 +88,12 @@ package enum MetricsText {
             "read_index_requests_total", statistics.readIndexRequests,
             "Read index requests sent to leaders.")
         page.counter(
+            "client_migrations_total", statistics.clientMigrations,
+            "Connections moved to their database's event loop.")
+        page.counter(
+            "relayed_frames_total", statistics.relayedFrames,
+            "Peer frames passed between event loops.")
+        page.counter(
             "forwards_total", statistics.forwards,
             "Standalone-port requests forwarded to another event loop or node.")
         page.counter(
