@@ -160,12 +160,14 @@ extension Subscribers {
             if feeds[group].isStarted { return lose(group, now: now, using: &services) }
             return close(group, isRefused: chunk.bytes.isEmpty, now: now, using: &services)
         }
-        let heardAt = exchange(&feeds[group].heardAt, with: now)
+        // Without a whole record, this is a part of a long one.
+        var showsLeadership = records.isEmpty
+        defer { if showsLeadership, feeds.has(group) { feeds[group].heardAt = now } }
         let bytes = records.span
         var offset = 0
         while let record = FeedRecord(bytes, at: offset), feeds[group].target != nil {
             offset = record.end
-
+            if !showsLeadership { showsLeadership = Self.showsLeadership(record) }
             switch record.kind {
             case .message:
                 let kind = TopicKind(rawValue: record.detail) ?? .channel
@@ -177,10 +179,17 @@ extension Subscribers {
                     record, in: bytes, .channel, of: group, event: (database, isOwn, isOfLoop),
                     using: &services)
             default:
-                // A deposed leader that is cut off would keep the feed alive for as long as clients change subscriptions.
-                if record.kind == .synced, record.detail == 1 { feeds[group].heardAt = heardAt }
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
+        }
+    }
+
+    /// A deposed leader that is cut off still answers subscription changes and updates their counts. That must not keep its feed alive.
+    private static func showsLeadership(_ record: FeedRecord) -> Bool {
+        switch record.kind {
+        case .synced: record.detail != 1
+        case .confirmable, .countsBegin, .count, .countsEnd: false
+        default: true
         }
     }
 
