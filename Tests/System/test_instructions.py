@@ -28,7 +28,7 @@ INSTRUCTIONS = {
     "SET": 3190,
     "GET": 1770,
     "INCR": 3390,
-    "HSET": 3790,  # runs of one program differ by up to 100
+    "HSET": 3810,  # runs of one program differ by up to 100
     "XADD": 6580,
     "MULTI": 5115,
     "EVALSHA": 18990,  # runs of one program differ by up to 200
@@ -37,11 +37,11 @@ INSTRUCTIONS = {
     "work queue": 8670,
     "blocked BRPOP": 11280,
     "standalone SET": 3285,
-    "forwarded SET": 2665,
-    "forwarded GET": 2670,
-    "leader of a forwarded SET": 5340,
-    "leader of a forwarded GET": 2975,
-    "proxied GET": 2670,
+    "forwarded SET": 2650,
+    "forwarded GET": 2485,
+    "leader of a forwarded SET": 5170,
+    "leader of a forwarded GET": 2710,
+    "proxied GET": 2490,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
