@@ -1,4 +1,4 @@
-"""Finds a node that forwards the commands of database 0 to another node."""
+"""Finds a node that forwards the writes of database 0 to another node."""
 from harness import LocalCluster, RawClient, wait_until
 
 

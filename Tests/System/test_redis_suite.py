@@ -74,7 +74,7 @@ class Cluster(Setup):
 
 
 class Plain(Setup):
-    """The plain listener of a node that leads nothing of database 0, and so forwards everything."""
+    """The plain listener of a node that leads nothing of database 0, and so forwards all writes."""
 
     name = "plain"
 
