@@ -1,20 +1,19 @@
 import Journal
 import Primitives
+import Replication
 import Sessions
 
 /// Finds out on demand how far the logs are fsynced, so that writes pay nothing for it.
 ///
 /// It notes what the WAL has written, asks for an fsync, and reports those positions once that has completed.
-package struct FsyncBarrier: Sendable {
+struct FsyncBarrier: Sendable {
     private typealias Positions = SortedMap<GroupID, (replica: ReplicaID, at: LogSync.Position)>
 
     private var awaited: (batch: UInt64, written: Positions)?
     private var synced = Positions()
 
-    package init() {}
-
     /// Reports the shards' replicas, except those that may have lost entries. Repeated calls catch up with the logs.
-    package mutating func probe(_ replicas: inout Replicas) -> [LogSync] {
+    mutating func probe(_ replicas: inout Replicas) -> [LogSync] {
         var syncs: [LogSync] = []
         var written = Positions()
         for shard in replicas.shards.indices {
