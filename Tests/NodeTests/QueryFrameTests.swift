@@ -36,7 +36,7 @@ import Testing
         var slowLog = SlowLog()
         slowLog.add(
             SlowEntry(
-                id: 0, milliseconds: 1, microseconds: 2, arguments: [[3], [4]], address: "a:1",
+                id: 0, wallNanoseconds: 1, microseconds: 2, arguments: [[3], [4]], address: "a:1",
                 name: [5],
                 origin: .init(incarnation: 6, connection: ConnectionID(index: 7, generation: 8))),
             limit: 9, loop: (0, 1))

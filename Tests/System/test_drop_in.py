@@ -117,6 +117,20 @@ def test_slow_log(compare):
     compare(observe)
 
 
+def test_slow_log_orders_commands_that_ran_on_different_nodes(compare):
+    """A follower serves the reads and the leader the rest, often within one millisecond."""
+    commands = [words for key in map("k{}".format, range(40)) for words in (["SET", key, "v"], ["GET", key], ["OBJECT", "ENCODING", key])]
+
+    def observe(client):
+        ask_all(client, "CONFIG SET slowlog-log-slower-than 0; SLOWLOG RESET")
+        for words in commands:
+            client.ask(*words)
+        client.ok("CONFIG", "SET", "slowlog-log-slower-than", -1)
+        return [entry[3] for entry in reversed(client.ask("SLOWLOG", "GET", -1)) if entry[3] in commands]
+
+    assert compare(observe) == commands
+
+
 def test_cluster_port_counts_one_node(nodes):
     with Client(nodes.nodes[0]["plain_port"]) as client:
         assert client.ask("HSTRLEN", "absent", "f") == 0

@@ -57,8 +57,8 @@ enum AdminCommands {
                     flags: [.admin, .loading, .stale],
                     tips: "request_policy:all_nodes nondeterministic_output",
                     differs: """
-                        The standalone port merges the logs of all nodes; IDs shift when a node is \
-                        unreachable or restarts. A forwarded command shows its client's address and name \
+                        The standalone port merges the logs of all nodes, ordered by their clocks. IDs \
+                        shift when a node is unreachable or restarts. A forwarded command shows its client's address and name \
                         only on that client's event loop and while it is connected, otherwise `?:0`. \
                         The `CONFIG SET` that enables logging is not logged.
                         """,

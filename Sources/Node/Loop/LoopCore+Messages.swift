@@ -26,6 +26,7 @@ extension LoopCore {
         _ frame: PeerFrame, from node: NodeID, isRelayed: Bool, now: Moment
     ) {
         guard replicas.journal.isOpen, !replicas.isJournalEnded else { return }
+        services.executor.present = now
         do throws(DecodingFailure) {
             switch frame.type {
             case .consensus, .sizedConsensus, .datagram, .snapshotChunk, .stateReport, .memory:

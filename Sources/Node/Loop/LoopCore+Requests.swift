@@ -29,6 +29,7 @@ extension LoopCore {
         guard let index = services.connections.session(id), !replicas.isJournalEnded,
             !services.connections[index].isClosing
         else { return }
+        services.executor.present = now
         services.connections[index].noteActivity(now: now.boot)
         services.statistics.inputByteCount += bytes.count
         services.connections[index].receivedByteCount &+= bytes.count

@@ -117,7 +117,7 @@ extension LoopCore {
         case (.slowLog(let count, isClusterWide: true), .slowEntries(let log)):
             write(log.merged(count: count)[...])
         case (.slowLog(let count, _), .slowEntries(let log)):
-            write(log.entries.sorted { ($0.seconds, $0.id) > ($1.seconds, $1.id) }.prefix(count))
+            write(log.newest(count: count))
         case (.accessLog(let count, let now), .denials(let log)):
             log.write(newest: count, now: now, into: &services.connections.writer)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)

@@ -18,13 +18,14 @@ package struct SlowLogExcerpt: Sendable {
         loggedCount += other.loggedCount
     }
 
-    /// The newest entries first, numbered consecutively as if one server had logged them all.
+    /// The newest entries first.
+    package func newest(count: Int) -> ArraySlice<SlowEntry> {
+        entries.sorted { ($0.wallNanoseconds, $0.id) > ($1.wallNanoseconds, $1.id) }.prefix(count)
+    }
+
+    /// The same, numbered consecutively as if one server had logged them all.
     package func merged(count: Int) -> [SlowEntry] {
-        // Within a millisecond, a forwarded command has usually followed the local ones.
-        func order(_ entry: SlowEntry) -> (Int64, Int, UInt64) {
-            (entry.milliseconds, entry.origin == nil ? 0 : 1, entry.id)
-        }
-        var newest = Array(entries.sorted { order($0) > order($1) }.prefix(count))
+        var newest = Array(newest(count: count))
         for position in newest.indices {
             newest[position].id = UInt64(clamping: loggedCount - 1 - position)
         }
@@ -37,7 +38,7 @@ package struct SlowLogExcerpt: Sendable {
         bytes.append(littleEndian: UInt64(loggedCount))
         for entry in merged(count: .max) where bytes.count < QueryResult.byteLimit {
             bytes.append(littleEndian: entry.id)
-            bytes.append(littleEndian: entry.milliseconds)
+            bytes.append(littleEndian: entry.wallNanoseconds)
             bytes.append(littleEndian: entry.microseconds)
             bytes.append(UInt8(entry.arguments.count))
             for argument in entry.arguments { bytes.append(sized: argument) }
@@ -57,7 +58,7 @@ package struct SlowLogExcerpt: Sendable {
         while !reader.isAtEnd {
             var entry = SlowEntry(
                 id: try reader.read(UInt64.self, "entry ID"),
-                milliseconds: try reader.read(Int64.self, "time"),
+                wallNanoseconds: try reader.read(Int64.self, "time"),
                 microseconds: try reader.read(Int64.self, "duration"), arguments: [], address: "",
                 name: [])
             for _ in 0..<(try reader.read(UInt8.self, "argument count")) {

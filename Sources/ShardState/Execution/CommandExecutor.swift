@@ -512,7 +512,7 @@ package struct CommandExecutor: ~Copyable {
         guard nanoseconds >= calls.slowNanoseconds, slowLogCount > 0 else { return }
         slowLog.add(
             SlowEntry(
-                id: 0, milliseconds: present.wallMilliseconds,
+                id: 0, wallNanoseconds: present.wallNanoseconds,
                 microseconds: Int64(nanoseconds / 1000), arguments: SlowLog.arguments(of: request),
                 key: table.commands[row].keys.positions.indices(in: request)?.first.map {
                     let key = request[$0]

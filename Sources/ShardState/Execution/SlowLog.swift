@@ -19,8 +19,8 @@ package struct SlowEntry: Sendable {
     }
 
     package var id: UInt64
-    /// Since 1970.
-    package var milliseconds: Int64
+    /// The wall time of the event that caused it to run. One client's commands run on several nodes within a millisecond.
+    package var wallNanoseconds: Int64
     package var microseconds: Int64
     package var arguments: [[UInt8]]
     /// The first key; `nil` for a command without keys.
@@ -30,11 +30,11 @@ package struct SlowEntry: Sendable {
     package var origin: Origin?
 
     package init(
-        id: UInt64, milliseconds: Int64, microseconds: Int64, arguments: [[UInt8]],
+        id: UInt64, wallNanoseconds: Int64, microseconds: Int64, arguments: [[UInt8]],
         key: [UInt8]? = nil, address: String, name: [UInt8], origin: Origin? = nil
     ) {
         self.id = id
-        self.milliseconds = milliseconds
+        self.wallNanoseconds = wallNanoseconds
         self.microseconds = microseconds
         self.arguments = arguments
         self.key = key
@@ -43,7 +43,7 @@ package struct SlowEntry: Sendable {
         self.origin = origin
     }
 
-    package var seconds: Int64 { milliseconds / 1000 }
+    package var seconds: Int64 { wallNanoseconds / 1_000_000_000 }
 }
 
 /// The slow commands of one loop.
