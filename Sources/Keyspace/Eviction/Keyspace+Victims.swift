@@ -128,9 +128,10 @@ extension Keyspace {
             victims.byteCount += Self.memoryByteCount(of: least)
             run = (0, nil)
         }
+        let stride = Self.stride(through: expiries.evictable.count)
         while victims.byteCount < byteCount, victims.lookCount < limit {
             if view.scope.needsDeadline {
-                hand.bucket = (hand.bucket + 1) % expiries.evictable.count
+                hand.bucket = (hand.bucket + stride) % expiries.evictable.count
                 look(at: expiries.evictable[hand.bucket])
             } else {
                 _ = advance(&hand, visit: look)
@@ -139,6 +140,17 @@ extension Keyspace {
         if chosen.isEmpty, let least = run.least?.entry { chosen = [least] }
         victims.prints = chosen.map { print(of: $0) }
         return victims
+    }
+
+    /// A step that visits each of `count` positions once per round, and spreads a run of steps over all of them.
+    ///
+    /// Neighbors in the expiry heap are of similar age, so a whole run of them can be hot, and one of each run is evicted.
+    private static func stride(through count: Int) -> Int {
+        func areCoprime(_ a: Int, _ b: Int) -> Bool { b == 0 ? a == 1 : areCoprime(b, a % b) }
+        // Multiples of the golden ratio are spread most evenly.
+        var stride = max(1, count * 618 / 1000)
+        while !areCoprime(count, stride) { stride += 1 }
+        return stride
     }
 
     /// Takes the keys with the earliest deadlines out of their heap, and puts them back.
