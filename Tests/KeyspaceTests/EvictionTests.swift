@@ -43,6 +43,23 @@ import Testing
         #expect(isPresent)
     }
 
+    @Test("a follower's read counts only for the key with its whole hash") func reportedUse() {
+        var keyspace = Keyspace(hashSecret: 1, isWhole: true)
+        set("k", in: &keyspace)
+        let key = [UInt8]("k".utf8)
+        let hash = keyspace.prefetchTable(of: key.span, slot: SlotID(0)).hash
+        let place = keyspace.locate(key.span, now: Self.now)
+        keyspace.setUse(KeyUse(at: Self.now, idleSeconds: 60), at: place)
+        // The first has the same bucket and tag.
+        for (reported, expected) in [(hash ^ 1 << 20, 60), (hash, 0)] {
+            var hashes: [UInt8] = []
+            hashes.append(littleEndian: reported)
+            keyspace.noteUses(ofHashes: hashes.span, time: Self.now, seed: 1)
+            let idleSeconds = Int(keyspace.use(at: place).idleSeconds(at: Self.now))
+            #expect(idleSeconds == expected)
+        }
+    }
+
     @Test("who knows no reads takes all keys for equally warm") func blind() {
         var keyspace = Keyspace(hashSecret: 1)
         for number in 0..<500 {

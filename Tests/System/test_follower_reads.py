@@ -82,6 +82,31 @@ def test_permissions_tracking_and_miss_events_apply(nodes):
         client.run("CONFIG", "SET", "notify-keyspace-events", "")
 
 
+@pytest.mark.parametrize(("policy", "read"), [("volatile-lfu", "GET"), ("volatile-lru", "GET"), ("allkeys-lfu", "SORT_RO")])
+def test_keys_that_are_read_only_through_a_follower_are_not_evicted(nodes, policy, read):
+    """With one TTL for all keys, the hot ones are the oldest, and so they are neighbors in the expiry heap."""
+    hot = [f"hot:{number}" for number in range(500)]
+    reads = [request(["GET", key]) for key in hot] if read == "GET" else [request(["SORT_RO", "ids", "BY", "nosort", "GET", "hot:*"])]
+
+    def write(keys):
+        client.pipeline([request(["SET", key, "x" * 1000, "EX", 900]) for key in keys])
+
+    with serving_follower(nodes) as client:
+        client.run("FLUSHALL")
+        client.run("CONFIG", "SET", "maxmemory-databases", f"0:{policy}:8mb")
+        try:
+            client.run("RPUSH", "ids", *range(len(hot)))
+            write(hot)
+            evicted = client.info("evicted_keys")
+            for turn in range(60):
+                client.pipeline(reads * 4)
+                write(f"cold:{turn}:{number}" for number in range(500))
+            assert client.info("evicted_keys") > evicted + 10_000
+            assert client.run("EXISTS", *hot) == len(hot)
+        finally:
+            client.run("CONFIG", "SET", "maxmemory-databases", "")
+
+
 def test_reads_never_go_back_and_writes_count_once_across_a_failover(nodes):
     leader = leader_of(nodes)
     ports = [node["plain_port"] for node in nodes.nodes if node["number"] != leader]

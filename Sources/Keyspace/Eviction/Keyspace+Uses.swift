@@ -3,19 +3,19 @@ import Primitives
 /// Key accesses between replicas. Followers report their reads as key hashes. The leader, which thus knows of all reads, sends records
 /// of a ``KeyPrint`` and a ``KeyUse``.
 extension Keyspace {
-    /// Counts a use for each little-endian hash, in a numbered database. Only its bucket and 16 bits are compared: a rare use
-    /// of the wrong key is harmless.
+    /// Counts a use for each little-endian hash, in a numbered database.
     package func noteUses(ofHashes hashes: Span<UInt8>, time: Int64, seed: UInt64) {
         guard isWhole, tables.count > 0 else { return }
-        let (table, count) = (tables[0], hashes.count / 8)
+        let (table, count, secret) = (tables[0], hashes.count / 8, hashSecret)
         var seeds = SplitMix64(state: seed)
         func hash(_ position: Int) -> UInt64 { hashes.littleEndian(UInt64.self, at: 8 * position) }
         for position in 0..<count {
             if position + 16 < count { table.prefetchBucket(hash(position + 16)) }
             if position + 8 < count { table.prefetchEntry(hash(position + 8)) }
-            guard let entry = table.first(near: hash(position), where: { _ in true }) else {
-                continue
-            }
+            let wanted = hash(position)
+            guard
+                let entry = table.first(near: wanted, where: { $0.hash(secret: secret) == wanted })
+            else { continue }
             entry.use = use(of: entry).used(at: time, seed: seeds.next(), halfLife)
         }
     }

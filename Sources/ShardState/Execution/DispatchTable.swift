@@ -71,7 +71,8 @@ package struct DispatchTable: Sendable {
 
         /// Whether a shard reads or writes its one key, the first argument, and that is all that routing must know.
         package var isSimple = false
-        /// Whether it is a read of keys that needs only the keyspace, never blocks, and is equally valid on all replicas.
+        /// Whether it is a read of keys that needs only the keyspace, never blocks, and is equally valid on all replicas. It reads
+        /// only the keys that it names, which followers report to the leader; the patterns of `SORT_RO` reach others.
         package var isPlainRead = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
         package var isBudgeted = false
@@ -296,7 +297,7 @@ package struct DispatchTable: Sendable {
         if case .read = command.body, shardKind == nil, let row = rows.last {
             rows[rows.count - 1].isPlainRead =
                 row.keys.first > 0 && command.subcommands.isEmpty && !row.isBlocking
-                && !row.coordinates && !row.differsByReplica
+                && !row.coordinates && !row.differsByReplica && command.name != "sort_ro"
         }
         commands.append(command)
         self.bodies.append(bodies)
