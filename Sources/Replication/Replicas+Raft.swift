@@ -337,6 +337,9 @@ extension Replicas {
             guard !shards[index].isExpiring, appendExpiry(to: index, now: now, using: &services)
             else { continue }
             shards[index].open.isExpiring = true
+            for _ in 1..<shards[index].expiryPacer.stepsPerTick {
+                _ = appendExpiry(to: index, now: now, using: &services)
+            }
         }
     }
 

@@ -206,6 +206,18 @@ import Testing
         #expect(rig.counters().expiredKeys == 3000)
     }
 
+    @Test("an idle shard takes more expiry steps while it has a backlog") func idleBacklog() throws {
+        let rig = try founded()
+        let client = rig.connect()
+        for batch in 0..<9 {
+            _ = rig.run(
+                (0..<500).map { ["SET", "{a}\(batch):\($0)", "1", "PX", "50"] }, on: client)
+        }
+        for _ in 0..<30 where rig.counters().expiredKeys == 0 { rig.advance(milliseconds: 10) }
+        rig.advance(milliseconds: 20)
+        #expect(rig.counters().expiredKeys == 4500)
+    }
+
     @Test("an expired key is gone, and so is its memory") func expiry() throws {
         let rig = try founded()
         let client = rig.connect()
