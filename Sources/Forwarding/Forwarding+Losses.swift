@@ -39,7 +39,10 @@ extension Forwarding {
                     !services.stalls.isRecovering(now: now.boot)
                 else { continue }
                 cancelWait(in: channel, of: session, using: &services)
-                giveUp(channel, of: session, now: now, using: &services)
+                let group = clients[session].channels[channel].group
+                let leader = services.cluster.leaders[group]?.leader
+                let isLeaderless = leader.map { services.cluster.absentNodes.contains($0) } ?? true
+                giveUp(channel, of: session, isLeaderless: isLeaderless, now: now, using: &services)
             }
         }
         for node in leaders where services.cluster.knows(ApplyLevel.keepalives, node) {
@@ -172,9 +175,11 @@ extension Forwarding {
     /// Ends a channel's attempt without a verdict. The fate of its writes is unknown, but for one that waited to be served: the next
     /// leader may know that it wasn't. Its reads are sent again, but not those
     /// before a write, answered or not, or before an answered read: they could see a state that is too new.
-    /// Nor is a read sent again that was lost with several leaders: it may be what crashed them.
+    /// Nor is a read sent again that was lost with several leaders: it may be what crashed them. While the shard `isLeaderless`, the time
+    /// since a read was sent counts as its wait for a leader.
     mutating func giveUp(
-        _ channel: Int, of session: SessionIndex, now: Moment, using services: inout LoopServices
+        _ channel: Int, of session: SessionIndex, isLeaderless: Bool = false, now: Moment,
+        using services: inout LoopServices
     ) {
         let fault = services.settings.fault
         let group = clients[session].channels[channel].group
@@ -200,15 +205,26 @@ extension Forwarding {
             let isWrite = clients[session].requests[record].isWrite
             clients[session].requests.noteLoss(at: record)
             let isLostTooOften = clients[session].requests[record].lossCount >= Self.lossLimit
+            var hasTimedOut = false
+            if isLeaderless, case .sent(_, let sentAt) = clients[session].requests[record].state {
+                hasTimedOut =
+                    now.boot.milliseconds(since: sentAt) >= services.settings.unknownMilliseconds
+            }
             guard !clients[session].requests[record].waits,
-                isWrite || record < lastBarrier || isLostTooOften,
+                isWrite || record < lastBarrier || isLostTooOften || hasTimedOut,
                 fault != .unknownForwardSentAgain
             else {
                 setRefused(record, of: session, now: now, using: &services)
                 continue
             }
             let error: CommandError =
-                isWrite ? .unknownFate : isLostTooOften ? .lostTooOften : .lostRead
+                if isWrite {
+                    .unknownFate
+                } else if hasTimedOut, record > lastBarrier {
+                    .clusterDown
+                } else {
+                    isLostTooOften ? .lostTooOften : .lostRead
+                }
             fail(record, of: session, error, using: &services)
         }
     }

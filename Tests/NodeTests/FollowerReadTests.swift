@@ -129,6 +129,15 @@ import Topology
         #expect(rig.take(reader) == bulk("a"))
     }
 
+    @Test func readThatWasSentToAHungLeaderWaitsOnlyOnce() {
+        for node in [0, 2] { rig.crash(node) }
+        #expect(rig.run([get], on: reader) == "")
+        rig.advance(milliseconds: 4500)
+        #expect(rig.take(reader) == "")
+        rig.advance(milliseconds: 1000)
+        #expect(rig.take(reader) == "-CLUSTERDOWN The cluster is down\r\n")
+    }
+
     @Test func writeBehindAWaitingReadSurvivesItsConnection() {
         holdingResponses {
             #expect(rig.run([get, ["SET", "k", "b"]], on: reader) == "")

@@ -232,3 +232,32 @@ def test_no_request_crosses_loops_in_a_cluster(connect):
                     client.ok("SET", "k", "v")
                 assert sum(each.info(RELAYS) for each in observers) - before < 50
             assert client.info(MIGRATIONS) == 1
+
+
+@contextlib.contextmanager
+def paused(nodes, *numbers):
+    for number in numbers:
+        nodes.pause(number)
+    try:
+        yield
+    finally:
+        for number in numbers:
+            nodes.resume(number)
+
+
+def test_hung_peers_affect_all_loops_alike(connect):
+    with harness.cluster(3, (*SETTINGS, "node.loops=2")) as nodes:
+        nodes.wait_ready()
+        observer, migrated = connect(nodes.nodes[0]), connect(nodes.nodes[0])
+        use(migrated, 1)
+        number = migrated.ask("CLIENT", "ID")
+        # Some of these databases are led by other nodes, and every second one is on the other loop.
+        readers = [connect(nodes.nodes[0]) for _ in range(16)]
+        for database, reader in enumerate(readers):
+            use(reader, database, 1)
+        with paused(nodes, 2, 3):
+            assert observer.ask("CLIENT", "UNBLOCK", number) == 0
+            for reader in readers:
+                reader.send("GET", "absent")
+            # A leader's lease may still hold.
+            assert {reader.next() for reader in readers} - {None} == {"-CLUSTERDOWN The cluster is down"}

@@ -316,7 +316,7 @@ extension LoopCore {
     var firstClientID: UInt64 {
         let random: UInt64 = services.settings.nodeID.rawValue >> 13
         let isProxy = services.settings.proxyListener != nil
-        return isProxy ? 1 << 52 | random : administration.nodeNumber << 36
+        return isProxy ? 1 << 52 | random : administration.nodeNumber << nodeNumberShift
     }
 
     /// Learns the node's number, once.
@@ -364,6 +364,12 @@ extension LoopCore {
             }
         }
         return killed.count
+    }
+
+    /// Whether no other node or proxy can have a client with this ID. The client may be on any event loop.
+    func isLocal(clientID id: UInt64) -> Bool {
+        administration.nodeNumber > 0 && id >> nodeNumberShift == administration.nodeNumber
+            || client(withID: id) != nil
     }
 
     func client(withID id: UInt64) -> SessionIndex? {
@@ -541,3 +547,6 @@ extension LoopCore {
             + (client.speaksTLS ? " tls=1" : "")
     }
 }
+
+/// A client ID has its node's number above so many bits.
+private let nodeNumberShift: UInt64 = 36

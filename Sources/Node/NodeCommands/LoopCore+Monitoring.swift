@@ -263,7 +263,7 @@ extension LoopCore {
     mutating func askPeers(_ query: NodeQuery, _ number: UInt64, now: Moment) {
         guard replicas.journal.isOpen else { return }
         for part in PeerQuery.parts(of: query) {
-            if let id = part.targetClientID, client(withID: id) != nil { continue }
+            if let id = part.targetClientID, isLocal(clientID: id) { continue }
             if case .invalidate = part,
                 services.cluster.directory.level < ApplyLevel.remoteRedirects
             {
