@@ -38,20 +38,20 @@ package struct BenchPlan: Sendable {
     /// What is wrong with it; `nil` when nothing is.
     package var problem: String? {
         if addresses.isEmpty { return "no address" }
-        if !(1...10_000).contains(clientCount) { return "clients: expected 1 to 10000" }
-        if !(1...10_000).contains(pipeline) { return "pipeline: expected 1 to 10000" }
-        if !(1...100_000_000).contains(keyCount) { return "keys: expected 1 to 100000000" }
-        if !(1...16 << 20).contains(valueByteCount) { return "size: expected 1 to 16777216" }
-        if !(1...1000).contains(roundCount) { return "rounds: expected 1 to 1000" }
+        if !(1...10_000).contains(clientCount) { return "--clients: expected 1 to 10000" }
+        if !(1...10_000).contains(pipeline) { return "--pipeline: expected 1 to 10000" }
+        if !(1...100_000_000).contains(keyCount) { return "--keys: expected 1 to 100000000" }
+        if !(1...16 << 20).contains(valueByteCount) { return "--size: expected 1 to 16777216" }
+        if !(1...1000).contains(roundCount) { return "--rounds: expected 1 to 1000" }
         if !isCluster, clientCount < addresses.count {
-            return "clients: expected at least one per server"
+            return "--clients: expected at least one per server"
         }
         if let requestsPerSecond, requestsPerSecond < pipeline {
-            return "rate: expected at least \(pipeline), one pipeline per second"
+            return "--rate: expected at least \(pipeline), one pipeline per second"
         }
         switch limit {
-        case .requests(let count) where count < 1: return "requests: expected at least 1"
-        case .milliseconds(let count) where count < 1: return "seconds: expected more than 0"
+        case .requests(let count) where count < 1: return "--requests: expected at least 1"
+        case .milliseconds(let count) where count < 1: return "--seconds: expected more than 0"
         case .requests, .milliseconds: return nil
         }
     }

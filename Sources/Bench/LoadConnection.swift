@@ -246,7 +246,7 @@ final class LoadConnection {
         guard bytes.count >= ok.count else { return 0 }
         guard [UInt8](copying: bytes) == ok else {
             let answer = String(decoding: [UInt8](copying: bytes), as: UTF8.self)
-            generator.fail(.wrongReply("\(node.address) refuses \(setup[0].subject): \(answer)"))
+            generator.fail(.impossible("\(node.address) refuses \(setup[0].subject): \(answer)"))
             return bytes.count
         }
         setup.removeFirst()

@@ -44,7 +44,9 @@ struct RoundMeter {
         let nanoseconds = max(Self.now() - startNanoseconds, 1)
         let ownCPU = ProcessClock.own() - startOwnCPU
         let serverCPU = zip(try ProcessClock.times(of: pids), startServerCPU).map { $0 - $1 }
-        guard goodCount > 0 else { throw .impossible("no valid reply in a round") }
+        guard goodCount > 0 else {
+            throw .impossible("no valid reply in a round; at a low --rate, raise --seconds")
+        }
         let seconds = Double(nanoseconds) / 1e9
         func microseconds(_ percentile: Double) -> Double {
             Double(latencies.valueAtPercentile(percentile)) / 1e3

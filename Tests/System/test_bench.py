@@ -90,6 +90,7 @@ def wrong_use(nodes, port, pid):
     bench("--cluster", "nowhere", status=64)
     bench("--port", port, "--pids", "x", status=64)
     bench("--port", port, "--rate", 0, status=64)
+    assert "refuses the database" in bench("--port", port, "--database", 16, status=64).stderr
     bench("--servers", addresses(nodes), "--clients", 2, status=64)
     bench("--servers", addresses(nodes), "--cluster", addresses(nodes), status=64)
     bench("--port", 1, status=69)
