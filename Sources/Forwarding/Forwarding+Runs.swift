@@ -93,6 +93,7 @@ extension Forwarding {
             reply = next
         }
         guard end != nil else { return nil }
+        services.connections.endDeliveries(to: session)
         clients[session].channels[channel].lastReplyAt = now.boot
         let last = clients[session].requests[record - 1].sequence
         clients[session].requests.forget(before: last)

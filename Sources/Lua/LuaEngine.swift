@@ -191,7 +191,9 @@ package import RESP
                 }
             }
         }
-        withExtendedLifetime((job, padding)) {}
+        // A tuple of both would be built and destroyed through its metadata.
+        extendLifetime(job.program)
+        extendLifetime(padding)
         let work = unsafe Int(result.work)
         let hasEnded =
             unsafe result.ending == MARTLET_LUA_RETURNED || result.ending == MARTLET_LUA_FAILED

@@ -1,12 +1,20 @@
 extension Span<UInt8> {
     /// The integer that these bytes are the decimal form of; `nil` for anything else, leading zeros,
     /// spaces and `+` included (Redis: `string2ll`).
+    @inline(always)
     package func decimalInteger() -> Int64? {
-        guard 1...20 ~= count else { return nil }
+        // Key counts, timeouts and increments mostly have one digit.
+        if count == 1, case let digit = self[0] &- UInt8(ascii: "0"), digit <= 9 {
+            return Int64(digit)
+        }
+        return longerDecimalInteger()
+    }
+
+    @usableFromInline @inline(never)
+    func longerDecimalInteger() -> Int64? {
+        guard 2...20 ~= count else { return nil }
         let isNegative = self[0] == UInt8(ascii: "-")
         let start = isNegative ? 1 : 0
-        guard start < count else { return nil }
-        if count == 1, self[0] == UInt8(ascii: "0") { return 0 }
         guard UInt8(ascii: "1")...UInt8(ascii: "9") ~= self[start] else { return nil }
         var magnitude: UInt64 = 0
         for index in start..<count {

@@ -7,7 +7,7 @@ import ShardState
 extension Replicas {
     /// Asks for another turn if there is such work.
     mutating func postBackgroundTurn(using services: inout LoopServices) {
-        defer { changedShards.removeAll(keepingCapacity: true) }
+        defer { if !changedShards.isEmpty { changedShards.removeAll(keepingCapacity: true) } }
         guard !isBackgroundTurnDue, !isStopping else { return }
         if mayHaveBackgroundWork {
             startLoad(using: &services)

@@ -23,6 +23,7 @@ extension Replicas {
         var used = 0
         var (isQueued, mayHaveRun) = (false, false)
         var recent = RecentCommands()
+        let numbered = numberedDatabase(database)
         ahead.removeAll()
         while !ahead.isFull, used < bytes.count {
             let rest = bytes.extracting(droppingFirst: used)
@@ -61,8 +62,12 @@ extension Replicas {
                 // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
                 if database.isSharded { hints.slot = slot }
                 if needsKey {
-                    keys.append(
-                        prefetchTable(of: name, at: KeyLocation(slot: slot, database: database)))
+                    if let numbered {
+                        keys.append(numbered.keyspace.prefetchTable(of: name, slot: slot))
+                    } else if database.isSharded {
+                        let location = KeyLocation(slot: slot, database: database)
+                        keys.append(prefetchTable(of: name, at: location))
+                    }
                 }
             } else {
                 // It may be `MULTI`. What that queues is looked up much later.
@@ -85,8 +90,12 @@ extension Replicas {
         let parser = RequestParser(limits: .unlimited)
         ahead.removeAll()
         while !ahead.isFull, var item = ForwardFrame.OrdinaryRequest(at: offset, of: frame),
-            let shard = shard(of: item.location.slot), shards[shard].group == item.channel.group
+            let shard = readyShard(of: item.location.slot),
+            shards[shard].group == item.channel.group
         {
+            // Unwrapping an optional for each key would retain it each time.
+            let machine = shards[shard].ownedMachine
+            let numbered = machine.numberedDatabases[item.location.database.number ?? 0]
             repeat {
                 offset = item.bytes.upperBound
                 let rest = frame.extracting(droppingFirst: item.bytes.lowerBound)
@@ -98,7 +107,12 @@ extension Replicas {
                     )
                     if !recent.facts.isOnlyLogged {
                         let request = ahead.request(parsed, in: rest)
-                        keys.append(prefetchTable(of: request[1], at: item.location))
+                        let slot = item.location.slot
+                        if item.location.database.isSharded {
+                            keys.append(machine.keyspace.prefetchTable(of: request[1], slot: slot))
+                        } else {
+                            keys.append(numbered.keyspace.prefetchTable(of: request[1], slot: slot))
+                        }
                     }
                 }
                 ahead.append(parsed, note)
@@ -219,6 +233,15 @@ extension Replicas {
             return KeyAhead()
         }
         return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
+    }
+
+    /// This event loop's replica of a numbered database, if it is ready.
+    @inline(always)
+    private func numberedDatabase(_ database: DatabaseID) -> NumberedDatabase? {
+        guard let number = database.number, let slot = database.slot,
+            let shard = readyShard(of: slot)
+        else { return nil }
+        return shards[shard].ownedMachine.numberedDatabases[number]
     }
 
     @inline(__always)

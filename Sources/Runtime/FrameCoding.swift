@@ -15,22 +15,25 @@ package enum FrameCoding {
     /// Appends `frame` as it is sent.
     package static func append(_ frame: PeerFrame, isSealed: Bool = false, to bytes: inout [UInt8])
     {
-        bytes.reserveCapacity(bytes.count + headerByteCount + 1 + frame.body.count)
-        append(headerOf: frame, isSealed: isSealed, to: &bytes)
-        bytes += frame.body
+        append(headerOf: frame, isSealed: isSealed, then: frame.body.span, to: &bytes)
     }
 
-    /// Appends what comes before the frame's body.
-    static func append(headerOf frame: PeerFrame, isSealed: Bool, to bytes: inout [UInt8]) {
+    /// Appends what comes before the frame's body, and `rest`.
+    static func append(
+        headerOf frame: PeerFrame, isSealed: Bool, then rest: Span<UInt8>, to bytes: inout [UInt8]
+    ) {
         precondition(frame.body.count < byteLimit, "a frame of \(frame.body.count) bytes")
         let crc =
             isSealed
             ? 0
             : crc32c(
                 frame.body.span, continuing: crc32c([frame.type.rawValue].span))
-        bytes.append(littleEndian: UInt32(frame.body.count + 1))
-        bytes.append(littleEndian: crc)
-        bytes.append(frame.type.rawValue)
+        bytes.append(addingCapacity: headerByteCount + 1 + rest.count) { output in
+            output.append(littleEndian: UInt32(frame.body.count + 1))
+            output.append(littleEndian: crc)
+            output.append(frame.type.rawValue)
+            if !rest.isEmpty { output.append(copying: rest) }
+        }
     }
 }
 

@@ -76,8 +76,8 @@ final class IncomingLink {
     }
 
     private func received(_ bytes: Span<UInt8>) {
-        if agreement != nil {
-            deliver(bytes)
+        if let node = agreement?.peer.node {
+            deliver(bytes, from: node)
         } else {
             shakeHands(bytes)
         }
@@ -165,12 +165,11 @@ final class IncomingLink {
             }
             shell.admitted(self)
             secretsChanged(haveLostOne: false)
-            deliver(remainder.span)
+            if let node = agreement?.peer.node { deliver(remainder.span, from: node) }
         }
     }
 
-    private func deliver(_ bytes: Span<UInt8>) {
-        guard let node = agreement?.peer.node else { return }
+    private func deliver(_ bytes: Span<UInt8>, from node: NodeID) {
         var frames = exchange(&spareFrames, with: [])
         var failure: FrameFailure?
         do throws(FrameFailure) {
@@ -185,8 +184,8 @@ final class IncomingLink {
             failure = error
         }
         if embargo?.filter(&frames, now: SystemClock.now().boot) == false { embargo = nil }
-        for frame in frames { shell.received(frame, from: node) }
-        frames.removeAll(keepingCapacity: true)
+        frames.reverse()
+        while let frame = frames.popLast() { shell.received(frame, from: node) }
         spareFrames = frames
         if let failure {
             ended(failure.text)

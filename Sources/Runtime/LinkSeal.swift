@@ -95,6 +95,11 @@ package final class LinkSeal {
         var rest = bytes
         while !rest.isEmpty {
             guard let header else {
+                if edge.isEmpty, rest.count >= Self.headerByteCount {
+                    try begin(rest.littleEndianWord(at: 0))
+                    rest = rest.extracting(droppingFirst: Self.headerByteCount)
+                    continue
+                }
                 guard fillEdge(to: Self.headerByteCount, from: &rest) else { return }
                 try begin(edge.reversed().reduce(0) { $0 << 8 | UInt32($1) })
                 continue
@@ -125,7 +130,7 @@ package final class LinkSeal {
         guard 1...Self.recordByteLimit ~= count else { throw .forged }
         opener.begin(header: header, count: count)
         self.header = header
-        edge.removeAll(keepingCapacity: true)
+        if !edge.isEmpty { edge.removeAll(keepingCapacity: true) }
         plain.removeAll(keepingCapacity: true)
     }
 

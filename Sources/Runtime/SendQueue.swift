@@ -31,7 +31,8 @@ struct SendQueue {
         let last = pieces.count - 1
         let before = pieces[last].count
         if isLong {
-            FrameCoding.append(headerOf: frame, isSealed: seal != nil, to: &pieces[last])
+            FrameCoding.append(
+                headerOf: frame, isSealed: seal != nil, then: Span(), to: &pieces[last])
         } else {
             FrameCoding.append(frame, isSealed: seal != nil, to: &pieces[last])
         }

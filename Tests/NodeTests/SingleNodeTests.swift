@@ -206,7 +206,8 @@ import Testing
         #expect(rig.counters().expiredKeys == 3000)
     }
 
-    @Test("an idle shard takes more expiry steps while it has a backlog") func idleBacklog() throws {
+    @Test("an idle shard takes more expiry steps while it has a backlog") func idleBacklog() throws
+    {
         let rig = try founded()
         let client = rig.connect()
         for batch in 0..<9 {

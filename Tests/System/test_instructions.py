@@ -3,7 +3,8 @@
 
 valgrind counts what the thread of a node's loop executes. A client sends pipelines of 16 requests, each of which is one
 turn of the loop. A forwarded request is counted on the client's node, on the leader, and in a proxy. Each shard is on one of
-two nodes only, so that no count includes replication.
+two nodes only, so that no count includes replication. Keys are in the sharded keyspace, unless a row says "standalone" or "numbered":
+those use a numbered database, as the standalone port does by default.
 """
 import contextlib
 import hashlib
@@ -25,23 +26,25 @@ from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
 INSTRUCTIONS = {
-    "SET": 3190,
-    "GET": 1770,
-    "INCR": 3390,
+    "SET": 3180,
+    "GET": 1710,
+    "INCR": 3365,
     "HSET": 3810,  # runs of one program differ by up to 100
-    "XADD": 6580,
+    "XADD": 6540,
     "MULTI": 5115,
-    "EVALSHA": 18990,  # runs of one program differ by up to 200
-    "unlock script": 12300,
-    "XADD DELAY": 7850,  # runs of one program differ by up to 4 %
-    "work queue": 8670,
-    "blocked BRPOP": 11280,
-    "standalone SET": 3285,
-    "forwarded SET": 2650,
-    "forwarded GET": 2485,
-    "leader of a forwarded SET": 5170,
-    "leader of a forwarded GET": 2710,
-    "proxied GET": 2490,
+    "EVALSHA": 18550,  # runs of one program differ by up to 200
+    "unlock script": 12100,
+    "XADD DELAY": 7750,  # runs of one program differ by up to 4 %
+    "work queue": 8600,
+    "blocked BRPOP": 11240,
+    "standalone SET": 3275,
+    "forwarded SET": 2505,
+    "forwarded GET": 2295,
+    "leader of a forwarded SET": 5060,
+    "leader of a forwarded GET": 2460,
+    "proxied GET": 2330,
+    "forwarded numbered GET": 2170,
+    "leader of a forwarded numbered GET": 2500,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
@@ -254,6 +257,19 @@ def tag_of_keys(client: RawClient, are_led_here: bool) -> str:
                 if client.run("GET", f"{{{tag}}}").startswith(b"-MOVED") != are_led_here)
 
 
+def select_database(client: RawClient, is_led_here: bool) -> None:
+    """Selects a numbered database that the client's node leads, or else the other node."""
+    def forwards() -> list[bytes]:
+        return re.findall(rb"martlet_forwards:(\d+)", client.run("INFO", "stats"))
+
+    def select_is_local(database: int) -> bool:
+        before = forwards()
+        send(client, [["SELECT", str(database)], ["SET", "probe", ""]], 1)
+        return forwards() == before
+
+    assert is_led_here in map(select_is_local, range(1, 16)), "one node leads all numbered databases"
+
+
 @suite.test_each(*PIPELINES)
 def own_keys(name: str, servers: Servers) -> None:
     """a request takes no more instructions than it did"""
@@ -266,15 +282,7 @@ def own_keys(name: str, servers: Servers) -> None:
 def numbered_database(servers: Servers) -> None:
     """a SET on the standalone port of its database's leader takes no more instructions than it did"""
     with RawClient("127.0.0.1", servers.counted.plain_port, TIMEOUT) as client:
-        def forwards() -> list[bytes]:
-            return re.findall(rb"martlet_forwards:(\d+)", client.run("INFO", "stats"))
-
-        def select_is_local(database: int) -> bool:
-            before = forwards()
-            send(client, [["SELECT", str(database)], ["SET", "probe", ""]], 1)
-            return forwards() == before
-
-        assert any(map(select_is_local, range(1, 16))), "the node leads no numbered database"
+        select_database(client, is_led_here=True)
         check(servers.counted, client, "standalone SET", PIPELINES["SET"](keys("1000")))
 
 
@@ -327,6 +335,8 @@ def forwarded(name: str, servers: Servers) -> None:
     with RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT) as client:
         tag = tag_of_keys(client, are_led_here=role == "leader")
     with RawClient("127.0.0.1", origin.plain_port, TIMEOUT) as client:
+        if "numbered" in name:
+            select_database(client, is_led_here=False)
         send(client, PIPELINES["SET"](keys(tag)), 1)
         check(counted, client, name, PIPELINES[command](keys(tag)))
 

@@ -134,7 +134,7 @@ enum PipelineRuns {
     ) -> Int {
         let database = services.connections[index].database
         let isStandalone = services.connections[index].isStandaloneClient
-        guard services.settings.takesShortWay,
+        guard services.settings.takesShortWay, let first = ahead.peek()?.note, first.isSimpleRead,
             case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
             services.connections[index].muting.isIdle,
             !isStandalone || !database.isSharded || services.cluster.shardedStreams.isEmpty
@@ -145,6 +145,8 @@ enum PipelineRuns {
         let reply = services.connections.beginReply(to: Requester(index))
         let start = services.connections.writer.buffer.count
         var reader = PlainReader(for: index, services)
+        var command = PlainReader.Command(Int(first.row), services)
+        var machine: StateMachine?
         var (count, used, row, isFollower) = (0, 0, 0, false)
         services.executor.calls.begin()
         while let (parsed, hints) = ahead.peek(after: count), hints.isSimpleRead,
@@ -154,7 +156,7 @@ enum PipelineRuns {
         {
             if shard != reader.shard {
                 if let clock = followerReads.clock(of: shard, for: index), !database.isSharded {
-                    reader.select(shard, present: clock, replicas)
+                    machine = reader.select(shard, present: clock, replicas)
                     isFollower = true
                 } else {
                     guard replicas.servesAtOnce(shard, for: index, now: now, services),
@@ -163,17 +165,19 @@ enum PipelineRuns {
                                 of: Requester(index), to: replicas.shards[shard].group,
                                 at: .here(replicas.shards[shard].view.term), using: services)
                     else { break }
-                    reader.select(shard, present: replicas.shards[shard].view.present, replicas)
+                    machine = reader.select(
+                        shard, present: replicas.shards[shard].view.present, replicas)
                 }
             }
+            if hints.row != command.row { command = PlainReader.Command(Int(hints.row), services) }
             let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
             let location = KeyLocation(slot: slot, database: database)
-            guard !PartitionKey.isOne(request[1]),
-                reader.run(request, Int(hints.row), at: location, &services)
+            guard !PartitionKey.isOne(request[1]), let machine,
+                reader.run(request, command, at: location, on: machine, &services)
             else { break }
             (count, used, row) = (count &+ 1, used &+ request.bytes.count, Int(hints.row))
             if isFollower { followerReads.accesses.add(reader.usedKeyHash, in: database) }
-            reader.finish(request, row, isFollowed: used < bytes.count, &services)
+            reader.finish(request, command, isFollowed: used < bytes.count, &services)
         }
         guard count > 0 else {
             services.connections.cancelReply(reply)
@@ -200,7 +204,8 @@ enum PipelineRuns {
         now: Moment, _ replicas: inout Replicas, _ incoming: inout IncomingChannels,
         _ services: inout LoopServices
     ) -> Int? {
-        guard let first = ahead.peek()?.note.item, !first.isSubrequest,
+        guard let next = ahead.peek()?.note, next.isSimpleRead, case let first = next.item,
+            !first.isSubrequest,
             case .channel(let address) = services.connections[index].origin,
             case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
             services.connections[index].waitReason == nil, !services.outbox.hasLongItems,
@@ -212,7 +217,9 @@ enum PipelineRuns {
         else { return nil }
         services.connections[index].beginAdmission(of: first, isWrite: false)
         var reader = PlainReader(for: index, services)
-        reader.select(shard, present: replicas.shards[shard].view.present, replicas)
+        let present = replicas.shards[shard].view.present
+        guard let machine = reader.select(shard, present: present, replicas) else { return nil }
+        var command = PlainReader.Command(Int(next.simpleRow), services)
         var (number, count, itemByteCount) = (first.number, 0, 0)
         var longReplyStart: Int?
         var (encoder, head) = (ForwardFrame.ReplyRunEncoder(), first.head)
@@ -227,10 +234,13 @@ enum PipelineRuns {
                 else { break }
                 head = item.head
             }
+            if note.simpleRow != command.row {
+                command = PlainReader.Command(Int(note.simpleRow), services)
+            }
             let request = ahead.request(parsed, in: frame.extracting(item.bytes))
             encoder.beginReply(to: item, in: &services.connections.writer.buffer)
             services.connections.writer.begin(version: first.version)
-            guard reader.run(request, Int(note.simpleRow), at: item.location, &services)
+            guard reader.run(request, command, at: item.location, on: machine, &services)
             else { break }
             let start = services.connections.writer.replyStart
             if services.connections.writer.replyByteCount > services.settings.partByteCount {
@@ -241,7 +251,7 @@ enum PipelineRuns {
             }
             (count, number.number) = (count &+ 1, number.number &+ 1)
             reader.finish(
-                request, Int(note.simpleRow),
+                request, command,
                 isFollowed: ahead.peek(after: count)?.note.item.channel.connection
                     == first.channel.connection, &services)
         }

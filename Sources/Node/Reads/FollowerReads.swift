@@ -251,9 +251,10 @@ struct FollowerReads: ~Copyable {
             services.connections[requester.session].hasNoPendingReplies
         else { return false }
         var reader = PlainReader(for: requester.session, services)
-        reader.select(shard, present: clock, replicas)
+        guard let machine = reader.select(shard, present: clock, replicas) else { return false }
+        let command = PlainReader.Command(row, services)
         let reply = services.connections.beginReply(to: requester)
-        guard reader.run(request, row, at: location, &services) else {
+        guard reader.run(request, command, at: location, on: machine, &services) else {
             services.connections.cancelReply(reply)
             return false
         }
@@ -264,8 +265,7 @@ struct FollowerReads: ~Copyable {
             return true
         }
         for position in services.executor.table.rows[row].keys.indices(in: request) ?? [] {
-            let key = replicas.shards[shard].ownedMachine.prefetchTable(
-                of: request[position], at: location)
+            let key = machine.prefetchTable(of: request[position], at: location)
             accesses.add(key.hash, in: location.database)
         }
         return true

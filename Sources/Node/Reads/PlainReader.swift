@@ -9,9 +9,23 @@ import ShardState
 /// Runs one session's ``DispatchTable/Row/isPlainRead`` requests on applied state, with one context for all. The caller has established that
 /// the state is current, and has prepared the reply writer.
 struct PlainReader: ~Copyable {
+    /// What consecutive reads of one command share. As a local value of the caller, its body isn't retained for each read.
+    struct Command {
+        let row: Int
+        fileprivate let body: ReadBody
+        fileprivate let isBrief: Bool
+
+        @inline(always)
+        init(_ row: Int, _ services: borrowing LoopServices) {
+            guard let body = services.executor.table.bodies[row].read else {
+                preconditionFailure("a plain read without a body")
+            }
+            (self.row, self.body, isBrief) = (row, body, services.executor.table.rows[row].isBrief)
+        }
+    }
+
     private let session: SessionIndex
     private var context: ExecutionContext
-    private var machine: StateMachine?
     private(set) var shard = ShardIndex(-1)
 
     @inline(always)
@@ -26,25 +40,27 @@ struct PlainReader: ~Copyable {
     /// The last of them.
     var usedKeyHash: UInt64? { context.uses.count > 0 ? context.uses.lastHash : nil }
 
-    /// `present` is the leader's clock.
+    /// Returns the state to run the next reads on. `present` is the leader's clock.
     @inline(always)
-    mutating func select(_ shard: ShardIndex, present: Int64, _ replicas: borrowing Replicas) {
-        (self.shard, machine) = (shard, replicas.shards[shard].machine)
+    mutating func select(_ shard: ShardIndex, present: Int64, _ replicas: borrowing Replicas)
+        -> StateMachine?
+    {
+        self.shard = shard
         (context.now, context.present) = (replicas.shards[shard].appliedStamp, present)
         context.index = replicas.shards[shard].appliedIndex.rawValue
+        return replicas.shards[shard].machine
     }
 
     /// - Returns: `false`, with nothing written, if the read needs a log entry or a worker thread. That ends the reader's use.
     @inline(always)
     mutating func run(
-        _ request: borrowing Request, _ row: Int, at location: KeyLocation,
-        _ services: inout LoopServices
+        _ request: borrowing Request, _ command: Command, at location: KeyLocation,
+        on machine: StateMachine, _ services: inout LoopServices
     ) -> Bool {
-        guard let machine else { return false }
-        services.beginCall(row)
+        if !command.isBrief { services.beginCall(command.row) }
         context.uses.count = 0
         let isFinal = services.executor.read(
-            plain: row, request, at: location, on: machine, &context,
+            plain: command.row, command.body, request, at: location, on: machine, &context,
             into: &services.connections.writer)
         if isFinal {
             services.countLookups(context)
@@ -57,11 +73,13 @@ struct PlainReader: ~Copyable {
     /// Counts the call that has just run, and prepares the writer for the next.
     @inline(always)
     func finish(
-        _ request: borrowing Request, _ row: Int, isFollowed: Bool, _ services: inout LoopServices
+        _ request: borrowing Request, _ command: Command, isFollowed: Bool,
+        _ services: inout LoopServices
     ) {
         services.countCall(
-            row, request.bytes, of: session, hasFailed: services.connections.writer.isError,
-            isFollowed: isFollowed)
+            command.row, request.bytes, of: session, hasFailed: services.connections.writer.isError,
+            sharesReading: isFollowed && command.isBrief && !services.executor.calls.timesEach
+                && request.bytes.count <= briefByteCount)
         services.connections.continueReplies()
     }
 }

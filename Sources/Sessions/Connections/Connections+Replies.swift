@@ -176,15 +176,19 @@ extension Connections {
         }
     }
 
-    /// Delivers a finished reply as the oldest pending one, bypassing ``writer``.
+    /// Delivers a finished reply as the oldest pending one, bypassing ``writer``. ``endDeliveries(to:)`` must follow the last one.
     ///
     /// - Returns: `false`, and nothing is done, for an error or a client that mutes replies or is closing.
+    @inline(always)
     package mutating func deliverInTurn(_ reply: Span<UInt8>, to index: SessionIndex) -> Bool {
         guard reply[0] != UInt8(ascii: "-"), sessions[index].takeInTurn(reply) else { return false }
         replyByteCountInTurn += reply.count
+        return true
+    }
+
+    package mutating func endDeliveries(to index: SessionIndex) {
         listForOutput(index)
         wake(index)
-        return true
     }
 
     /// Ends one of several replies that share an ``OpenReply``, and begins the next.

@@ -438,12 +438,11 @@ package struct Connections: ~Copyable {
     /// Adds the connections that have output to `effects`, the last one first: who waited for an entry gets it before
     /// the writer gets its reply.
     package mutating func takeListed(into effects: inout [LoopEffect]) {
-        for index in listedForOutput.reversed() {
+        while let index = listedForOutput.popLast() {
             sessions[index].isListedForOutput = false
             guard sessions[index].isOpen, sessions[index].hasSocket else { continue }
             effects.append(.clientOutput(id(of: index)))
         }
-        listedForOutput.removeAll(keepingCapacity: true)
     }
 
     /// Hands out the session's unsent bytes.

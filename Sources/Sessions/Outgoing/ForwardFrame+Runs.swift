@@ -12,6 +12,7 @@ package struct RequestRun: ~Copyable {
         repeating: (SlotID(0), 0))
     package private(set) var count = 0
     package private(set) var byteCount = 0
+    private(set) var hasOneSlot = true
 
     @inline(__always)
     package init(database: DatabaseID, isWrite: Bool) {
@@ -22,6 +23,7 @@ package struct RequestRun: ~Copyable {
     @inline(__always)
     package mutating func append(slot: SlotID, byteCount: Int) {
         items[count] = (slot, UInt32(truncatingIfNeeded: byteCount))
+        if slot != items[0].slot { hasOneSlot = false }
         count &+= 1
         self.byteCount &+= byteCount
     }
@@ -255,7 +257,10 @@ extension ForwardFrame {
         else { preconditionFailure("a run can't begin with \(first)") }
         let flags = flags(version, touchesKeys: touchesKeys, isTracked: tracking != nil)
         let common = UInt32(run.database.rawValue) | UInt32(flags) << 24
-        bytes.append(addingCapacity: run.count * requestHeaderByteCount + run.byteCount) { items in
+        // Too generous a bound would reallocate a frame that has room.
+        let headCount = isCompact && run.hasOneSlot && run.byteCount < 0x8000 ? 1 : run.count
+        let capacity = headCount * requestHeaderByteCount + run.count * 8 + run.byteCount
+        bytes.append(addingCapacity: capacity) { items in
             var (offset, head, headIndex) = (0, 0, 0)
             for index in 0..<run.count {
                 let (slot, byteCount) = run[index]

@@ -115,8 +115,10 @@ package enum ForwardFrame {
         var bytes: [UInt8] = []
         // The largest size that the allocator serves from its thread cache.
         bytes.reserveCapacity(1000)
-        bytes.append(littleEndian: UInt16(loop))
-        bytes.append(littleEndian: incarnation)
+        bytes.append(addingCapacity: headerByteCount) { header in
+            header.append(littleEndian: UInt16(loop))
+            header.append(littleEndian: incarnation)
+        }
         return bytes
     }
 

@@ -71,7 +71,13 @@ package struct Outbox: Sendable {
             requestsToLoops[loop] = nil
             post(.frame(from: settings.nodeID, PeerFrame(type: .forward, body: body)), to: loop)
         }
-        for origin in replies.keys { sendReplies(to: origin) }
+        // Iterating over the keys would copy them at the first removal.
+        var keptCount = 0
+        while keptCount < replies.count {
+            let count = replies.count
+            sendReplies(to: replies.keys[keptCount])
+            if replies.count == count { keptCount += 1 }
+        }
         for node in longItems.keys { sendLongItems(to: node) }
         guard !raftMessages.isEmpty else { return }
         for index in raftMessages.values.indices where !raftMessages.values[index].isEmpty {

@@ -140,7 +140,7 @@ package struct CommandExecutor: ~Copyable {
         workInTurn += context.report.work
     }
 
-    /// A context for several calls of ``read(plain:_:at:on:_:into:)``. The caller sets its times and index.
+    /// A context for several calls of ``read(plain:_:_:at:on:_:into:)``. The caller sets its times and index.
     @inline(__always)
     package func plainReadContext() -> ExecutionContext {
         var context = ExecutionContext(now: 0, fault: fault)
@@ -153,10 +153,9 @@ package struct CommandExecutor: ~Copyable {
     /// - Returns: Whether the reply is final. If not, nothing is counted, and the context must not be used again.
     @inline(always)
     package mutating func read(
-        plain row: Int, _ request: borrowing Request, at location: KeyLocation,
+        plain row: Int, _ body: ReadBody, _ request: borrowing Request, at location: KeyLocation,
         on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
-        guard let body = table.bodies[row].read else { return false }
         var seeds = readSeeds
         context.begin(in: location.database, slot: location.slot, seed: seeds.next())
         context.level = machine.level
