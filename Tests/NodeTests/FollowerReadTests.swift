@@ -129,7 +129,10 @@ import Topology
         #expect(rig.take(reader) == bulk("a"))
     }
 
-    @Test func readThatWasSentToAHungLeaderWaitsOnlyOnce() {
+    @Test func readThatWasSentToAHungLeaderWaitsOnlyOnce() throws {
+        let rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
+        rig.link()
+        let reader = rig.connect(1, .plain)
         for node in [0, 2] { rig.crash(node) }
         #expect(rig.run([get], on: reader) == "")
         rig.advance(milliseconds: 4500)
