@@ -63,6 +63,16 @@ package enum ApplyLevel {
     package static let followerReads: UInt16 = 14
     /// A run of forwarded requests or replies shares one header.
     package static let compactRuns: UInt16 = 14
+    /// `TIME` in a script has microseconds, and is later for each script of a shard.
+    package static let scriptClock: UInt16 = 15
+    /// No reply that a script receives depends on whether its replica has loaded a snapshot.
+    package static let equalReplies: UInt16 = 15
+    /// Lua collects garbage.
+    package static let garbageCollection: UInt16 = 15
+    /// A script waits for the memory that other scripts hold, instead of getting a share.
+    package static let scriptAdmission: UInt16 = 15
+    /// `CLIENT PAUSE`, `CLIENT KILL` and `min-replicas-to-write` act on all nodes and proxies.
+    package static let clusterWideControls: UInt16 = 15
     /// The highest that this build knows.
-    package static let newest: UInt16 = 14
+    package static let newest: UInt16 = 15
 }

@@ -73,7 +73,7 @@ package struct NodeConfiguration: Sendable {
     package var allowsDebug = false
     package var password: [UInt8]?
     package var unlocksDefaultUser = false
-    package var serverVersion = "0.3.0"
+    package var serverVersion = "0.4.0"
     package var serverCommit = "unknown"
 
     /// Whether SIGTERM and SIGINT stop the node cleanly.

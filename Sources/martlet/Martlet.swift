@@ -7,7 +7,7 @@ import Settings
 /// The program: each subcommand is a line here.
 @main
 struct Martlet: ParsableCommand {
-    static let version = "0.3.0"
+    static let version = "0.4.0"
     static let commit = unsafe String(cString: martlet_commit())
     static let versionAndCommit = "\(version) (commit \(commit))"
 

@@ -6,4 +6,4 @@ resources: [services.yaml, disruption.yaml, statefulset.yaml]
 images:
   - name: martlet
     newName: martlet
-    newTag: 0.3.0
+    newTag: 0.4.0
