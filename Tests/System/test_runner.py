@@ -1,5 +1,6 @@
 """The harness and the runner never report a pass for a test that failed, was skipped or didn't run."""
 import os
+import shutil
 import subprocess
 import sys
 
@@ -66,6 +67,18 @@ def test_skipped_files_count_as_skipped(run):
 @pytest.mark.parametrize("end", [f"{THREAD}; suite.end()", "print('1 passed, 0 failed'); exit(3)"], ids=["thread", "status"])
 def test_failure_after_the_last_test(run, end):
     assert run(script("pass", end=end))[:2] == (1, "1 passed, 1 failed")
+
+
+@pytest.mark.parametrize("has_shared", [False, True])
+def test_ci_forbids_skips_only_beside_the_shared_files(tmp_path, has_shared):
+    clone = tmp_path / "clone"
+    shutil.copytree(ROOT / ".ci", clone / ".ci")
+    (clone / "tools").mkdir()
+    (clone / "tools/test").write_text('#!/bin/sh\necho "$@"\n')
+    (clone / "tools/test").chmod(0o755)
+    if has_shared:
+        (tmp_path / "shared").mkdir()
+    assert subprocess.check_output([clone / ".ci/run"], text=True).split() == ["--all", "--lint", *["--no-skips"] * has_shared]
 
 
 def test_failed_prerequisite_stops_only_its_dependents(tmp_path):
