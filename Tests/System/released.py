@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The released programs, and what each has written: a data directory and a backup, in releases/COMMIT.tar.xz.
+From feature version 14 on, the archive also has a data directory whose WAL holds observing_scripts.py.
 
 usage: released.py COMMIT    makes that archive
 """
@@ -17,10 +18,14 @@ import tempfile
 
 import redis
 
+import observing_scripts
 from harness import LONG, ROOT, Skip, admin, end_process, free_base_port, wait_until
 
 # The apply level of each release, by its commit.
-RELEASES = {"d4810a9": 1, "55923c3": 9}
+RELEASES = {"d4810a9": 1, "55923c3": 9, "8fb30331": 14}
+WITH_SCRIPT_LOG = [release for release, level in RELEASES.items() if level >= 14]
+# No snapshot may replace the entries that are to be replayed.
+SCRIPT_LOG_OPTIONS = ("--cluster.shards=1", "--journal.segment-size=1mb", "--journal.snapshot-after=1024gb")
 # In 2100: nothing may expire before somebody looks at it.
 LATER = 4_102_444_800_000
 
@@ -138,6 +143,14 @@ def contents(client):
     return json.loads(json.dumps(found))
 
 
+def make_script_log(program, place):
+    with server(program, place / "scripts", *SCRIPT_LOG_OPTIONS, f"--{observing_scripts.SMALLEST_MEMORY_LIMIT}") as (client, _):
+        observing_scripts.load_functions(client)
+        observing_scripts.observe(client)
+        observing_scripts.approach_limits(client)
+        (place / "scripts.json").write_text(json.dumps(contents(client)))
+
+
 def make(release):
     program, archive = program_of(release), archive_of(release)
     with tempfile.TemporaryDirectory() as place:
@@ -148,10 +161,12 @@ def make(release):
             fill(client, RELEASES[release])
             subprocess.run([program, "backup", "--connect", address, "--out", place / "backup"], check=True)
             (place / "contents.json").write_text(json.dumps(contents(client)))
+        if release in WITH_SCRIPT_LOG:
+            make_script_log(program, place)
         archive.parent.mkdir(exist_ok=True)
         with tarfile.open(archive, "w:xz") as file:
-            for name in ("data", "backup", "contents.json"):
-                file.add(place / name, name)
+            for path in sorted(place.iterdir()):
+                file.add(path, path.name)
 
 
 if __name__ == "__main__":

@@ -10,11 +10,12 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 
 import harness
+import observing_scripts
 from harness import MARTLET, Suite, admin, client_of, cluster, folder, wait_until
-from released import RELEASES, archive_of, contents, fill, program_of, server
+from released import RELEASES, SCRIPT_LOG_OPTIONS, WITH_SCRIPT_LOG, archive_of, contents, fill, program_of, server
 
 # The apply level of this release.
-LEVEL = 14
+LEVEL = 15
 
 suite = Suite("upgrades")
 
@@ -52,6 +53,18 @@ def backup(release):
             subprocess.run([MARTLET, "restore", place / "backup", "--connect", address], check=True,
                            capture_output=True, timeout=120)
             assert not difference(contents(client), expected)
+
+
+@suite.test_each(*WITH_SCRIPT_LOG)
+def script_log(release):
+    """its scripts replay exactly: clocks, INFO, heap sizes, addresses, iteration order and aborts at the limits"""
+    with folder() as place:
+        extract(release, place)
+        expected = json.loads((place / "scripts.json").read_text())
+        assert not list(place.glob("scripts/journal-*/snapshot-*")), "the entries that a snapshot covers are not replayed"
+        with server(MARTLET, place / "scripts", *SCRIPT_LOG_OPTIONS) as (client, _):
+            found = contents(client)
+            assert found == expected, difference(found, expected)
 
 
 class Load(threading.Thread):
@@ -249,7 +262,40 @@ def node_by_node(release):
             assert not any(text in log for text in ("state differs", "had another state", "diverged from")), log[-3000:]
 
 
-@suite.test_each(*RELEASES)
+@suite.test_each(*WITH_SCRIPT_LOG)
+def mixed_scripts(release):
+    """its nodes and one of this release store the same from scripts, whichever of them leads"""
+    harness.MARTLET = program_of(release)
+    with cluster(3, [*harness.CALM, "cluster.shards=3", "journal.segment-size=4mb", "raft.state-check=1s",
+                     observing_scripts.SMALLEST_MEMORY_LIMIT]) as nodes:
+        install(nodes, MARTLET, 1)
+        nodes.wait_balanced()
+        wait_until(lambda: levels(nodes).get("shards") == {RELEASES[release]}, 20, "the shards reach the release's level")
+        with client_of(nodes, 1) as client:
+            observing_scripts.load_functions(client)
+        with nodes.connect() as client:
+            ranges = harness.SLOT_RANGE.findall(client.run("CLUSTER", "SLOTS"))
+        assert len({port for *_, port in ranges}) == 3
+        for _, last_slot, _, leader_port in ranges:
+            database = int(last_slot) // 1024
+            with redis.Redis(port=nodes.nodes[0]["plain_port"], db=database, socket_timeout=300, decode_responses=True) as client:
+                observing_scripts.observe(client)
+                # script_log covers the limits that an older leader logs.
+                if int(leader_port) == nodes.nodes[0]["cluster_port"]:
+                    observing_scripts.approach_limits(client)
+
+        def total(name):
+            return sum(client_of(nodes, number).info("replication")[name] for number in (1, 2, 3))
+
+        def has_diverged():
+            return any("diverged from" in path.read_text() for path in nodes.path.glob("node-*/node.log"))
+
+        goal = total("martlet_state_checks") + 2 * 3 * 3
+        wait_until(lambda: has_diverged() or total("martlet_state_checks") >= goal, 30, "the replicas are compared")
+        assert not has_diverged() and total("martlet_state_differences") == 0
+
+
+@suite.test_each("d4810a9", "55923c3")
 def loop_ports(release):
     """nodes of it go on beside one that tells them of its loops' ports, and clients find their keys by each"""
     harness.MARTLET = program_of(release)
