@@ -25,6 +25,7 @@ LONG = "--long" in sys.argv[1:] or os.environ.get("MARTLET_TEST_LONG") == "1"
 # How many times slower than a quiet machine one may be. It costs time only where a test fails.
 PATIENCE = 5
 # For tests in which no node dies: leaders stay though the machine stands still for a moment.
+# Not for a test that claims "no election": see elections.py.
 CALM = ("raft.election-timeout=2s",)
 # For tests of what crosses event loops: connections are dealt to the loops in turn, and stay there.
 ROUND_ROBIN = "node.connection-placement=round-robin"

@@ -29,11 +29,6 @@ class Replicas:
         leader = wait_until(lambda: shards(self._cluster.nodes[0])[self._shard].get("leader"), 10, "the shard has a leader")
         return sorted(self._cluster.nodes, key=lambda node: node["id"] != leader)
 
-    def terms(self):
-        """The highest Raft term of every shard. An election raises it."""
-        views = [shards(node) for node in self._cluster.nodes]
-        return {number: max(view[number]["term"] for view in views) for number in views[0]}
-
     def wait_applied(self):
         """Waits until the followers have caught up. Every node has every shard, so all apply the same number of entries.
 

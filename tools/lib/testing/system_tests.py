@@ -16,13 +16,13 @@ PYTEST_COLLECTED_NOTHING = 5
 EXTENDED = """
     redis_suite following growth upgrades eviction faults containers disks libraries splits plain script_libraries
     examples partitions handshakes console sealing package streams loop_ports replacement instructions bench workload
-    slow_node deploy redis_access system_errors redis_suite_runner tls_burst bulk_libraries long_scripts large_transfers catch_up
+    slow_node deploy redis_access system_errors redis_suite_runner no_elections bulk_libraries long_scripts large_transfers catch_up
     proxy_libraries
     sentinel_clients go_client
 """.split()
 # These run alone. On a busy machine a node's periodic work would count as the cost of its requests, and a stalled node
 # would cause an election.
-EXCLUSIVE = ["counts", "instructions", "tls_burst", "libraries", "bulk_libraries", "proxy_libraries"]
+EXCLUSIVE = ["counts", "instructions", "no_elections", "libraries", "bulk_libraries", "proxy_libraries"]
 # The slowest files of the default tier.
 SLOW = "import messages tls backup collections tracking users local".split()
 
