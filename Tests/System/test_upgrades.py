@@ -160,7 +160,8 @@ def catch_up(release):
         for number in (1, 2):
             nodes.restart(number)
         # Entries that a node is still replaying would be sent from memory.
-        wait_until(lambda: client_of(nodes, 1).pipeline(transaction=False).set("replayed", 1).execute(raise_on_error=False) == [True], 30, "a leader")
+        with harness.RawClient("127.0.0.1", nodes.nodes[0]["plain_port"], 60) as client:
+            wait_until(lambda: client.run("SET", "replayed", 1) == b"+OK\r\n", 30, "a leader")
         harness.MARTLET = old
         nodes.restart(3)
         harness.MARTLET = MARTLET
