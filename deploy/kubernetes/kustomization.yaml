@@ -1,7 +1,7 @@
 # kubectl apply -k deploy/kubernetes, once there is the Secret of docs/install.md
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [services.yaml, disruption.yaml, statefulset.yaml]
+resources: [services.yaml, disruption.yaml, rollout.yaml, statefulset.yaml]
 # The image is not in a public registry: build deploy/Containerfile, push it to yours, and name it here.
 images:
   - name: martlet

@@ -6,10 +6,11 @@ metadata:
 spec:
   serviceName: martlet
   replicas: 3
-  # Bootstrap needs all three, and none is ready before it.
+  # No pod is ready without a quorum, so OrderedReady would never get past the first one.
   podManagementPolicy: Parallel
-  # One after the other, each when the last one has been ready for a while.
-  updateStrategy: {type: RollingUpdate}
+  # One pod at a time; rollout.yaml makes it wait for all the others. With an explicit partition, a pod that you delete
+  # during a rollout returns with the new template.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   minReadySeconds: 5
   selector:
     matchLabels: {app.kubernetes.io/name: martlet}
