@@ -69,6 +69,7 @@ let wrapped = [
     "luaU_undump", "luaX_next", "luaK_concat", "luaK_patchtohere", "luaK_infix", "luaO_str2d",
     "strcoll", "pow", "__sprintf_chk", "luaH_new", "luaH_resizearray", "luaH_get", "luaH_getnum",
     "luaH_getstr", "luaH_set", "luaH_setnum", "luaH_setstr", "luaH_next", "luaH_getn",
+    "luaC_step",
 ]
 let lua: [LinkerSetting] =
     [.unsafeFlags(wrapped.flatMap { ["-Xlinker", "--wrap=\($0)"] })]

@@ -1,9 +1,13 @@
 // The memory of an engine: blocks are cut from the top of the heap, and free ones are kept in lists by size.
+//
+// With garbage collection, holes (holes.c) are used before the top. Every choice depends only on the run's own history,
+// so addresses are the same on every replica.
 #define _DEFAULT_SOURCE
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "engine.h"
 
@@ -17,6 +21,10 @@
 #define ALLOCATION_UNITS 5
 // The host is polled before a block of this size is used.
 #define POLLED_BYTE_COUNT (64 << 10)
+// With garbage collection, a freed block of this size becomes a hole, which blocks of any size can use.
+#define HOLE_BYTE_COUNT (32 << 10)
+// A free range of this size gives its pages back during the run.
+#define RELEASED_BYTE_COUNT ((size_t)4 << 20)
 
 _Static_assert(sizeof(martlet_lua) <= HEAP_OFFSET, "the engine lies before its heap");
 _Static_assert((OUTPUT_OFFSET - FIRST_BYTE_COUNT) % STEP_BYTE_COUNT == 0, "the last step ends with the heap");
@@ -74,6 +82,7 @@ martlet_lua *martlet_lua_map_arena(void) {
   engine->heap_mapped_count = engine->output_mapped_count = FIRST_BYTE_COUNT;
   engine->frozen_end = engine->heap_top = engine->heap_peak = arena + HEAP_OFFSET;
   engine->heap_limit = engine->heap_top + MARTLET_LUA_MEMORY_LIMIT;
+  engine->run.pacing.threshold = INT64_MAX;
   return engine;
 }
 
@@ -107,6 +116,9 @@ void martlet_lua_poll(martlet_lua *engine) {
 
 void martlet_lua_charge_memory(martlet_lua *engine, int64_t count) {
   engine->run.host_memory += count;
+  // Garbage competes with the commands for the limit.
+  engine->run.pacing.threshold -= count;
+  if (is_past_threshold(engine)) martlet_lua_check_pacing(engine);
   engine->run.spare_memory -= (count + 7) & ~(int64_t)7;
   if (engine->run.spare_memory >= 0) return;
   if (-engine->run.spare_memory > engine->heap_limit - engine->heap_top) {
@@ -142,14 +154,55 @@ void martlet_lua_trim_output(martlet_lua *engine) {
   engine->output_peak = 0;
 }
 
-void *martlet_lua_take(martlet_lua *engine, size_t count) {
-  char *block = engine->heap_top;
-  if (count > (size_t)(engine->heap_limit - block)) martlet_lua_stop(engine, MARTLET_LUA_OUT_OF_MEMORY);
+INLINE size_t aligned(size_t count) { return (count + 7) & ~(size_t)7; }
+
+INLINE void count_allocation(martlet_lua *engine, size_t count) {
   spend(engine, ALLOCATION_UNITS + (int64_t)(count / BYTES_PER_UNIT));
-  // The limit is a multiple of 8 too.
-  engine->heap_top += (count + 7) & ~(size_t)7;
+  engine->run.pacing.used_count += (int64_t)aligned(count);
+}
+
+// Returns the block, so that the fast path ends in a tail call and saves no registers.
+__attribute__((noinline)) static void *note_growth(martlet_lua *engine, void *block) {
+  martlet_lua_check_pacing(engine);
   if (engine->heap_top > engine->heap_peak) raise_heap_peak(engine);
   return block;
+}
+
+INLINE void *take_from_top(martlet_lua *engine, size_t count) {
+  char *block = engine->heap_top;
+  if (count > (size_t)(engine->heap_limit - block)) martlet_lua_stop(engine, MARTLET_LUA_OUT_OF_MEMORY);
+  count_allocation(engine, count);
+  // The limit is a multiple of 8 too.
+  engine->heap_top = block + aligned(count);
+  if (engine->heap_top > engine->heap_peak || is_past_threshold(engine)) return note_growth(engine, block);
+  return block;
+}
+
+__attribute__((noinline)) static void *take_from_hole_or_top(martlet_lua *engine, size_t count) {
+  void *block = count <= OUTPUT_OFFSET ? martlet_lua_take_from_hole(engine, aligned(count)) : NULL;
+  if (!block) return take_from_top(engine, count);
+  count_allocation(engine, count);
+  return is_past_threshold(engine) ? note_growth(engine, block) : block;
+}
+
+void *martlet_lua_take(martlet_lua *engine, size_t count) {
+  if (engine->run.may_have_holes) return take_from_hole_or_top(engine, count);
+  return take_from_top(engine, count);
+}
+
+void martlet_lua_reclaim(martlet_lua *engine, char *start, size_t count) {
+  if (engine->run.pacing.mode == MARTLET_LUA_STRESS_COLLECTOR) {
+    memset(start, 0xDB, count);
+  } else if (count >= RELEASED_BYTE_COUNT) {
+    uintptr_t page_mask = (uintptr_t)getpagesize() - 1;
+    uintptr_t first = ((uintptr_t)start + page_mask) & ~page_mask, end = ((uintptr_t)start + count) & ~page_mask;
+    madvise((void *)first, end - first, MADV_DONTNEED);
+  }
+  if (start + count == engine->heap_top) {
+    engine->heap_top = start;
+  } else {
+    martlet_lua_add_hole(engine, start, count);
+  }
 }
 
 typedef struct {
@@ -165,6 +218,8 @@ static SizeClass class_of(size_t count) {
   return (SizeClass){4 * shift + steps, steps << shift};
 }
 
+size_t martlet_lua_capacity_for(size_t count) { return class_of(count).capacity; }
+
 static void *allocate(martlet_lua *engine, SizeClass size) {
   uint32_t *first = &engine->run.free_blocks[size.index];
   if (*first == 0) return martlet_lua_take(engine, size.capacity);
@@ -177,6 +232,14 @@ static void *allocate(martlet_lua *engine, SizeClass size) {
 static void deallocate(martlet_lua *engine, char *block, SizeClass size) {
   if (block + size.capacity == engine->heap_top) {
     engine->heap_top = block;
+    engine->run.pacing.used_count -= (int64_t)size.capacity;
+    return;
+  }
+  if (size.capacity >= HOLE_BYTE_COUNT && engine->run.pacing.mode != MARTLET_LUA_KEEP_GARBAGE) {
+    martlet_lua_reclaim(engine, block, size.capacity);
+    // Only a collection merges holes, so this must not postpone it.
+    engine->run.pacing.used_count -= (int64_t)size.capacity;
+    engine->run.pacing.threshold -= (int64_t)size.capacity;
     return;
   }
   uint32_t *first = &engine->run.free_blocks[size.index];
@@ -195,7 +258,7 @@ void *martlet_lua_reallocate(void *context, void *old_block, size_t old_count, s
   bool is_frozen = (char *)old_block < engine->frozen_end;
   if (size.index == old_size.index) return old_block;
   if (!is_frozen && count > old_count && (char *)old_block + old_size.capacity == engine->heap_top) {
-    martlet_lua_take(engine, size.capacity - old_size.capacity);
+    take_from_top(engine, size.capacity - old_size.capacity);
     return old_block;
   }
   void *block = count ? allocate(engine, size) : NULL;

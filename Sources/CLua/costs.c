@@ -41,8 +41,17 @@ static void count_call(lua_State *L, const Value *function, int64_t units) {
 }
 
 int __real_luaD_precall(lua_State *L, Value *function, int result_count);
+
+// Every call is a safe point. The collector never moves the stack, so `function` stays valid. This is out of line to
+// keep a stack frame out of ordinary calls.
+__attribute__((cold, noinline)) static int collect_and_precall(lua_State *L, Value *function, int result_count) {
+  martlet_lua_collect(L);
+  return __real_luaD_precall(L, function, result_count);
+}
+
 int __wrap_luaD_precall(lua_State *L, Value *function, int result_count) {
   count_call(L, function, CALL_UNITS);
+  if (engine_of(L)->run.pacing.is_due) return collect_and_precall(L, function, result_count);
   return __real_luaD_precall(L, function, result_count);
 }
 
@@ -57,6 +66,7 @@ int __wrap_luaD_poscall(lua_State *L, Value *first_result) {
 void __real_luaD_call(lua_State *L, Value *function, int result_count);
 void __wrap_luaD_call(lua_State *L, Value *function, int result_count) {
   count_call(L, function, CALL_FROM_C_UNITS);
+  if (engine_of(L)->run.pacing.is_due) martlet_lua_collect(L);
   ptrdiff_t index = function - L->stack;
   __real_luaD_call(L, function, result_count);
   spend(engine_of(L), (L->top - L->stack - index) / 2);

@@ -54,9 +54,13 @@ static bool is_expected_lua(lua_State *L) {
   if (L->hook != martlet_lua_count_instructions || L->hook_countdown != HOOK_INTERVAL) return false;
   if (L->frame != L->frames || L->frame->base != L->top || L->top != L->stack + 1) return false;
   if (L->globals.table != lua_topointer(L, LUA_GLOBALSINDEX) || engine->head_count > HEAD_CAPACITY) return false;
+  const Shared *shared = L->shared;
+  if ((const void *)shared != L + 1 || shared->step_threshold != NO_STEP_THRESHOLD) return false;
+  if (shared->main_coroutine != L || shared->upvalue_ring.after != &shared->upvalue_ring) return false;
   if (luaL_loadstring(L, "local a, b, c") != 0) return false;
   const Prototype *prototype = L->top[-1].closure->prototype;
   if (prototype->register_count != 3 || prototype->code_count != 1) return false;
+  if (prototype->variable_count != 3 || strcmp(bytes_of(prototype->variables[2].name), "c") != 0) return false;
   Table *table = luaH_new(L, 0, 0);
   push_value(L, table_value(table));
   lua_pushvalue(L, -1);
@@ -115,6 +119,7 @@ static void begin(martlet_lua *engine, const martlet_lua_program *program, size_
   lua_State *L = memcpy(engine->L, engine->head, engine->head_count);
   *L->frame = engine->first_frame;
   memset(&engine->run, 0, sizeof engine->run);
+  engine->run.pacing.threshold = INT64_MAX;
   engine->strings[CODE_STRINGS] = program->code_strings;
   engine->strings[NEW_STRINGS] = program->new_strings;
   engine->frozen_end = program->start + program->code_count;
@@ -352,8 +357,14 @@ martlet_lua_result martlet_lua_run(martlet_lua *engine, const martlet_lua_reques
 
   size_t word_byte_count = request->word_count * (WORD_OVERHEAD_BYTE_COUNT / 2);
   for (size_t index = 0; index < request->word_count; index++) word_byte_count += request->words[index].count;
-  begin(engine, program, MARTLET_LUA_MEMORY_LIMIT + 2 * word_byte_count);
-  if (request->extra_memory > 0) grant_memory(engine, (size_t)request->extra_memory);
+  size_t memory_limit = MARTLET_LUA_MEMORY_LIMIT + 2 * word_byte_count;
+  begin(engine, program, memory_limit);
+  if (request->extra_memory > 0 && !request->withholds_extra_memory) {
+    grant_memory(engine, (size_t)request->extra_memory);
+  }
+  if (request->collection != MARTLET_LUA_KEEP_GARBAGE) {
+    martlet_lua_start_pacing(engine, request->collection, (int64_t)memory_limit + request->extra_memory);
+  }
 
   // Making KEYS and ARGV has a budget of its own. Only words that are chosen to collide can use it up.
   martlet_lua_result result = {0};

@@ -19,6 +19,7 @@
 #define OUTPUT_OFFSET ((size_t)1280 << 20)
 #define ARENA_BYTE_COUNT (2 * OUTPUT_OFFSET)
 #define SIZE_CLASS_COUNT 128
+#define HOLE_BIN_COUNT 256
 #define RECENT_REGION_COUNT 64
 #define HEAD_CAPACITY 768
 // So many bytes are copied, compared or hashed for one unit of work.
@@ -56,10 +57,34 @@ typedef struct {
   martlet_lua_function description;
 } Registration;
 
+// When the next collection starts (pacing.c).
+typedef struct {
+  martlet_lua_collection mode;
+  // A collection starts at the next safe point.
+  bool is_due;
+  // By `collectgarbage("stop")`.
+  bool is_stopped;
+  // The bytes that survived the last collection or were allocated since; and the count above which the next is due.
+  int64_t used_count;
+  int64_t threshold;
+  // The end of the program's image. The collector frees nothing below it.
+  char *floor;
+  // The run's full memory limit, in bytes above `floor`.
+  int64_t memory_limit;
+  // Of `collectgarbage`: two percentages, and the bytes that its steps have paid for.
+  int pause;
+  int step_multiplier;
+  int64_t step_credit;
+} Pacing;
+
 // What begins as zeros in each run.
 typedef struct {
   // The first free block of each size, as an offset in the arena.
   uint32_t free_blocks[SIZE_CLASS_COUNT];
+  // A set bit says that a bin of `holes` is not empty.
+  uint64_t filled_bins[HOLE_BIN_COUNT / 64];
+  bool may_have_holes;
+  Pacing pacing;
   // A model of the processor's cache (tables.c).
   uint16_t recent_regions[RECENT_REGION_COUNT];
   _Alignas(16) char settings[MARTLET_LUA_SETTINGS_BYTE_COUNT];
@@ -115,6 +140,8 @@ struct martlet_lua {
   size_t head_count;
   char head[HEAD_CAPACITY];
   Frame first_frame;
+  // The first hole of each bin, as an offset in the arena (holes.c).
+  uint32_t holes[HOLE_BIN_COUNT];
 };
 
 // ---- Work (costs.c)
@@ -142,8 +169,12 @@ static inline Value table_value(Table *table) { return (Value){.table = table, .
 // ---- Memory (arena.c)
 
 martlet_lua *martlet_lua_map_arena(void);
-// Memory that is never given back during the run.
+// A block of `count` bytes, rounded up to a multiple of 8, that only the collector can free.
 void *martlet_lua_take(martlet_lua *engine, size_t count);
+// The size of the block that `martlet_lua_reallocate` provides for `count` bytes.
+size_t martlet_lua_capacity_for(size_t count);
+// Makes a range of the heap available again. It must not be in a list of free blocks or holes.
+void martlet_lua_reclaim(martlet_lua *engine, char *start, size_t count);
 // A `lua_Alloc`. It ends the run instead of failing.
 void *martlet_lua_reallocate(void *engine, void *block, size_t old_count, size_t count);
 // Makes the output usable up to `output_count`.
@@ -155,6 +186,43 @@ __attribute__((cold)) void martlet_lua_poll(martlet_lua *engine);
 // Give pages back to the system if many were used.
 void martlet_lua_trim_heap(martlet_lua *engine);
 void martlet_lua_trim_output(martlet_lua *engine);
+
+// ---- Holes: free ranges below the top of the heap (holes.c). Sizes are multiples of 8.
+
+void martlet_lua_add_hole(martlet_lua *engine, char *start, size_t count);
+// NULL if no hole is large enough.
+void *martlet_lua_take_from_hole(martlet_lua *engine, size_t count);
+
+// ---- Garbage collection (collector.c, pacing.c, interning.c)
+
+// Frees everything that the script can't reach, and returns the bytes that survive above the floor. Only at a safe
+// point: `L` is about to call a function, is between two instructions, or is in `collectgarbage`.
+int64_t martlet_lua_mark_and_sweep(lua_State *L);
+// Removes the strings without a mark from the run's set. Each string costs `string_units`.
+void martlet_lua_sweep_strings(martlet_lua *engine, int64_t string_units);
+
+// A collection has one mark bit for every 8 bytes of the heap. They borrow the output, which is idle at safe points.
+static inline uint64_t *marks_of(martlet_lua *engine) { return (uint64_t *)((char *)engine + OUTPUT_OFFSET); }
+
+// Frozen objects are always live, and have no bits set.
+static inline bool is_marked(martlet_lua *engine, const void *address) {
+  uint32_t bit = (uint32_t)(uintptr_t)address / 8;
+  return (const char *)address < engine->frozen_end || marks_of(engine)[bit / 64] >> bit % 64 & 1;
+}
+
+// Enables the collector for a run that has allocated nothing yet.
+void martlet_lua_start_pacing(martlet_lua *engine, martlet_lua_collection mode, int64_t memory_limit);
+// Collects at a safe point, and schedules the next collection.
+__attribute__((cold)) void martlet_lua_collect(lua_State *L);
+// `collectgarbage` and `gcinfo`.
+int martlet_lua_control_collector(lua_State *L);
+int martlet_lua_count_kibibytes(lua_State *L);
+// Makes a collection due if the run is past its threshold.
+void martlet_lua_check_pacing(martlet_lua *engine);
+
+static inline bool is_past_threshold(const martlet_lua *engine) {
+  return engine->run.pacing.used_count > engine->run.pacing.threshold;
+}
 
 // ---- Tables (tables.c)
 

@@ -10,6 +10,8 @@
 #define FIRST_BUCKET_COUNT 32
 // From so many strings on, a set no longer fits into the processor's cache.
 #define LARGE_BUCKET_COUNT (1u << 16)
+// A collection shrinks a sparse set, but not below this size, which steady garbage would soon need again.
+#define SHRUNK_BUCKET_COUNT (1u << 15)
 
 // Short strings get the hash that they have in Redis 7, since it decides the order of `pairs`.
 static uint32_t hash_of(martlet_lua *engine, const char *bytes, size_t count) {
@@ -62,6 +64,38 @@ static void enlarge(martlet_lua *engine, StringSet *set) {
     }
   }
   martlet_lua_reallocate(engine, old.buckets, old.bucket_count * sizeof(String *), 0);
+}
+
+// Works in place, because a string's bucket in the smaller set never comes after its old one.
+static void shrink(martlet_lua *engine, StringSet *set) {
+  StringSet old = *set;
+  spend(engine, old.bucket_count / 4 + 2 * (int64_t)old.count);
+  while (set->bucket_count > SHRUNK_BUCKET_COUNT && old.count < set->bucket_count / 8) set->bucket_count /= 4;
+  set->count = 0;
+  for (uint32_t index = 0; index < old.bucket_count; index++) {
+    String *string = old.buckets[index];
+    old.buckets[index] = NULL;
+    for (String *next; string; string = next) {
+      next = string->next;
+      insert(set, string);
+    }
+  }
+}
+
+void martlet_lua_sweep_strings(martlet_lua *engine, int64_t string_units) {
+  StringSet *set = &engine->strings[NEW_STRINGS];
+  spend(engine, set->bucket_count / 2 + set->count * string_units);
+  for (uint32_t index = 0; index < set->bucket_count; index++) {
+    for (String **link = &set->buckets[index]; *link;) {
+      if (is_marked(engine, *link)) {
+        link = &(*link)->next;
+      } else {
+        *link = (*link)->next;
+        set->count--;
+      }
+    }
+  }
+  if (set->bucket_count > SHRUNK_BUCKET_COUNT && set->count < set->bucket_count / 16) shrink(engine, set);
 }
 
 String *luaS_newlstr(lua_State *L, const char *bytes, size_t count) {

@@ -61,15 +61,27 @@ typedef struct Userdata {
   size_t count;
 } Userdata;
 
+typedef struct {
+  String *name;
+  int scope[2];
+} Variable;
+
 typedef struct Prototype {
   OBJECT_HEAD(Prototype);
   Value *constants;
   uint32_t *code;
-  void *other_lists[5];
+  struct Prototype **children;
+  int *lines;
+  Variable *variables;
+  String **upvalue_names;
+  String *source;
   int upvalue_name_count;
   int constant_count;
   int code_count;
-  int other_counts[5];
+  int line_count;
+  int child_count;
+  int variable_count;
+  int line_range[2];
   void *gray;
   uint8_t upvalue_count;
   uint8_t parameter_count;
@@ -89,7 +101,15 @@ typedef struct Closure {
 
 typedef struct Upvalue {
   OBJECT_HEAD(Upvalue);
+  // In a coroutine's stack while the upvalue is open; afterwards it points to `closed`.
   Value *slot;
+  union {
+    Value closed;
+    // The ring of the open upvalues of all coroutines.
+    struct {
+      struct Upvalue *before, *after;
+    };
+  };
 } Upvalue;
 
 typedef struct {
@@ -110,6 +130,17 @@ typedef struct {
   uint8_t phase;
   int sweep_index;
   Table *newest_object;
+  void *collector_lists[5];
+  // Where `..` assembles its result.
+  martlet_lua_buffer scratch;
+  // Lua calls `luaC_step` at its next check once it has allocated so many bytes.
+  size_t step_threshold;
+  size_t other_byte_counts[3];
+  int collector_settings[2];
+  lua_CFunction panic;
+  Value registry;
+  lua_State *main_coroutine;
+  Upvalue upvalue_ring;
 } Shared;
 
 struct lua_State {
@@ -135,7 +166,15 @@ struct lua_State {
   Value globals;
   Value environment;
   Upvalue *open_upvalues;
+  void *gray;
+  void *error_jump;
+  ptrdiff_t error_handler;
 };
+
+// The tags that lua.h lacks. A dead key is that of a removed entry whose object was collected.
+enum { TAG_PROTOTYPE = LUA_TTHREAD + 1, TAG_UPVALUE, TAG_DEAD_KEY };
+// The `step_threshold` of a stopped collector.
+#define NO_STEP_THRESHOLD (SIZE_MAX - 2)
 
 // The compiler's state for one function; only its first fields.
 typedef struct Compilation {
@@ -170,6 +209,8 @@ typedef struct {
 static inline const char *bytes_of(const String *string) { return (const char *)(string + 1); }
 // Only if `is_c`.
 static inline Value *upvalues_of(Closure *closure) { return (Value *)(closure + 1); }
+// Unless `is_c`.
+static inline Upvalue **shared_upvalues_of(Closure *closure) { return (Upvalue **)(closure + 1); }
 
 extern const Value luaO_nilobject_;
 void luaC_link(lua_State *L, void *object, uint8_t tag);

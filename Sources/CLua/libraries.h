@@ -1,7 +1,8 @@
 // What the libraries that scripts see have in common.
 //
-// Nothing is collected while a script runs, and all its memory is dropped when it ends. So a function keeps nothing
-// outside Lua's memory, never calls malloc, and need not clean up before it raises an error.
+// A function keeps nothing outside Lua's memory, never calls malloc, and need not clean up before it raises an error.
+// Garbage is never collected while a C function runs, unless it calls a function or a metamethod. Across such a call,
+// its objects must be on the stack and its buffers pinned.
 #ifndef CLUA_LIBRARIES_H
 #define CLUA_LIBRARIES_H
 
@@ -31,6 +32,11 @@ typedef struct {
 void martlet_lua_grow(lua_State *L, martlet_lua_buffer *buffer, size_t count);
 // Gives its memory back, for the script to use again.
 void martlet_lua_release(lua_State *L, martlet_lua_buffer *buffer);
+
+// Keeps the collector from freeing the buffer, which must not grow meanwhile. The pin may take a slot of the stack.
+void martlet_lua_pin(lua_State *L, const martlet_lua_buffer *buffer);
+// Removes the pin, which must be just below the top value.
+void martlet_lua_unpin(lua_State *L);
 
 static inline void martlet_lua_append(lua_State *L, martlet_lua_buffer *buffer, const void *bytes, size_t count) {
   if (count == 0) return;

@@ -169,10 +169,11 @@ static void expand(const Matcher *matcher, Piece template, martlet_lua_buffer *o
   }
 }
 
-// What the third argument, a function or a table, maps the match to. A popped string stays valid: nothing is collected.
-static Piece look_up(const Matcher *matcher) {
+// What the third argument, a function or a table, maps the match to. The piece is valid until the next call.
+static Piece look_up(const Matcher *matcher, const martlet_lua_buffer *output) {
   lua_State *L = matcher->L;
   spend(engine_of(L), LOOKUP_UNITS);
+  martlet_lua_pin(L, output);
   if (L->base[2].tag == LUA_TTABLE) {
     push_piece(L, piece_of_group(matcher, 1));
     lua_gettable(L, 3);
@@ -180,6 +181,7 @@ static Piece look_up(const Matcher *matcher) {
     push_value(L, L->base[2]);
     lua_call(L, yield(matcher), 1);
   }
+  martlet_lua_unpin(L);
   Value value = L->top[-1];
   Piece piece = value.tag == LUA_TSTRING ? piece_of_string(value.string) : (Piece){.number = value.number};
   if (value.tag != LUA_TSTRING && value.tag != LUA_TNUMBER) {
@@ -205,7 +207,7 @@ static int gsub(lua_State *L) {
     if (has_template) {
       expand(&matcher, piece_of_argument(L, 3), &output);
     } else {
-      write_piece(L, &output, look_up(&matcher));
+      write_piece(L, &output, look_up(&matcher, &output));
     }
   }
   if (count == 0) {

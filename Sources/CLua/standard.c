@@ -1,4 +1,4 @@
-// Lua's standard functions, where the stock ones are unbounded, unsafe, wasteful without a collector, or not Redis's.
+// Lua's standard functions, where the stock ones are unbounded, unsafe, wasteful, or not Redis's.
 //
 // The others need nothing: what they do is counted in tables.c, interning.c, numbers.c and costs.c.
 #include "engine.h"
@@ -66,33 +66,6 @@ static int unpack_list(lua_State *L) {
   return (int)count;
 }
 
-static double used_kibibytes(lua_State *L) {
-  martlet_lua *engine = engine_of(L);
-  return (double)(engine->heap_top - (char *)engine) / 1024;
-}
-
-static int collect_nothing(lua_State *L) {
-  enum { COUNT, STEP, SET_PAUSE, SET_STEP_MULTIPLIER };
-  static const char *const options[] = {"count", "step", "setpause", "setstepmul", "stop", "restart", "collect", NULL};
-  martlet_lua_charge(L, 8);
-  int option = luaL_checkoption(L, 1, "collect", options);
-  luaL_optinteger(L, 2, 0);
-  if (option == COUNT) {
-    lua_pushnumber(L, used_kibibytes(L));
-  } else if (option == STEP) {
-    // Says that a cycle is complete, so that a loop that waits for it ends.
-    lua_pushboolean(L, true);
-  } else {
-    lua_pushinteger(L, option == SET_PAUSE ? LUAI_GCPAUSE : option == SET_STEP_MULTIPLIER ? LUAI_GCMUL : 0);
-  }
-  return 1;
-}
-
-static int count_kibibytes(lua_State *L) {
-  lua_pushinteger(L, (lua_Integer)used_kibibytes(L));
-  return 1;
-}
-
 int martlet_lua_load(lua_State *L, const char *text, size_t count, const char *name) {
   martlet_lua_charge(L, 60 + (int64_t)count);
   char short_name[CHUNK_NAME_CAPACITY] = {0};
@@ -119,8 +92,10 @@ static int load_pieces(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   martlet_lua_buffer text = {0};
   for (;; lua_pop(L, 1)) {
+    martlet_lua_pin(L, &text);
     lua_pushvalue(L, 1);
     int status = lua_pcall(L, 0, 1, 0);
+    martlet_lua_unpin(L);
     if (status != 0) return finish_load(L, status);
     if (lua_isnil(L, -1)) break;
     size_t count;
@@ -268,9 +243,10 @@ void martlet_lua_adapt_standard(lua_State *L) {
   static const luaL_Reg globals[] = {
       {"pcall", call_protected},    {"setmetatable", guard_setmetatable},
       {"tonumber", guard_tonumber}, {"tostring", guard_tostring},
-      {"unpack", unpack_list},      {"collectgarbage", collect_nothing},
-      {"gcinfo", count_kibibytes},  {"loadstring", load_string},
-      {"load", load_pieces},        {NULL, NULL},
+      {"unpack", unpack_list},      {"collectgarbage", martlet_lua_control_collector},
+      {"gcinfo", martlet_lua_count_kibibytes},
+      {"loadstring", load_string},  {"load", load_pieces},
+      {NULL, NULL},
   };
   static const luaL_Reg strings[] = {
       {"rep", repeat},      {"lower", to_lower},      {"upper", to_upper},  {"reverse", reverse},

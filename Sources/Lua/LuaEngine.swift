@@ -26,6 +26,8 @@ package import RESP
         package var memoryLimit = LuaEngine.memoryLimit
         /// Whether a command's reply that is too long ends the run, instead of being an error that the script can catch.
         package var endsAtLongReply = false
+        /// Collections are paced by ``memoryLimit``, so a run that continues a suspended one needs the same limit.
+        package var garbage = Garbage.kept
         /// If set, the run is suspended after so many units, and wherever it would meet a limit.
         package var inlineWorkLimit: Int?
         /// Only for a planted bug: the script gets one more argument of so many bytes, which moves its tables.
@@ -43,6 +45,15 @@ package import RESP
             self.seed = seed
             self.workLimit = workLimit
         }
+    }
+
+    /// What happens to the values that a script can no longer reach. The raw values are those of `martlet_lua_collection`.
+    package enum Garbage: UInt32, Sendable {
+        /// They stay until the run ends.
+        case kept
+        case collected
+        /// Only for tests: they are collected at every opportunity, and overwritten.
+        case collectedEagerly
     }
 
     package enum Ending: Sendable {
@@ -172,7 +183,7 @@ package import RESP
         let version = reply.isDiscarding || !hasRoom ? 0 : Int32(reply.version.rawValue)
         let (isInline, messageCount) = (job.inlineWorkLimit != nil, messages.count)
         let workLimit = min(job.workLimit, job.inlineWorkLimit ?? .max)
-        let extraMemory = isInline ? 0 : job.memoryLimit - Self.memoryLimit
+        let extraMemory = job.memoryLimit - Self.memoryLimit
         answer.buffer.truncate(to: 0)
         recordedCount = 0
         let result = withoutActuallyEscaping(call) { call in
@@ -186,7 +197,9 @@ package import RESP
                         program: job.program.compiled, function: job.function,
                         words: words.baseAddress, word_count: words.count, key_count: job.keyCount,
                         seed: job.seed, work_limit: Int64(workLimit), version: version,
-                        host: Host.functions(host), extra_memory: Int64(extraMemory))
+                        host: Host.functions(host), extra_memory: Int64(extraMemory),
+                        withholds_extra_memory: isInline,
+                        collection: martlet_lua_collection(job.garbage.rawValue))
                     return unsafe martlet_lua_run(open(), &request)
                 }
             }

@@ -92,6 +92,14 @@ typedef struct {
   bool (*poll)(void *context, int64_t memory);
 } martlet_lua_host;
 
+typedef enum {
+  // Garbage stays until the run ends, as in log entries below feature version 15.
+  MARTLET_LUA_KEEP_GARBAGE,
+  MARTLET_LUA_COLLECT_GARBAGE,
+  // For tests: collects at every safe point that follows an allocation, and overwrites the freed memory.
+  MARTLET_LUA_STRESS_COLLECTOR,
+} martlet_lua_collection;
+
 typedef struct {
   const martlet_lua_program *program;
   // Which function of a library.
@@ -109,6 +117,10 @@ typedef struct {
   martlet_lua_host host;
   // What the heap and the commands may take beyond MARTLET_LUA_MEMORY_LIMIT.
   int64_t extra_memory;
+  // Grants none of `extra_memory`, for a run that is repeated if it reaches a limit. The collector is still paced by
+  // the full limit, so both runs collect at the same points.
+  bool withholds_extra_memory;
+  martlet_lua_collection collection;
 } martlet_lua_request;
 
 typedef enum {

@@ -88,6 +88,7 @@ extension CommandExecutor {
         if script.canRollBack {
             (job.memoryLimit, job.endsAtLongReply) = (context.scriptTerms.memoryLimit, true)
         }
+        if machine.level >= ApplyLevel.garbageCollection { job.garbage = .collected }
         if context.inlineWork < .max {
             let left = context.inlineWork &- request.count &* workOfWord &- request.bytes.count
             guard left > 0 else {
@@ -137,7 +138,9 @@ extension CommandExecutor {
             throw ended(
                 script.canRollBack
                     ? "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, by maxmemory and the nodes' free memory, and "
-                        + "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
+                        + (job.garbage == .kept
+                            ? "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
+                            : "1280 MiB for Lua values")
                     : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
     }

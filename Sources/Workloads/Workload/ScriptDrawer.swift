@@ -55,7 +55,9 @@ package enum ScriptDrawer {
         case 1: return "note(math.random(1000000))"
         case 2:
             return "do local t, s = {}, '' for i = 1, 6 do t[{}] = i t['k' .. i] = -i end "
-                + "for _, v in pairs(t) do s = s .. v end note(s) end"
+                + "for _, v in pairs(t) do s = s .. v end "
+                + "t = setmetatable({{}, t}, {__mode = 'v'}) collectgarbage() "
+                + "note{s, #t, tostring({}), collectgarbage('count')} end"
         case 3: return "if math.random(2) == 1 then error('in the middle') end"
         case 4: return "for i = 1, 300 do redis.call('INCR', KEYS[1] .. ':turns') end"
         case 5: return "note(redis.pcall('KEYS', KEYS[1] .. '*'))"
