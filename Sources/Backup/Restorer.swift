@@ -56,7 +56,9 @@ package enum Restorer {
         willBegin(checked)
         try restoreScripts(of: checked, caller, replaces: replacesKeys)
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
-        let isLate = { (name: String) in name.hasPrefix("maxmemory") }
+        let isLate = { (name: String) in
+            name.hasPrefix("maxmemory") || name == ParameterTable.minReplicasKey
+        }
         refused += try setParameters(checked.header.parameters, caller) { !isLate($0) }
         try suspendEviction(by: checked.header.parameters, caller)
         let before = try caller.evictedKeyCounts()
@@ -148,12 +150,11 @@ package enum Restorer {
         where ![DatabaseID.kindSetting, BackupCommands.userParameter].contains(parameters[position])
             && isWanted(parameters[position])
         {
+            guard let name = ParameterTable.nameToRestore(parameters[position]) else { continue }
             let reply = try caller.ask(
-                ["CONFIG", "SET", parameters[position], parameters[position + 1]]
-                    .map { Array($0.utf8) }, slot: SlotID(0))
-            if case .error(let error) = reply {
-                refused.append("\(parameters[position]): \(error)")
-            }
+                ["CONFIG", "SET", name, parameters[position + 1]].map { Array($0.utf8) },
+                slot: SlotID(0))
+            if case .error(let error) = reply { refused.append("\(name): \(error)") }
         }
         return refused
     }

@@ -13,7 +13,13 @@ package struct Monitors {
     /// How many of this loop wait for the other loops to know of them.
     fileprivate var comingCount = 0
 
-    package var areThere: Bool { !clients.isEmpty || !loops.isEmpty }
+    fileprivate var buffers = MonitorBuffers()
+    fileprivate var polledAt = Instant.zero
+
+    /// Whether this node has some.
+    package var areLocal: Bool { !clients.isEmpty || !loops.isEmpty }
+    /// Whether this node or a peer has some.
+    package var areThere: Bool { areLocal || !buffers.isEmpty }
 
     /// A request as `MONITOR` shows it, without passwords.
     package static func line(
@@ -92,6 +98,40 @@ extension Subscribers {
         monitors.loops.removeAll { $0 == loop }
         if areThere { monitors.loops.append(loop) }
         noteListeners(using: &services)
+    }
+
+    /// Shows a client's command to the monitors of this node, and keeps it for those of peers.
+    package mutating func show(command line: [UInt8], using services: inout LoopServices) {
+        monitors.buffers.add(line)
+        show(line, isRelayed: false, using: &services)
+    }
+
+    /// Answers a peer's poll.
+    package mutating func takeMonitorLines(
+        for poller: UInt64, now: Moment, using services: inout LoopServices
+    ) -> [UInt8] {
+        let lines = monitors.buffers.take(for: poller, now: now)
+        noteListeners(using: &services)
+        return lines
+    }
+
+    /// Forgets peers that have stopped polling, and returns whether to poll for this loop's monitors on the standalone port.
+    package mutating func tickMonitors(now: Instant, using services: inout LoopServices) -> Bool {
+        guard now.milliseconds(since: monitors.polledAt) >= MonitorBuffers.pollMilliseconds else {
+            return false
+        }
+        monitors.polledAt = now
+        monitors.buffers.removeIdle(now: now)
+        noteListeners(using: &services)
+        return monitors.clients.contains { services.connections[$0].isStandaloneClient }
+    }
+
+    /// Shows a peer's answer to this loop's monitors on the standalone port.
+    package mutating func show(ofPeer lines: [UInt8], using services: inout LoopServices) {
+        guard !lines.isEmpty else { return }
+        for index in monitors.clients where services.connections[index].isStandaloneClient {
+            push(lines.span, to: index, using: &services)
+        }
     }
 
     /// Shows the commands that scripts have called on this loop's replicas.

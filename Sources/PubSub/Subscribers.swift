@@ -121,7 +121,7 @@ package struct Subscribers: ~Copyable {
 
     func noteListeners(using services: inout LoopServices) {
         services.connections.hasListeners = clientCount > 0 || monitors.areThere
-        if monitors.areThere {
+        if monitors.areLocal {
             services.executor.scriptTrace.isOn = true
         } else {
             services.executor.scriptTrace = ScriptTrace()

@@ -363,7 +363,7 @@ extension Replicas {
     ) -> Bool {
         guard shards[index].kind == .shard, !shards[index].raft.lacksRoom(now: now),
             shards[index].raft.hasCommittedOwnTerm,
-            !shards[index].isHalted, !shards[index].holdsWrites,
+            !shards[index].isHalted, !shards[index].holdsWrites, !writeGate.isPaused,
             let deadline = shards[index].machine?.earliestDeadlineBound,
             deadline <= shards[index].stamp(now: now)
         else { return false }

@@ -50,7 +50,8 @@ extension Replicas {
             lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
             certainRoom: shards[shard].local.memory.hasQuota ? 0 : left,
             hasLongRequest: shards[shard].longRequest != nil,
-            holdsWrites: shards[shard].holdsWrites,
+            holdsWrites: shards[shard].holdsWrites || writeGate.isPaused
+                || lacksReplicas(shard, now: now),
             level: shards[shard].level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
         shards[shard].viewTurn = turn
@@ -131,7 +132,14 @@ extension Replicas {
         let group = shards[shard].group
         let view = shards[shard].view
         if view.isPaused || shards[shard].loan != nil { return nil }
-        if shards[shard].holdsWrites { return .wait(.backlog(group)) }
+        if view.holdsWrites {
+            if shards[shard].holdsWrites { return .wait(.backlog(group)) }
+            if isGated(request, row, on: shard, now: now, services) {
+                return gate(
+                    request, row, at: location, on: shard, for: requester, now: now,
+                    using: &services)
+            }
+        }
         // The cluster has the level already, and the shard is about to get it.
         if view.level < ApplyLevel.newest,
             view.level < services.executor.level(of: row, request)
@@ -405,6 +413,51 @@ extension Replicas {
         return isFinal
     }
 
+    private func lacksReplicas(_ shard: ShardIndex, now: Moment) -> Bool {
+        writeGate.lacksReplicas(shards[shard].raft.progress, now: now.boot)
+    }
+
+    @inline(never)
+    private func isGated(
+        _ request: borrowing Request, _ row: Int, on shard: ShardIndex, now: Moment,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        (writeGate.isPaused || lacksReplicas(shard, now: now))
+            && WriteGate.applies(to: request, row, on: shards[shard].ownedMachine, services)
+    }
+
+    /// Delays or refuses a write that the ``WriteGate`` stops. Returns `nil` while it can't be decided.
+    @inline(never)
+    private func gate(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        if writeGate.isPaused { return .wait(.backlog(shards[shard].group)) }
+        guard services.executor.table.isTransaction(row) else {
+            return services.refuse(requester, CommandError(WriteGate.refusal))
+        }
+        // The refusal says that nothing was done, but a repeated `ONCE` may have been.
+        if services.executor.beginsWithOnce(row, request) {
+            guard now.boot < shards[shard].view.readableUntil,
+                !isBehindOwnWrite(requester.session, shard, services)
+            else { return nil }
+            if dryRun(request, row, at: location, on: shard, for: requester, using: &services) {
+                return .executed
+            }
+        }
+        return services.refuse(
+            requester,
+            CommandError("EXECABORT Transaction discarded because of: \(WriteGate.refusal)"))
+    }
+
+    /// The shards that this event loop leads and has paused, and of those only the ones without writes in flight if `areDrained`.
+    package func pausedShards(areDrained: Bool) -> [GroupID] {
+        guard writeGate.isPaused else { return [] }
+        return shards.indices.filter {
+            shards[$0].isLeader && shards[$0].isOfShard && (!areDrained || shards[$0].isDrained)
+        }.map { shards[$0].group }
+    }
+
     func refuseForRoom(
         _ requester: Requester, using services: inout LoopServices
     ) -> Disposition {
@@ -427,6 +480,10 @@ extension Replicas {
                 add(.shardFailed(gather: gather, error.text, mayBeDone: false))
             } else if shards[shard].raft.lacksRoom(now: now) {
                 add(.shardFailed(gather: gather, noRoomError, mayBeDone: false))
+            } else if writeGate.isPaused {
+                add(.shardFailed(gather: gather, "TRYAGAIN writes are paused", mayBeDone: false))
+            } else if lacksReplicas(shard, now: now) {
+                add(.shardFailed(gather: gather, WriteGate.refusal, mayBeDone: false))
             } else {
                 appendCommand(
                     Span<UInt8>(), at: .none, kind: .flushDatabase, to: shard, using: &services)

@@ -81,6 +81,9 @@ package struct Replicas: ~Copyable {
     package var diskWatch: DiskWatch
     package var memory = MemoryWatch()
     package var evictor = Evictor()
+    package var writeGate = WriteGate() {
+        didSet { for index in shards.indices { shards[index].viewTurn = 0 } }
+    }
     package var scriptHeadroom = ScriptHeadroom()
     var unsettled = Deque<UnsettledPersistence>()
     package var isStopping = false

@@ -127,7 +127,7 @@ package struct RaftView: Sendable {
     var certainRoom = Int.max
     /// Whether ``Shard/longRequest`` is there.
     var hasLongRequest = false
-    /// See ``Shard/holdsWrites``.
+    /// Whether ``Shard/holdsWrites`` or the ``WriteGate`` may stop a write.
     package var holdsWrites = false
     /// The shard's apply level.
     package var level = ApplyLevel.first
@@ -286,6 +286,11 @@ package struct Shard: ~Copyable {
     func canPropose(now: Moment) -> Bool {
         raft.hasCommittedOwnTerm && appliedIndex >= raft.readFloor && !raft.isTransferring
             && !raft.lacksRoom(now: now)
+    }
+
+    /// Whether this leader has applied every write that it or an earlier leader has accepted.
+    var isDrained: Bool {
+        raft.hasCommittedOwnTerm && appliedIndex >= raft.lastIndex && !hasToPropose
     }
 
     /// Whether it is the replica of a shard that exists. One of a child may be hosted while that is only planned.

@@ -71,9 +71,6 @@ package struct PeerQueries: Sendable {
         let deadline: Instant
     }
 
-    /// How many nodes relay a proxy's query, so that a hung one hides no other proxy.
-    private static let relayCount = 2
-
     private var pending = SortedMap<UInt64, Pending>()
     private var lastNumber: UInt64 = 0
     private var lastTickAt = Instant.zero
@@ -92,7 +89,7 @@ package struct PeerQueries: Sendable {
             } else if query.isAboutStatistics {
                 Self.statisticsSources(services)
             } else {
-                Self.clientSources(services)
+                Self.clientSources(relayCount: query.relayCount, services)
             }
         var count = 0
         for (peer, role) in peers where peer != services.settings.nodeID {
@@ -100,6 +97,11 @@ package struct PeerQueries: Sendable {
             if isAsked, role != .fallback { count += 1 }
         }
         return count
+    }
+
+    /// A node that ``scatter(_:for:now:using:)`` skips, because it is unreachable or of an older release.
+    package static func skippedNode(_ services: borrowing LoopServices) -> NodeID? {
+        services.cluster.directory.nodes.keys.first { !canAsk($0, services) }
     }
 
     /// Sends invalidations, whose answers belong to no client's query.
@@ -136,7 +138,9 @@ package struct PeerQueries: Sendable {
         _ query: PeerQuery, of peer: NodeID, as role: Role = .direct,
         for gather: UInt64, now: Instant, using services: inout LoopServices
     ) -> Bool {
-        guard Self.canAsk(peer, services) else { return false }
+        guard Self.canAsk(peer, services), services.cluster.knows(query.level, peer) else {
+            return false
+        }
         lastNumber += 1
         let header = Header(
             loop: UInt16(services.settings.loopIndex),
@@ -236,7 +240,8 @@ package struct PeerQueries: Sendable {
         return sources
     }
 
-    private static func clientSources(_ services: borrowing LoopServices) -> SortedMap<NodeID, Role>
+    private static func clientSources(relayCount: Int, _ services: borrowing LoopServices)
+        -> SortedMap<NodeID, Role>
     {
         let relays = services.settings.proxyListener == nil ? 0 : relayCount
         var sources = SortedMap<NodeID, Role>()

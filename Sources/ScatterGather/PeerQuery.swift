@@ -17,6 +17,11 @@ package enum PeerQuery: Sendable {
     case resetSlowLog
     case scriptDenials
     case resetScriptDenials
+    case pause(PauseNotice)
+    case monitorLines(poller: UInt64)
+    /// The whole `ACL LOG`. Below feature version 15 there are only ``scriptDenials``.
+    case denials
+    case resetDenials
 
     /// What a client of the standalone port needs from peers; empty if its own node suffices.
     package static func parts(of query: NodeQuery) -> [PeerQuery] {
@@ -28,7 +33,8 @@ package enum PeerQuery: Sendable {
             }
             return parts
         case .clientList(let filter): return [.clientList(filter)]
-        case .killClients(let filter, _) where filter.ids != nil: return [.killClients(filter)]
+        case .killClients(let filter, _) where !filter.isTypeOnly: return [.killClients(filter)]
+        case .clusterPause(let notice): return [.pause(notice)]
         case .unblock(let id, let isError): return [.unblock(id: id, isError: isError)]
         case .redirect(let options):
             return [.invalidate(RedirectNotice(target: options.redirect ?? 0))]
@@ -39,6 +45,8 @@ package enum PeerQuery: Sendable {
         case .resetSlowLog: return [.resetSlowLog]
         case .accessLog: return [.scriptDenials]
         case .resetAccessLog: return [.resetScriptDenials]
+        case .clusterAccessLog: return [.denials]
+        case .resetClusterAccessLog: return [.resetDenials]
         default: return []
         }
     }
@@ -46,12 +54,25 @@ package enum PeerQuery: Sendable {
     /// Whether it concerns what leaders record. Proxies are then not asked.
     var isAboutStatistics: Bool {
         switch self {
-        case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate: false
+        case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate, .pause,
+            .monitorLines, .denials, .resetDenials:
+            false
         case .executionCounts, .resetStatistics, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
             true
         }
     }
+
+    /// The feature version that a peer needs to decode it.
+    var level: UInt16 {
+        switch self {
+        case .pause, .monitorLines, .denials, .resetDenials: ApplyLevel.clusterWideControls
+        default: ApplyLevel.peerQueries
+        }
+    }
+
+    /// How many nodes relay a proxy's query to the other proxies. With two, a hung one hides none, but denials would count twice.
+    var relayCount: Int { if case .denials = self { 1 } else { 2 } }
 
     /// What the peer asks of its event loops.
     package var nodeQuery: NodeQuery {
@@ -69,6 +90,10 @@ package enum PeerQuery: Sendable {
         case .resetSlowLog: .resetSlowLog
         case .scriptDenials: .scriptDenials
         case .resetScriptDenials: .resetScriptDenials
+        case .pause(let notice): .clusterPause(notice)
+        case .monitorLines(let poller): .monitorLines(poller: poller)
+        case .denials: .clusterAccessLog(count: .max, at: .zero)
+        case .resetDenials: .resetClusterAccessLog
         }
     }
 
@@ -80,6 +105,12 @@ package enum PeerQuery: Sendable {
         case .invalidate(let notice): notice.target
         default: nil
         }
+    }
+
+    /// Whether it has done its job once any node or proxy has found a client.
+    var seeksOneClient: Bool {
+        if case .killClients(let filter) = self, filter.address != nil { return true }
+        return targetClientID != nil
     }
 
     var timeoutMilliseconds: Int {
@@ -119,6 +150,14 @@ package enum PeerQuery: Sendable {
         case .resetSlowLog: bytes.append(20)
         case .scriptDenials: bytes.append(21)
         case .resetScriptDenials: bytes.append(22)
+        case .pause(let notice):
+            bytes.append(48)
+            notice.encode(into: &bytes)
+        case .monitorLines(let poller):
+            bytes.append(49)
+            bytes.append(littleEndian: poller)
+        case .denials: bytes.append(50)
+        case .resetDenials: bytes.append(51)
         }
     }
 
@@ -140,6 +179,10 @@ package enum PeerQuery: Sendable {
         case 20: self = .resetSlowLog
         case 21: self = .scriptDenials
         case 22: self = .resetScriptDenials
+        case 48: self = .pause(try PauseNotice(reading: &reader))
+        case 49: self = .monitorLines(poller: try reader.read(UInt64.self, "poller"))
+        case 50: self = .denials
+        case 51: self = .resetDenials
         default: throw DecodingFailure(what: "query", offset: reader.offset - 1)
         }
     }
@@ -157,6 +200,7 @@ package enum PeerQuery: Sendable {
         case .report(let report): ExecutionCounts(report).encode(into: &bytes)
         case .slowEntries(let excerpt): excerpt.encode(into: &bytes)
         case .encoded(let records): if records.count < QueryResult.byteLimit { bytes += records }
+        case .pause(let report): report.encode(into: &bytes)
         case .done: break
         default: preconditionFailure("no peer asks for \(result)")
         }
@@ -167,11 +211,20 @@ package enum PeerQuery: Sendable {
         -> QueryResult
     {
         switch self {
-        case .resetStatistics, .resetSlowLog, .resetScriptDenials: return .done
+        case .resetStatistics, .resetSlowLog, .resetScriptDenials, .resetDenials: return .done
+        case .monitorLines:
+            return .encoded(try reader.readBytes(reader.remainingByteCount, "lines"))
+        case .denials:
+            // They stay encoded, because a relay passes them on.
+            var copy = reader
+            _ = try AccessLog(reading: &copy, now: now)
+            return .encoded(try reader.readBytes(reader.remainingByteCount, "denials"))
         case .executionCounts: return .executionCounts(try ExecutionCounts(reading: &reader))
+        case .pause: return .pause(try PauseReport(reading: &reader))
         case .slowLog: return .slowEntries(try SlowLogExcerpt(reading: &reader))
         case .slowLogCount: return .count(try reader.readQuantity("entry count"))
-        case .scriptDenials: return .denials(try AccessLog(readingScriptDenials: &reader, now: now))
+        case .scriptDenials:
+            return .denials(try AccessLog(reading: &reader, onlyScripts: true, now: now))
         case .keyspace: return .keyspace(try KeyspaceCounts(reading: &reader))
         case .killClients, .unblock, .invalidate:
             return .count(try reader.readQuantity("client count"))

@@ -26,8 +26,8 @@ package struct PendingQuery {
 
     /// Sends the result to its origin, or returns it for a client.
     mutating func finish(using services: inout LoopServices) -> FinishedQuery? {
-        // Once the client with the ID is found, silent peers don't matter.
-        if case .count(1...) = result, PeerQuery.parts(of: query).first?.targetClientID != nil {
+        // Once the client with the ID or address is found, silent peers don't matter.
+        if case .count(1...) = result, PeerQuery.parts(of: query).first?.seeksOneClient == true {
             failure = nil
         }
         switch origin {

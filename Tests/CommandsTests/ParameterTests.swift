@@ -19,6 +19,33 @@ import Testing
         }
     }
 
+    @Test("a restore skips values that the backup's cluster has ignored") func restoredNames() {
+        #expect(ParameterTable.nameToRestore("min-replicas-to-write") == nil)
+        #expect(ParameterTable.nameToRestore("maxmemory-clients") == nil)
+        #expect(ParameterTable.nameToRestore("enforced-min-replicas") == "min-replicas-to-write")
+        #expect(ParameterTable.nameToRestore("timeout") == "timeout")
+    }
+
+    @Test("every parameter that is said to work is read outside the table") func effects() throws {
+        let sources = URL(filePath: #filePath).deletingLastPathComponent()
+            .appending(path: "../../Sources").standardized
+        var text = ""
+        for target in ["Node", "NodeProtocol", "ControlPlane", "Topology"] {
+            let folder = sources.appending(path: target)
+            for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path)
+            where path.hasSuffix(".swift") {
+                text += try String(contentsOf: folder.appending(path: path), encoding: .utf8)
+            }
+        }
+        let quoted = Set(text.utf8.split(separator: UInt8(ascii: "\"")).map { Array($0) })
+        let byConstant = [ParameterTable.redisVersion.name, ParameterTable.minReplicas.name]
+        for parameter in ParameterTable.all
+        where parameter.effect == .works && !byConstant.contains(parameter.name) {
+            let isRead = quoted.contains(Array(parameter.name.utf8))
+            #expect(isRead, "\(parameter.name)")
+        }
+    }
+
     @Test("patterns find names in any case, older ones too") func patterns() {
         #expect(
             ParameterTable.names(matching: "HASH-max-*")

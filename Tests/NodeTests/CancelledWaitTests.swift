@@ -42,7 +42,9 @@ import Testing
     {
         let rig = try Self.cluster()
         let (worker, producer) = (rig.connect(0, .plain), rig.connect(0, .plain))
-        #expect(rig.run([["CLIENT", "PAUSE", "100", "WRITE"]], on: producer) == "+OK\r\n")
+        #expect(rig.run([["CLIENT", "PAUSE", "100", "WRITE"]], on: producer) == "")
+        rig.advance(milliseconds: 10)
+        #expect(rig.take(producer) == "+OK\r\n")
         #expect(rig.run([Self.pop], on: worker) == "" && !rig.isPaused(worker))
         rig.end(worker)
         rig.receive([Self.push], on: producer)

@@ -78,7 +78,7 @@ import Topology
         #expect(
             rig.run([["CONFIG", "SET", "appendonly", "no"]], on: client)
                 == "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - it can't be "
-                + "changed while the node runs\r\n")
+                + "changed while the node runs. Every write goes to the write-ahead log (WAL).\r\n")
         #expect(rig.changes.isEmpty)
         #expect(
             rig.run([["CONFIG", "GET", "port"]], on: client)

@@ -46,7 +46,13 @@ import Testing
             now: Self.now)
         var notice = RedirectNotice(target: 1)
         notice.keys = [[2], [3, 4]]
+        let paused = QueryResult.pause(PauseReport(version: 7, drainedShards: [GroupID(1)]))
         let pairs: [(PeerQuery, QueryResult)] = [
+            (.pause(.hold(id: 1, .all)), paused), (.pause(.unpause(version: 2)), paused),
+            (.pause(.begin(hold: 1, version: 2, .writes, milliseconds: 3)), paused),
+            (.pause(.cancelled(version: 2)), paused), (.resetDenials, .done),
+            (.monitorLines(poller: 1), .encoded(Array("+1.0 [0 a:1]\r\n".utf8))),
+            (.denials, .encoded(denials.encoded(firstID: 1, now: Self.now.boot))),
             (.invalidate(notice), .count(1)),
             (.keyspace, .keyspace(keyspace)), (.logSyncs, .logSyncs([sync])),
             (.clientList(filter), .clients([ClientLine(id: 1, text: "id=1")])),
@@ -55,7 +61,7 @@ import Testing
             (.slowLog(count: 3), .slowEntries(SlowLogExcerpt(slowLog, count: 3))),
             (.slowLogCount, .count(1)), (.resetSlowLog, .done), (.resetScriptDenials, .done),
         ]
-        let encoded = denials.encodedScriptDenials(firstID: 1, now: Self.now.boot)
+        let encoded = denials.encoded(onlyScripts: true, firstID: 1, now: Self.now.boot)
         return pairs.map { ($0, $1, $1) } + [(.scriptDenials, .encoded(encoded), .denials(denials))]
     }
 

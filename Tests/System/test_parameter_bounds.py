@@ -63,6 +63,11 @@ def test_every_parameter_at_its_bound(end):
             numeric = [name for name, value in client.config_get("*").items() if re.fullmatch(r"-?\d+", value)]
             bounds = {name: value for name in numeric if (value := set_bound(client, name, end))}
             assert len(bounds) > 50 and "maxmemory" in bounds
+            if end == HIGH:
+                with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+                    client.set("s", "v")
+                client.config_set("min-replicas-to-write", 0)
+                bounds |= {"min-replicas-to-write": "0", "min-slaves-to-write": "0"}
             for name, values in COMPOUND.items():
                 client.config_set(name, values[end])
             exercise(nodes, client)

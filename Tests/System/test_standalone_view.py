@@ -92,12 +92,12 @@ def test_client_list_covers_nodes_and_proxies(nodes, ports, clients, connect):
 
 
 @pytest.mark.parametrize(("source", "target"), [(0, 1), (1, 3), (3, 2), (3, 4)])
-def test_only_an_id_reaches_another_node(ports, connect, source, target):
+def test_client_kill_reaches_other_nodes_unless_only_a_type_is_given(ports, connect, source, target):
     operator, victim = connect(ports[source]), connect(ports[target])
     victim_id = victim.ask("CLIENT", "ID")
     address = re.search(r" addr=(\S+)", victim.ask("CLIENT", "INFO"))[1]
     operator.ask("CLIENT", "KILL", "TYPE", "normal")
-    assert operator.ask("CLIENT", "KILL", "ADDR", address) == 0
+    assert victim.ask("PING") == "PONG"
     for condition in ("TYPE", "pubsub"), ("ADDR", "other:1"), ("LADDR", "other:1"), ("MAXAGE", 10_000):
         expect(lambda: operator.ask("CLIENT", "KILL", "ID", victim_id, *condition), 0)
     victim.send("WAITAOF", 1, 9, 0)

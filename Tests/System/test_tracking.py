@@ -207,9 +207,9 @@ def monitor(nodes):
 
 @suite.test
 def monitor_of_a_node(nodes):
-    """MONITOR shows each client of its node, on both listeners and all loops, and none of other nodes"""
+    """MONITOR on the cluster port shows each client of its node, on both listeners and all loops, and none of other nodes"""
     with contextlib.ExitStack() as stack:
-        monitors = [stack.enter_context(connect(nodes, 1)) for _ in range(2)]
+        monitors = [stack.enter_context(connect(nodes, 1, "cluster")) for _ in range(2)]
         clients = [stack.enter_context(connect(nodes, 1, listener)) for listener in ("plain", "cluster") for _ in range(3)]
         stranger = stack.enter_context(connect(nodes, 2))
         stranger.ok("SELECT", databases_at(nodes, 1)[0])

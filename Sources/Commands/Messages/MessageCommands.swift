@@ -47,12 +47,13 @@ package enum MessageCommands {
                     "Counts the subscribers of sharded channels.", since: "7.0.0"),
             ]),
         Command(
-            "MONITOR", "Shows each command that a client of this node sends.", since: "1.0.0",
+            "MONITOR", "Shows each command that a client sends.", since: "1.0.0",
             group: .server, complexity: "O(1)", flags: [.admin, .noScript, .loading, .stale],
             level: ApplyLevel.messages,
             differs: """
-                Shows commands from this node's clients, wherever they execute. Commands in a \
-                transaction appear when queued. Commands that scripts call appear on every node that runs the script: \
+                On the standalone port it shows the clients of all reachable nodes and proxies; lines \
+                from other ones arrive about 0.1 s later. On the cluster port it shows this node's clients. Commands in a \
+                transaction appear when queued. Commands that scripts call appear only if this node runs the script: \
                 the leader for a read-only script, else all replicas. Calls beyond 4 MiB at a time are only counted.
                 """,
             body: .session(.monitor)),

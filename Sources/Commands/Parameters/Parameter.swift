@@ -6,12 +6,26 @@ package struct Parameter: Sendable {
         case works
         /// It takes the place of a setting on the node that is asked, until that reads its settings again.
         case ofNode
-        /// It is kept for the whole cluster, and means nothing here (yet).
-        case kept
+        /// The same for a security policy. The standalone port refuses to change it, because the other nodes would not enforce it.
+        case policyOfNode
+        /// It is stored for the whole cluster and ignored, which is safe for this reason.
+        case ignored(Reason)
+        /// It has no effect although its sender would rely on one, so only its default and its present value are accepted.
+        case unsupported(alternative: String)
         /// It says what is so on the node that is asked, and can't be set: `refusal` says so.
         case fixed(refusal: String)
         /// It says what is so, and can be set to that only: Redis could change it while it runs.
         case settled
+    }
+
+    /// Why ignoring a parameter misleads nobody.
+    package enum Reason: CaseIterable, Sendable {
+        /// It trades speed against memory, disk space or log volume inside Redis.
+        case tuning
+        /// Martlet always gives the protection that it can ask for.
+        case alwaysOn
+        /// It has no effect on a standalone Redis primary without replicas either.
+        case otherRole
     }
 
     package let name: String
@@ -26,7 +40,7 @@ package struct Parameter: Sendable {
 
     init(
         _ name: String, alias: String? = nil, _ kind: ParameterKind, _ standard: String,
-        _ effect: Effect = .kept, note: String = ""
+        _ effect: Effect, note: String = ""
     ) {
         self.name = name
         self.alias = alias
@@ -35,6 +49,16 @@ package struct Parameter: Sendable {
         self.effect = effect
         self.note = note
     }
+
+    /// Whether `CONFIG SET` stores it in the cluster metadata.
+    package var isStored: Bool {
+        switch effect {
+        case .works, .ignored, .unsupported: true
+        case .ofNode, .policyOfNode, .fixed, .settled: false
+        }
+    }
+
+    package var isOfNode: Bool { effect == .ofNode || effect == .policyOfNode }
 
     static let immutable = Effect.fixed(refusal: "can't set immutable config")
     static let protected = Effect.fixed(refusal: "can't set protected config")

@@ -2,26 +2,41 @@
 package enum ParameterDocuments {
     /// For `docs/reference/configuration.md`: the parameters that do something.
     package static var effective: String {
-        table { $0 == .works }
+        table { $0.effect == .works }
             + "\nThese apply only to the node that receives the command, until restart or SIGHUP. Each "
-            + "overrides the `[tls]` setting of the same name.\n" + table { $0 == .ofNode }
+            + "overrides the `[tls]` setting of the same name.\n" + table { $0.isOfNode }
     }
 
     /// For `docs/reference/parameters.md`: all others.
     package static var withoutEffect: String {
-        "\n## Accepted without effect\n" + table { $0 == .kept }
-            + "\n## Read-only\n" + table { ![.works, .ofNode, .kept].contains($0) }
+        var text = ""
+        for reason in Parameter.Reason.allCases {
+            text += "\n## \(reason.heading)\n" + table { $0.effect == .ignored(reason) }
+        }
+        text += "\n## Refused, except for the default and the present value\n"
+        text += table { if case .unsupported = $0.effect { true } else { false } }
+        return text + "\n## Read-only\n" + table { !$0.isStored && !$0.isOfNode }
     }
 
-    private static func table(_ takes: (Parameter.Effect) -> Bool) -> String {
+    private static func table(_ takes: (Parameter) -> Bool) -> String {
         var text = "\n| parameter | default | values | description |\n|---|---|---|---|\n"
-        for parameter in ParameterTable.all where takes(parameter.effect) {
+        for parameter in ParameterTable.all where takes(parameter) {
             let alias = parameter.alias.map { ", `\($0)`" } ?? ""
             text +=
                 "| `\(parameter.name)`\(alias) | `\"\(parameter.standard)\"` | "
                 + "\(parameter.kind.expectation) | \(parameter.note) |\n"
         }
         return text
+    }
+}
+
+extension Parameter.Reason {
+    fileprivate var heading: String {
+        switch self {
+        case .tuning: "Ignored: tuning of Redis's internals"
+        case .alwaysOn: "Ignored: the protection is always on"
+        case .otherRole: "Ignored: only for Redis's replication and Redis Cluster"
+        }
     }
 }
 

@@ -23,6 +23,13 @@ package enum ParameterTable {
         return names
     }
 
+    /// The name for `CONFIG SET` of a value in a backup; `nil` if the backup's cluster has ignored it, and this release would not.
+    package static func nameToRestore(_ stored: String) -> String? {
+        if stored == minReplicasKey { return minReplicas.name }
+        if case .unsupported? = find(stored)?.effect { return nil }
+        return stored == minReplicas.name ? nil : stored
+    }
+
     private static let allNames = all.flatMap { [$0.name] + ($0.alias.map { [$0] } ?? []) }.sorted()
 
     private static let count = Int64(0)...Int64(Int32.max)
@@ -87,6 +94,7 @@ package enum ParameterTable {
             note: "The percentiles in `INFO latencystats`."),
         Parameter(
             "loglevel", .choice(["debug", "verbose", "notice", "warning"]), "notice",
+            .ignored(.tuning),
             note: "`log.level` decides."),
     ]
 
@@ -125,7 +133,7 @@ package enum ParameterTable {
             note:
                 "Maximum elements of a compact list; -1 means 4 KiB, -2 8 KiB and so on (capped at 32 KiB)."
         ),
-        Parameter("list-compress-depth", .integer(count), "0"),
+        Parameter("list-compress-depth", .integer(count), "0", .ignored(.tuning)),
         Parameter(
             "stream-node-max-bytes", .memory(bytes), "4096", .works,
             note: "Caps `stream-node-max-entries`, at 10 bytes per entry; 0 means no cap."),
@@ -133,8 +141,10 @@ package enum ParameterTable {
             "stream-node-max-entries", .integer(size), "100", .works,
             note: "Trimming with `~` removes entries in multiples of this number; 0 means no limit."
         ),
-        Parameter("hll-sparse-max-bytes", .memory(bytes), "3000"),
-        Parameter("sanitize-dump-payload", .choice(["no", "yes", "clients"]), "no"),
+        Parameter("hll-sparse-max-bytes", .memory(bytes), "3000", .ignored(.tuning)),
+        Parameter(
+            "sanitize-dump-payload", .choice(["no", "yes", "clients"]), "no", .ignored(.alwaysOn),
+            note: "`RESTORE` always validates its payload."),
     ]
 
     private static let memory = [
@@ -152,19 +162,22 @@ package enum ParameterTable {
             note:
                 "Per-database eviction policies and quotas. Overrides `limits.databases`. Martlet only."
         ),
-        Parameter("maxmemory-samples", .integer(1...Int64(Int32.max)), "5"),
-        Parameter("maxmemory-eviction-tenacity", .integer(0...100), "10"),
-        Parameter("maxmemory-clients", .memoryOrPercent, "0"),
-        Parameter("lfu-log-factor", .integer(count), "10"),
-        Parameter("lfu-decay-time", .integer(count), "1"),
-        Parameter("lazyfree-lazy-eviction", .yesNo, "no"),
-        Parameter("lazyfree-lazy-expire", .yesNo, "no"),
-        Parameter("lazyfree-lazy-server-del", .yesNo, "no"),
-        Parameter("lazyfree-lazy-user-del", .yesNo, "no"),
-        Parameter("lazyfree-lazy-user-flush", .yesNo, "no"),
-        Parameter("activedefrag", .yesNo, "no"),
-        Parameter("activerehashing", .yesNo, "yes"),
-        Parameter("active-expire-effort", .integer(1...10), "1"),
+        Parameter("maxmemory-samples", .integer(1...Int64(Int32.max)), "5", .ignored(.tuning)),
+        Parameter("maxmemory-eviction-tenacity", .integer(0...100), "10", .ignored(.tuning)),
+        Parameter(
+            "maxmemory-clients", .memoryOrPercent, "0",
+            .unsupported(alternative: "client-output-buffer-limit and client-query-buffer-limit"),
+            note: "Use `client-output-buffer-limit` and `client-query-buffer-limit`."),
+        Parameter("lfu-log-factor", .integer(count), "10", .ignored(.tuning)),
+        Parameter("lfu-decay-time", .integer(count), "1", .ignored(.tuning)),
+        Parameter("lazyfree-lazy-eviction", .yesNo, "no", .ignored(.tuning)),
+        Parameter("lazyfree-lazy-expire", .yesNo, "no", .ignored(.tuning)),
+        Parameter("lazyfree-lazy-server-del", .yesNo, "no", .ignored(.tuning)),
+        Parameter("lazyfree-lazy-user-del", .yesNo, "no", .ignored(.tuning)),
+        Parameter("lazyfree-lazy-user-flush", .yesNo, "no", .ignored(.tuning)),
+        Parameter("activedefrag", .yesNo, "no", .ignored(.tuning)),
+        Parameter("activerehashing", .yesNo, "yes", .ignored(.tuning)),
+        Parameter("active-expire-effort", .integer(1...10), "1", .ignored(.tuning)),
     ]
 
     private static let events = [
@@ -203,30 +216,41 @@ package enum ParameterTable {
                 "tls-port", .text, "0",
                 .fixed(refusal: "TLS is on the ports that there are: set tls.mode"),
                 note: "TLS uses the regular ports."),
-            Parameter("tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .ofNode),
+            Parameter(
+                "tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .policyOfNode,
+                note: policyNote),
             Parameter("tls-prefer-server-ciphers", .yesNo, "no", .ofNode),
             Parameter("tls-key-file-pass", .text, "", .ofNode, note: "Never displayed."),
         ]
-        + [
-            "cert-file", "key-file", "ca-cert-file", "ca-cert-dir", "protocols", "ciphers",
-            "ciphersuites",
-        ]
+        + tlsFiles + tlsPolicies
+
+    private static let tlsFiles = ["cert-file", "key-file", "ca-cert-file", "ca-cert-dir"]
         .map { Parameter("tls-" + $0, .text, "", .ofNode) }
+    private static let tlsPolicies = ["protocols", "ciphers", "ciphersuites"]
+        .map { Parameter("tls-" + $0, .text, "", .policyOfNode, note: policyNote) }
+    private static let policyNote =
+        "With several nodes, it can be changed only on the cluster port."
 
     private static let persistence = [
-        Parameter("save", .saveTimes, "", note: "Every write goes to the write-ahead log (WAL)."),
+        Parameter(
+            "save", .saveTimes, "", .ignored(.alwaysOn),
+            note:
+                "Every write goes to the write-ahead log (WAL). For files to copy, use `martlet backup`."
+        ),
         Parameter(
             "appendonly", .yesNo, "yes", .settled,
             note: "Every write goes to the write-ahead log (WAL)."),
         Parameter(
             "appendfsync", .choice(["everysec", "always", "no"]), "always", .settled,
             note: "`always` for `durability = \"sync\"`, `everysec` for `\"periodic\"`."),
-        Parameter("no-appendfsync-on-rewrite", .yesNo, "no"),
-        Parameter("auto-aof-rewrite-percentage", .integer(count), "100"),
-        Parameter("auto-aof-rewrite-min-size", .memory(bytes), "67108864"),
-        Parameter("aof-use-rdb-preamble", .yesNo, "yes"),
-        Parameter("rdbcompression", .yesNo, "yes"),
-        Parameter("stop-writes-on-bgsave-error", .yesNo, "yes"),
+        Parameter("no-appendfsync-on-rewrite", .yesNo, "no", .ignored(.tuning)),
+        Parameter("auto-aof-rewrite-percentage", .integer(count), "100", .ignored(.tuning)),
+        Parameter("auto-aof-rewrite-min-size", .memory(bytes), "67108864", .ignored(.tuning)),
+        Parameter("aof-use-rdb-preamble", .yesNo, "yes", .ignored(.tuning)),
+        Parameter("rdbcompression", .yesNo, "yes", .ignored(.tuning)),
+        Parameter(
+            "stop-writes-on-bgsave-error", .yesNo, "yes", .ignored(.alwaysOn),
+            note: "Writes are refused when no quorum can log them."),
         Parameter(
             "dir", .text, "", Parameter.protected,
             note: "Always empty; `node.data-dir` is not disclosed."),
@@ -238,6 +262,16 @@ package enum ParameterTable {
         note:
             "The Redis version in `INFO` and `HELLO`, for applications that check it. Commands and Lua's "
             + "`redis.REDIS_VERSION` do not change. Martlet only.")
+
+    package static let minReplicas = Parameter(
+        "min-replicas-to-write", alias: "min-slaves-to-write", .integer(count), "0", .works,
+        note:
+            "A shard's leader refuses writes with `-NOREPLICAS` while fewer followers are reachable and healthy; 0: a quorum "
+            + "suffices. A script counts as a write unless it declares `no-writes` or runs as `EVAL_RO` or `FCALL_RO`."
+    )
+    /// The name of ``minReplicas`` in the metadata and in backups. Releases before 0.4.0 stored it under its own name and ignored it,
+    /// so a value of that name stays ignored.
+    package static let minReplicasKey = "enforced-min-replicas"
 
     private static let others = [
         redisVersion,
@@ -287,42 +321,61 @@ package enum ParameterTable {
             note:
                 "Units of work after which a script is aborted and rolled back; a million take about 5 ms. Redis has no such "
                 + "parameter."),
+        minReplicas,
         Parameter(
-            "min-replicas-to-write", alias: "min-slaves-to-write", .integer(count), "0",
-            note: "Every acknowledged write is on a quorum of replicas."),
-        Parameter("min-replicas-max-lag", alias: "min-slaves-max-lag", .integer(count), "10"),
-        Parameter("replica-read-only", alias: "slave-read-only", .yesNo, "yes"),
-        Parameter("replica-serve-stale-data", alias: "slave-serve-stale-data", .yesNo, "yes"),
-        Parameter("replica-priority", alias: "slave-priority", .integer(count), "100"),
-        Parameter("replica-lazy-flush", alias: "slave-lazy-flush", .yesNo, "no"),
-        Parameter("replica-ignore-maxmemory", alias: "slave-ignore-maxmemory", .yesNo, "yes"),
-        Parameter("repl-timeout", .integer(1...Int64(Int32.max)), "60"),
-        Parameter("repl-backlog-size", .memory(1...UInt64(Int64.max)), "1048576"),
-        Parameter("repl-backlog-ttl", .integer(count), "3600"),
-        Parameter("cluster-require-full-coverage", .yesNo, "yes"),
-        Parameter("cluster-allow-reads-when-down", .yesNo, "no"),
-        Parameter("cluster-allow-pubsubshard-when-down", .yesNo, "yes"),
-        Parameter("cluster-node-timeout", .integer(size), "15000"),
-        Parameter("cluster-migration-barrier", .integer(count), "1"),
-        Parameter("cluster-allow-replica-migration", .yesNo, "yes"),
-        Parameter("cluster-replica-no-failover", alias: "cluster-slave-no-failover", .yesNo, "no"),
+            "min-replicas-max-lag", alias: "min-slaves-max-lag", .integer(count), "10", .works,
+            note:
+                "Seconds of silence after which a follower no longer counts for `min-replicas-to-write`; 0 disables that rule."
+        ),
+        Parameter(
+            "replica-read-only", alias: "slave-read-only", .yesNo, "yes", .ignored(.otherRole)),
+        Parameter(
+            "replica-serve-stale-data", alias: "slave-serve-stale-data", .yesNo, "yes",
+            .ignored(.otherRole)),
+        Parameter(
+            "replica-priority", alias: "slave-priority", .integer(count), "100",
+            .ignored(.otherRole)),
+        Parameter(
+            "replica-lazy-flush", alias: "slave-lazy-flush", .yesNo, "no", .ignored(.otherRole)),
+        Parameter(
+            "replica-ignore-maxmemory", alias: "slave-ignore-maxmemory", .yesNo, "yes",
+            .ignored(.otherRole)),
+        Parameter("repl-timeout", .integer(1...Int64(Int32.max)), "60", .ignored(.otherRole)),
+        Parameter(
+            "repl-backlog-size", .memory(1...UInt64(Int64.max)), "1048576", .ignored(.otherRole)),
+        Parameter("repl-backlog-ttl", .integer(count), "3600", .ignored(.otherRole)),
+        Parameter(
+            "cluster-require-full-coverage", .yesNo, "yes", .ignored(.otherRole),
+            note: "Each shard serves while it has a quorum."),
+        Parameter(
+            "cluster-allow-reads-when-down", .yesNo, "no", .ignored(.otherRole),
+            note: "A shard without a quorum serves no reads."),
+        Parameter("cluster-allow-pubsubshard-when-down", .yesNo, "yes", .ignored(.otherRole)),
+        Parameter(
+            "cluster-node-timeout", .integer(size), "15000", .ignored(.otherRole),
+            note: "`raft.election-timeout` decides."),
+        Parameter("cluster-migration-barrier", .integer(count), "1", .ignored(.otherRole)),
+        Parameter("cluster-allow-replica-migration", .yesNo, "yes", .ignored(.otherRole)),
+        Parameter(
+            "cluster-replica-no-failover", alias: "cluster-slave-no-failover", .yesNo, "no",
+            .ignored(.otherRole), note: "Failover is always automatic."),
         Parameter(
             "cluster-replica-validity-factor", alias: "cluster-slave-validity-factor",
-            .integer(count), "10"),
-        Parameter("cluster-link-sendbuf-limit", .memory(bytes), "0"),
+            .integer(count), "10", .ignored(.otherRole)),
+        Parameter("cluster-link-sendbuf-limit", .memory(bytes), "0", .ignored(.otherRole)),
         Parameter(
             "cluster-preferred-endpoint-type", .choice(["ip", "hostname", "unknown-endpoint"]),
-            "ip"),
-        Parameter("shutdown-timeout", .integer(count), "10"),
-        Parameter("hz", .integer(Int64(Int32.min)...Int64(Int32.max)), "10"),
-        Parameter("dynamic-hz", .yesNo, "yes"),
+            "ip", .ignored(.otherRole)),
+        Parameter("shutdown-timeout", .integer(count), "10", .ignored(.tuning)),
+        Parameter("hz", .integer(Int64(Int32.min)...Int64(Int32.max)), "10", .ignored(.tuning)),
+        Parameter("dynamic-hz", .yesNo, "yes", .ignored(.tuning)),
         Parameter(
             "cluster-enabled", .yesNo, "yes", Parameter.immutable, note: "Depends on the port."),
         Parameter("daemonize", .yesNo, "no", Parameter.immutable),
         Parameter("databases", .integer(1...Int64(Int32.max)), "16", Parameter.immutable),
         Parameter(
             "port", .integer(0...65535), "0", .settled,
-            note: "The advertised number of the port that is queried."),
+            note: "The advertised number of the port that is queried; see `[listen]`."),
         Parameter("bind", .text, "", .settled, note: "Always empty; see `[listen]`."),
         Parameter("protected-mode", .yesNo, "no", .settled, note: "`security` decides."),
         Parameter(

@@ -61,8 +61,9 @@ enum ClientCommands {
                 since: "2.4.0", group: .connection, complexity: "O(N) for N connections.",
                 flags: [.admin, .noScript, .loading, .stale],
                 differs: """
-                    Closes only this node's clients, except that `ID` on the standalone port \
-                    reaches other nodes and proxies.
+                    On the standalone port it closes matching clients of all nodes and proxies, and \
+                    returns an error if some may remain on an unreachable one. With `TYPE` alone, \
+                    and on the cluster port, it closes only this node's clients.
                     """,
                 body: .session(.client)),
             Command(
@@ -74,17 +75,25 @@ enum ClientCommands {
                 body: .session(.client)),
             Command(
                 "CLIENT PAUSE timeout:integer [mode: WRITE | ALL]@6.2.0",
-                "Holds back the commands of this node's clients for some time.",
+                "Suspends the commands of clients for some time.",
                 since: "2.9.50", group: .connection, complexity: "O(1)",
                 flags: [.admin, .noScript, .loading, .stale],
                 differs: """
-                    Pauses only this node's clients. Requests forwarded by other nodes still run.
+                    On the standalone port it pauses all nodes and proxies. It returns once the writes \
+                    in flight are applied, and the timeout starts then. `AUTH`, `HELLO` and \
+                    `CLIENT UNPAUSE` are exempt. On the cluster port it pauses only this node's \
+                    clients; forwarded requests, expiry and eviction continue.
                     """,
                 body: .session(.client)),
             Command(
-                "CLIENT UNPAUSE", "Lets clients of this node go on after `CLIENT PAUSE`.",
+                "CLIENT UNPAUSE", "Ends a `CLIENT PAUSE`.",
                 since: "6.2.0", group: .connection, complexity: "O(1)",
-                flags: [.admin, .noScript, .loading, .stale], body: .session(.client)),
+                flags: [.admin, .noScript, .loading, .stale],
+                differs: """
+                    On the standalone port it ends all pauses in the cluster. On the cluster port it \
+                    ends only a pause that was sent to that port of this node.
+                    """,
+                body: .session(.client)),
             Command(
                 "CLIENT REPLY <ON | OFF | SKIP>", "Says whether the connection wants replies.",
                 since: "3.2.0", group: .connection, complexity: "O(1)",

@@ -33,9 +33,9 @@ enum UserCommands {
                     differs: "Always returns an error."),
                 row(
                     "LOG [operation: count:integer | RESET]",
-                    "Answers what this node has denied lately.",
+                    "Returns recent denials and failed logins.",
                     differs: """
-                        Denials inside a script are logged on the shard's leader, without \
+                        The standalone port merges the logs of all reachable nodes and proxies. Denials inside a script are logged on the shard's leader, without \
                         `client-info`.
                         """),
                 row(

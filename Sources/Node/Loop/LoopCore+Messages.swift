@@ -412,6 +412,7 @@ extension LoopCore {
             services.outbox.sendKeepalive(to: node, isNewLink: true)
             settler.republish()
         }
+        if kind == .bulk, isUp { announcePause(to: [node], now: now) }
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)
             incoming.linkLost(to: node, now: now, using: &services)

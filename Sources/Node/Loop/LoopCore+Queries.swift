@@ -2,6 +2,7 @@ import Commands
 import Keyspace
 import Primitives
 import RESP
+import Replication
 import ScatterGather
 import Sessions
 import ShardState
@@ -80,7 +81,7 @@ extension LoopCore {
             result = .report(own)
         case .scriptDenials:
             let log = services.executor.accessLog
-            result = .encoded(log.encodedScriptDenials(firstID: firstClientID, now: now.boot))
+            result = .encoded(log.encoded(onlyScripts: true, firstID: firstClientID, now: now.boot))
         case .resetScriptDenials:
             services.executor.accessLog.removeScriptDenials()
             result = .done
@@ -98,6 +99,7 @@ extension LoopCore {
         case .unpause:
             services.connections.pause.cancel()
             result = .done
+        case .clusterPause(let notice): result = .pause(apply(notice, now: now))
         case .slowLog(let count, _):
             result = .slowEntries(SlowLogExcerpt(services.executor.slowLog, count: count))
         case .slowLogCount: result = .count(services.executor.slowLog.entries.count)
@@ -105,7 +107,12 @@ extension LoopCore {
             services.executor.slowLog.removeAll()
             result = .done
         case .accessLog: result = .denials(services.executor.accessLog)
-        case .resetAccessLog:
+        case .clusterAccessLog:
+            let log = services.executor.accessLog
+            result = .encoded(log.encoded(firstID: firstClientID, now: now.boot))
+        case .monitorLines(let poller):
+            result = .encoded(subscribers.takeMonitorLines(for: poller, now: now, using: &services))
+        case .resetAccessLog, .resetClusterAccessLog:
             services.executor.accessLog.removeAll()
             result = .done
         case .latency: result = .latency(services.executor.latency)
@@ -140,6 +147,11 @@ extension LoopCore {
             services.connections[index].waitNumber = nil
         }
         if finishListening(query) { return }
+        if case .clusterPause(.hold(let id, _)) = query.query,
+            case .pause(let report) = query.result
+        {
+            return pauseCoordinator.receive(report, of: id)
+        }
         let reply = services.connections.beginReply(query.ticket)
         if let error = query.error {
             services.connections.writer.error(error)
@@ -208,6 +220,98 @@ extension LoopCore {
         case .channel, .split:
             preconditionFailure("a connection without a socket asks for what concerns it")
         }
+    }
+
+    // MARK: Cluster-wide pauses
+
+    /// Runs a standalone client's `CLIENT PAUSE`.
+    mutating func pauseCluster(
+        _ kind: PauseKind, milliseconds: Int, for index: SessionIndex, now: Moment
+    ) -> Disposition {
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        let level = ApplyLevel.clusterWideControls
+        guard services.cluster.allKnow(level),
+            services.outbox.bulkLinks.keys.allSatisfy({ services.cluster.knows(level, $0) })
+        else {
+            return services.refuse(
+                Requester(index),
+                CommandError(
+                    "ERR CLIENT PAUSE needs release 0.4.0 or later on every node and proxy; until then, "
+                        + "send it to the cluster port of each node"))
+        }
+        pauseCoordinator.begin(
+            kind, milliseconds: milliseconds, id: services.generator.next() | 1,
+            for: services.connections.reserveReply(for: Requester(index)),
+            deadline: now.boot.advanced(milliseconds: services.settings.unknownMilliseconds))
+        advancePauses(now: now)
+        return dispositionOfQuery(of: index)
+    }
+
+    /// Advances pauses, and keeps the ``WriteGate`` current.
+    mutating func tickControls(now: Moment) {
+        if !pauseCoordinator.isIdle { advancePauses(now: now) }
+        if services.connections.mayBePaused {
+            services.connections.clusterPause.removeExpired(now: now.boot)
+            if !services.connections.pause.holdsBack(.writes, now: now.boot) {
+                services.connections.pause.cancel()
+            }
+            if services.settings.loopIndex == 0,
+                pauseCoordinator.takeAnnouncementTurn(now: now.boot)
+            {
+                announcePause(to: services.outbox.bulkLinks.keys, now: now)
+            }
+        }
+        if replicas.writeGate.isPaused || replicas.writeGate.followerCount > 0 { updateWriteGate() }
+    }
+
+    mutating func updateWriteGate() {
+        replicas.writeGate.isPaused = services.connections.clusterPause.isActive
+        replicas.writeGate.unreachableNodes = services.cluster.directory.nodes.keys.filter {
+            services.outbox.bulkLinks[$0] == nil || services.cluster.absentNodes.contains($0)
+        }
+    }
+
+    mutating func announcePause(to peers: [NodeID], now: Moment) {
+        guard let notice = services.connections.clusterPause.announcement(now: now.boot) else {
+            return
+        }
+        for peer in peers {
+            _ = peerQueries.ask(.pause(notice), of: peer, for: 0, now: now.boot, using: &services)
+        }
+    }
+
+    private mutating func advancePauses(now: Moment) {
+        let shards = services.cluster.directory.shards.keys
+        for step in pauseCoordinator.advance(shards: shards, now: now) {
+            switch step {
+            case .ask(let notice, let ticket):
+                let query = NodeQuery.clusterPause(notice)
+                let number = gathers.begin(
+                    query, for: .client(ticket), asksOtherLoops: true, using: &services)
+                askPeers(query, number, now: now)
+                askAllLoops(query, number, now: now)
+            case .finish(let notice, let ticket, let failure):
+                // No query has the number 0, so the answers are dropped. The holds last until the notice arrives.
+                askPeers(.clusterPause(notice), 0, now: now)
+                askAllLoops(.clusterPause(notice), 0, now: now)
+                let reply = services.connections.beginReply(ticket)
+                if let failure {
+                    services.connections.writer.error(failure)
+                } else {
+                    services.connections.writer.ok()
+                }
+                services.endReply(reply)
+            }
+        }
+    }
+
+    private mutating func apply(_ notice: PauseNotice, now: Moment) -> PauseReport {
+        services.connections.clusterPause.apply(notice, now: now.boot)
+        if case .unpause = notice { services.connections.pause.cancel() }
+        updateWriteGate()
+        return PauseReport(
+            version: services.connections.clusterPause.version,
+            drainedShards: replicas.pausedShards(areDrained: true))
     }
 
     // MARK: Subrequests

@@ -30,6 +30,7 @@ package struct LoopCore: ~Copyable {
     var deferredParts: [DeferredPart] = []
     var peerQueries = PeerQueries()
     var fsyncWaits = FsyncWaits()
+    var pauseCoordinator = PauseCoordinator()
     var scriptCache = ScriptCache()
     var subscribers = Subscribers()
     var announcements = Announcements()
@@ -83,6 +84,7 @@ package struct LoopCore: ~Copyable {
         services.executor.present = now
         services.stalls.tick(now: now.boot)
         tickQueries(now: now.boot)
+        tickControls(now: now)
         // What was recovered may be in the page cache alone: nothing may rely on it before the
         // journal's opening batch has made it durable.
         guard replicas.tickDisk(now: now, using: &services) else {
@@ -103,6 +105,10 @@ package struct LoopCore: ~Copyable {
             aimFeeds(now: now)
             subscribers.tick(now: now.boot, using: &services)
         }
+        if subscribers.monitors.areThere, subscribers.tickMonitors(now: now.boot, using: &services)
+        {
+            pollForMonitors(for: 0, now: now)
+        }
         dropStalledClients(now: now)
         dropIdleClients(now: now)
         scriptCache.tick(now: now.boot, services.connections)
@@ -111,8 +117,8 @@ package struct LoopCore: ~Copyable {
             busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
         )
         incoming.report(
-            busy: busy + announcements.delayedGroups, now: now,
-            using: &services)
+            busy: busy + announcements.delayedGroups + replicas.pausedShards(areDrained: false),
+            now: now, using: &services)
         resumeSuspended(now: now)
         if administration.rates.measure(services.statistics, now: now.boot) { reportActivity() }
         replicas.reportStatus(now: now, using: &services)

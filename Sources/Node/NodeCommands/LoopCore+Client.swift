@@ -20,6 +20,12 @@ extension LoopCore {
         }
         let query: NodeQuery?
         do throws(CommandError) {
+            if request[1].equalsIgnoringCase(text: "pause"),
+                services.connections[index].isStandaloneClient
+            {
+                let (kind, milliseconds) = try pauseArguments(request)
+                return pauseCluster(kind, milliseconds: milliseconds, for: index, now: now)
+            }
             query = try clientQuery(request, index, now: now)
         } catch {
             return services.refuse(Requester(index), error)
@@ -47,6 +53,11 @@ extension LoopCore {
         case "KILL": try killQuery(request, index, now: now)
         case "UNBLOCK": try unblockQuery(request)
         case "PAUSE": try pauseQuery(request, now: now)
+        case "UNPAUSE" where services.connections[index].isStandaloneClient:
+            .clusterPause(
+                .unpause(
+                    version: ClusterPause.version(
+                        after: services.connections.clusterPause.version, now: now)))
         case "UNPAUSE": .unpause
         default: nil
         }
@@ -281,6 +292,13 @@ extension LoopCore {
     private func pauseQuery(
         _ request: borrowing Request, now: Moment
     ) throws(CommandError) -> NodeQuery {
+        let (kind, milliseconds) = try pauseArguments(request)
+        return .pause(kind, until: now.boot.advanced(milliseconds: milliseconds))
+    }
+
+    private func pauseArguments(
+        _ request: borrowing Request
+    ) throws(CommandError) -> (PauseKind, milliseconds: Int) {
         var kind = PauseKind.all
         guard request.count <= 4 else {
             throw UnknownCommand.subcommandSyntaxError(for: request, container: "client")
@@ -296,9 +314,7 @@ extension LoopCore {
             throw CommandError("ERR timeout is not an integer or out of range")
         }
         guard milliseconds >= 0 else { throw CommandError("ERR timeout is negative") }
-        let limit = Int64(365 * 86_400_000)
-        return .pause(
-            kind, until: now.boot.advanced(milliseconds: Int(min(milliseconds, limit))))
+        return (kind, min(Int(milliseconds), PauseNotice.millisecondLimit))
     }
 }
 
@@ -435,21 +451,28 @@ extension LoopCore {
         -> PauseKind?
     {
         guard services.connections[index].hasSocket else { return nil }
+        let command = services.executor.table.commands[row]
+        // Restarting a node doesn't end a cluster-wide pause, so a mistaken one must be cancellable.
+        if ["auth", "hello", "client|unpause"].contains(command.fullName) {
+            return services.connections.pause.holdsBack(.all, now: now.boot) ? .all : nil
+        }
         let least: PauseKind =
             switch kind {
             case .write: pause(holdingWrite: request, row: row, now: now)
             case .session(.flushall), .session(.flushdb), .session(.backupWrite): .writes
+            case .session(.scripts) where command.flags.contains(.write): .writes
             case .session(.exec) where services.connections[index].transaction.isHeldByWritePause:
                 .writes
             case .read, .session: .all
             }
-        return services.connections.pause.holdsBack(least, now: now.boot) ? least : nil
+        return services.connections.isPaused(least, now: now.boot) ? least : nil
     }
 
     /// Scripts that declare `no-writes` pass a write pause. Every shard has the loaded scripts and functions, but a follower may lag.
     @inline(never)
     func pause(holdingWrite request: borrowing Request, row: Int, now: Moment) -> PauseKind {
-        guard services.connections.pause.holdsBack(.writes, now: now.boot),
+        guard services.connections.mayBePaused,
+            services.connections.isPaused(.writes, now: now.boot),
             case .run(let form)? = services.executor.table.rows[row].script,
             ScriptCall.mayOnlyRead(form, request)
         else { return .writes }
@@ -459,6 +482,8 @@ extension LoopCore {
             else { continue }
             return call.flags.contains(.noWrites) ? .all : .writes
         }
+        // A proxy knows no script. In a cluster-wide pause the leader decides.
+        guard services.connections.pause.holdsBack(.writes, now: now.boot) else { return .all }
         return form == .text ? .writes : .unknownScript
     }
 

@@ -3,6 +3,7 @@ import Keyspace
 package import NodeProtocol
 package import Primitives
 import RESP
+import Replication
 import Sessions
 import ShardState
 import Topology
@@ -65,8 +66,12 @@ extension LoopCore {
     func value(of parameter: Parameter) -> String {
         // As in Redis: the limit that is in force, not the one that was asked for.
         if parameter.name == "maxclients" { return "\(clientLimit)" }
+        if parameter.name == ParameterTable.minReplicas.name {
+            return services.cluster.directory.parameters[ParameterTable.minReplicasKey]
+                ?? parameter.standard
+        }
         if let value = administration.tls.value(ofParameter: parameter.name) { return value }
-        if parameter.effect == .works || parameter.effect == .kept,
+        if parameter.isStored,
             let value = services.cluster.directory.parameters[parameter.name]
         {
             if case .eventClasses = parameter.kind { return EventClasses.shown(value) }
@@ -147,7 +152,7 @@ extension LoopCore {
                 request[3].isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + request.copy(3)
             return change(.set(.standard, rules: [Array("resetpass".utf8), rule]), for: index)
         }
-        let own = values.filter { ParameterTable.find($0.name)?.effect == .ofNode }
+        let own = values.filter { ParameterTable.find($0.name)?.isOfNode == true }
         guard let first = own.first else { return nil }
         guard own.count == values.count else {
             throw failure(
@@ -222,19 +227,56 @@ extension LoopCore {
             }
             try checkEviction(parameter, value)
             try checkWorkLimit(parameter, value)
+            if value != present { try checkEffect(parameter, value, from: index) }
             if parameter.effect == .settled {
                 guard value == present else {
                     throw failure(
                         name,
                         name == "tls-mode"
                             ? "set tls.mode in the file of settings, and send the node SIGHUP; a flag or a variable goes before the file"
-                            : "it can't be changed while the node runs")
+                            : "it can't be changed while the node runs. \(parameter.note)")
                 }
             } else if name != "requirepass" || value != hiddenPassword {
-                values[parameter.name] = value
+                values[try key(toStore: value, of: parameter)] = value
             }
         }
         return values.map { ParameterValue($0.0, $0.1) }
+    }
+
+    /// Refuses a change that would not do what its sender relies on. Tools can still write back what they have read.
+    private func checkEffect(_ parameter: Parameter, _ value: String, from index: SessionIndex)
+        throws(CommandError)
+    {
+        switch parameter.effect {
+        case .unsupported(let alternative) where value != parameter.standard:
+            throw failure(
+                parameter.name, "can't set it, because it has no effect; use \(alternative)")
+        case .policyOfNode
+        where services.connections[index].isStandaloneClient
+            && services.cluster.directory.nodes.count > 1:
+            throw failure(
+                parameter.name,
+                "it would apply to only one node or proxy; change [tls] on each and send SIGHUP, or use each node's cluster port"
+            )
+        default: break
+        }
+    }
+
+    /// The name under which the metadata keeps a value. Refuses a `min-replicas-to-write` that an older leader would ignore.
+    private func key(toStore value: String, of parameter: Parameter) throws(CommandError) -> String
+    {
+        guard parameter.name == ParameterTable.minReplicas.name else { return parameter.name }
+        let (key, level) = (ParameterTable.minReplicasKey, ApplyLevel.clusterWideControls)
+        if value == parameter.standard {
+            return services.cluster.directory.parameters[key] == nil ? parameter.name : key
+        }
+        guard
+            services.cluster.directory.level >= level
+                || services.cluster.allKnow(level) && services.cluster.mayRise(to: level)
+        else {
+            throw failure(parameter.name, services.cluster.levelText(level, for: parameter.name))
+        }
+        return key
     }
 
     /// Refuses a work limit with which an older leader would block its event loop for seconds.
@@ -351,6 +393,9 @@ extension LoopCore {
                 entryLimit: number("stream-node-max-entries"),
                 byteLimit: number("stream-node-max-bytes")))
         replicas.adopt(administration.parameters.compactLimits)
+        replicas.writeGate.followerCount = Int(value(of: ParameterTable.minReplicas)) ?? 0
+        replicas.writeGate.lagSeconds = number("min-replicas-max-lag")
+        updateWriteGate()
         replicas.snapshots.sender.moveByteCount = number("cluster-move-rate")
         replicas.splits.setLimits(
             byteCount: number("cluster-split-size"), requestRate: number("cluster-split-requests"))

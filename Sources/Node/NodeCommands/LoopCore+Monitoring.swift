@@ -120,6 +120,12 @@ extension LoopCore {
             write(log.newest(count: count))
         case (.accessLog(let count, let now), .denials(let log)):
             log.write(newest: count, now: now, into: &services.connections.writer)
+        case (.clusterAccessLog(let count, let now), .encoded(let records)):
+            var (log, reader) = (AccessLog(), ByteReader(records))
+            log.limit = services.executor.accessLog.limit
+            // Each peer's records were checked when they arrived.
+            if let all = try? AccessLog(reading: &reader, now: now) { log.add(all) }
+            log.write(newest: count, now: now, into: &services.connections.writer)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
         case (.histograms(let names), .report(let report)):
             writeHistograms(report.calls?.rows ?? [], of: names)
@@ -129,7 +135,7 @@ extension LoopCore {
         case (_, .keys(let keys)):
             services.connections.writer.array(keys.count)
             for key in keys { services.connections.writer.bulk(key) }
-        case (_, .done): services.connections.writer.ok()
+        case (_, .done), (_, .pause): services.connections.writer.ok()
         case (_, .count(let count)): services.connections.writer.integer(count)
         case (_, .least(let least)):
             services.connections.writer.integer(least == .max ? 0 : least)
@@ -261,7 +267,16 @@ extension LoopCore {
 extension LoopCore {
     /// Adds the parts of other nodes and proxies to a standalone client's query.
     mutating func askPeers(_ query: NodeQuery, _ number: UInt64, now: Moment) {
+        if case .killClients(let filter, _) = query, filter.ids == nil, !filter.isTypeOnly {
+            if !replicas.journal.isOpen || !services.cluster.directory.isFormed {
+                gathers.setFailure(incompleteKill("this node is still starting"), of: number)
+            } else if let node = PeerQueries.skippedNode(services) {
+                let cause = "node \(node) is unreachable or runs a release before 0.3.0"
+                gathers.setFailure(incompleteKill(cause), of: number)
+            }
+        }
         guard replicas.journal.isOpen else { return }
+        if case .monitor = query { pollForMonitors(for: number, now: now) }
         for part in PeerQuery.parts(of: query) {
             if let id = part.targetClientID, isLocal(clientID: id) { continue }
             if case .invalidate = part,
@@ -274,12 +289,30 @@ extension LoopCore {
         }
     }
 
+    /// Asks all peers for their clients' recent commands. `MONITOR` waits for the first poll, so that it misses none after its reply.
+    mutating func pollForMonitors(for number: UInt64, now: Moment) {
+        let poller = services.settings.nodeID.rawValue &+ UInt64(services.settings.loopIndex)
+        let count = peerQueries.scatter(
+            .monitorLines(poller: poller), for: number, now: now.boot, using: &services)
+        gathers.addParts(count, to: number)
+    }
+
+    private func incompleteKill(_ cause: String) -> String {
+        "ERR matching clients may remain, because \(cause). Those of the other nodes were closed: repeat the command later"
+    }
+
     @inline(never)
     mutating func receiveQuery(_ frame: PeerFrame, from peer: NodeID, now: Moment)
         throws(DecodingFailure)
     {
         switch try peerQueries.receive(frame, from: peer, now: now, using: &services) {
         case .asked(let query, let asker):
+            if case .pause(let notice) = query,
+                let correction = services.connections.clusterPause.correction(of: notice)
+            {
+                _ = peerQueries.ask(
+                    .pause(correction), of: peer, for: 0, now: now.boot, using: &services)
+            }
             let number = gathers.begin(
                 query.nodeQuery, for: .peer(asker), asksOtherLoops: true, using: &services)
             let count = peerQueries.relay(
@@ -302,6 +335,11 @@ extension LoopCore {
     private mutating func conclude(_ outcome: PeerQueries.Outcome) {
         if case .logSyncs = outcome.query {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
+        } else if case .monitorLines = outcome.query, outcome.role != .relayed {
+            if case .encoded(let lines)? = outcome.result {
+                subscribers.show(ofPeer: lines, using: &services)
+            }
+            finishPart(outcome.gather)
         } else if case .invalidate(let notice) = outcome.query {
             guard outcome.gather == 0 else {
                 return finishPart(outcome.gather, outcome.result ?? .done)
@@ -313,6 +351,8 @@ extension LoopCore {
             fail(
                 outcome.gather,
                 CommandError("ERR client \(id) was not found, but a node or proxy did not answer"))
+        } else if outcome.result == nil, case .killClients = outcome.query {
+            finishPart(outcome.gather, failure: incompleteKill("a node or proxy did not answer"))
         } else {
             if outcome.role == .fallback { gathers.addParts(1, to: outcome.gather) }
             finishPart(outcome.gather, outcome.result ?? .done)

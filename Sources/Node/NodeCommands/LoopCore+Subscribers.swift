@@ -53,7 +53,7 @@ extension LoopCore {
             let line = Monitors.line(
                 of: request, database: database, address: services.connections.address(of: index),
                 now: now)
-            subscribers.show(line, isRelayed: false, using: &services)
+            subscribers.show(command: line, using: &services)
         }
         return disposition
     }
@@ -434,7 +434,7 @@ extension LoopCore {
         let news = replicas.hasAudience ? replicas.takeNews() : []
         for (address, chunk) in news { send(chunk, to: address, now: now) }
         subscribers.sendInvalidations(using: &services)
-        if subscribers.monitors.areThere { subscribers.showScriptCalls(now: now, using: &services) }
+        if subscribers.monitors.areLocal { subscribers.showScriptCalls(now: now, using: &services) }
         if !subscribers.redirectSenders.isEmpty {
             for (notice, route) in subscribers.redirectSenders.takeNotices(now: now.boot) {
                 peerQueries.send(notice, by: route, now: now.boot, using: &services)

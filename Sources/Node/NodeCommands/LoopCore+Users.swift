@@ -26,7 +26,7 @@ extension LoopCore {
         {
             return services.refuse(requester, error)
         }
-        if services.connections.pause.kind != nil,
+        if services.connections.mayBePaused,
             !services.connections[index].transaction.isExecuting,
             let pause = pause(holding: request, row: found, kind, from: index, now: now)
         {
@@ -311,7 +311,7 @@ extension LoopCore {
                     .set(try UserReplies.newName(words[0]), rules: Array(words.dropFirst())),
                     for: index)
             case "deluser": return change(.remove(try removed(words)), for: index)
-            case "log": return run(try logQuery(request, now: now), for: index, now: now)
+            case "log": return run(try logQuery(request, index, now: now), for: index, now: now)
             default: break
             }
         } catch {
@@ -337,13 +337,20 @@ extension LoopCore {
         return words.filter { $0.count <= UserName.byteLimit }.map(UserName.init)
     }
 
-    private func logQuery(_ request: borrowing Request, now: Moment) throws(CommandError)
+    private func logQuery(_ request: borrowing Request, _ index: SessionIndex, now: Moment)
+        throws(CommandError)
         -> NodeQuery
     {
-        guard request.count > 2 else { return .accessLog(count: 10, at: now.boot) }
-        if request[2].equalsIgnoringCase(text: "reset") { return .resetAccessLog }
-        guard let count = integer(request[2]) else { throw .notInteger }
-        return .accessLog(count: Int(max(0, count)), at: now.boot)
+        let isClusterWide =
+            services.connections[index].isStandaloneClient
+            && services.cluster.allKnow(ApplyLevel.clusterWideControls)
+        if request.count > 2, request[2].equalsIgnoringCase(text: "reset") {
+            return isClusterWide ? .resetClusterAccessLog : .resetAccessLog
+        }
+        guard let wanted = request.count > 2 ? integer(request[2]) : 10 else { throw .notInteger }
+        let count = Int(max(0, wanted))
+        return isClusterWide
+            ? .clusterAccessLog(count: count, at: now.boot) : .accessLog(count: count, at: now.boot)
     }
 
     private mutating func answer(

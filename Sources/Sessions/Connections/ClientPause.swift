@@ -13,7 +13,7 @@ package enum PauseKind: UInt8, Comparable, Sendable {
 /// A pause of a loop's clients.
 package struct ClientPause: Sendable {
     package private(set) var kind: PauseKind?
-    private var end = Instant.zero
+    private(set) var end = Instant.zero
 
     package init() {}
 

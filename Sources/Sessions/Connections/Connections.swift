@@ -27,13 +27,15 @@ package struct Connections: ~Copyable {
     private var doomed: [SessionReference] = []
     /// Whether the keys of the requests that are being served are prefetched already.
     package var areKeysPrefetched = false
-    /// What `CLIENT PAUSE` holds back.
+    /// What `CLIENT PAUSE` on this node's cluster port holds back.
     package var pause = ClientPause() { didSet { noteScreening() } }
+    /// The same for any node's standalone port.
+    package var clusterPause = ClusterPause() { didSet { noteScreening() } }
     /// Whether a client is subscribed or tracked, or the node has a monitor.
     package var hasListeners = false { didSet { noteScreening() } }
     /// Whether a user may not do everything, or the users aren't known yet.
     package var hasRestrictions = false { didSet { noteScreening() } }
-    /// Whether one of the three concerns requests: looked at with each one.
+    /// Whether one of these concerns requests: looked at with each one.
     package private(set) var needsScreening = false
     /// Parameters that `CONFIG SET` changes.
     package var requestLimits: RequestLimits
@@ -56,7 +58,14 @@ package struct Connections: ~Copyable {
     }
 
     private mutating func noteScreening() {
-        needsScreening = hasListeners || hasRestrictions || pause.kind != nil
+        needsScreening = hasListeners || hasRestrictions || mayBePaused
+    }
+
+    package var mayBePaused: Bool { pause.kind != nil || clusterPause.isActive }
+
+    /// Whether either pause is of the kind `least`, or a wider one.
+    package func isPaused(_ least: PauseKind, now: Instant) -> Bool {
+        pause.holdsBack(least, now: now) || clusterPause.holdsBack(least, now: now)
     }
 
     // MARK: Sessions
@@ -344,7 +353,7 @@ package struct Connections: ~Copyable {
     package func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool {
         // A pause that began when the one before was over may be narrower.
         if case .pause(let least) = reason {
-            return least == .unknownScript || !pause.holdsBack(least, now: now.boot)
+            return least == .unknownScript || !isPaused(least, now: now.boot)
         }
         return areRepliesDone(reason, for: index)
     }

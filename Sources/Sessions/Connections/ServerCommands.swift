@@ -54,7 +54,7 @@ package struct ServerCommands: Sendable {
     ) {
         let isLeading =
             position == 0 && late.count == 1 && !isWatching && name != "select"
-            && name != "flushall"
+            && name != "flushall" && name != "client|pause"
         // Loading a script does no harm if the transaction aborts.
         if isLeading || name == "script|load" && !hasLateScriptCommand {
             early.append(entries.count)

@@ -40,6 +40,12 @@ package struct ClientFilter: Sendable {
         self.age = age
         self.askedAt = askedAt
     }
+
+    /// Whether the type is the only condition. `CLIENT KILL` then stays local, because operators drain a node that way.
+    package var isTypeOnly: Bool {
+        kind != nil && ids == nil && user == nil && address == nil && localAddress == nil
+            && age == nil
+    }
 }
 
 /// The wire format: each condition is a tag and its value. ``except`` and ``asker`` concern only the asking node.

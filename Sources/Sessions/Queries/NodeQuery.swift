@@ -36,11 +36,15 @@ package enum NodeQuery: Sendable {
     case unblock(id: UInt64, isError: Bool)
     case pause(PauseKind, until: Instant)
     case unpause
+    case clusterPause(PauseNotice)
     case slowLog(count: Int, isClusterWide: Bool)
     case slowLogCount
     case resetSlowLog
     case accessLog(count: Int, at: Instant)
     case resetAccessLog
+    /// The same for the logs of all nodes and proxies.
+    case clusterAccessLog(count: Int, at: Instant)
+    case resetClusterAccessLog
     case latency(LatencyQuestion)
     case resetLatency([String])
     /// The latency histograms of these commands; without any names, of all.
@@ -55,6 +59,8 @@ package enum NodeQuery: Sendable {
     case invalidate(RedirectNotice)
     /// Show all requests to a loop, which has a monitor.
     case monitor(loop: Int)
+    /// For a peer with a monitor: the commands since its last poll.
+    case monitorLines(poller: UInt64)
 
     /// Whether its client counts as blocked.
     package var isWait: Bool {
@@ -94,6 +100,7 @@ package enum QueryResult: Sendable {
     case keys([[UInt8]])
     case subscriptions([Census.Count])
     case client(NodeConnection)
+    case pause(PauseReport)
 
     /// Adds another loop's answer to the same query.
     package mutating func add(_ other: Self) {
@@ -113,6 +120,9 @@ package enum QueryResult: Sendable {
         case (.keyspace(var sum), .keyspace(let part)):
             sum.add(part)
             self = .keyspace(sum)
+        case (.pause(var sum), .pause(let part)):
+            sum.add(part)
+            self = .pause(sum)
         case (.logSyncs(let left), .logSyncs(let right)): self = .logSyncs(left + right)
         case (.clients(let left), .clients(let right)): self = .clients(left + right)
         case (.slowEntries(var sum), .slowEntries(let part)):

@@ -46,6 +46,11 @@ package struct ClusterView: Sendable {
         node == nodeID || applyLevels[node] ?? 0 >= level
     }
 
+    /// Whether every node is known to support a level, which the cluster need not have yet.
+    package func allKnow(_ level: UInt16) -> Bool {
+        directory.level >= level || directory.nodes.keys.allSatisfy { knows(level, $0) }
+    }
+
     package func levelText(_ level: UInt16, for what: String) -> String {
         "level \(level) is needed for \(what), and the cluster has level \(directory.level): "
             + "it rises once every server runs this release and hold-level is off (see martlet cluster status)"

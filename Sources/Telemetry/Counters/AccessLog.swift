@@ -89,14 +89,17 @@ package struct AccessLog: Sendable {
 
     package mutating func removeAll() { entries = [] }
 
-    // MARK: Denials in scripts, which the leader logs for the clients of all nodes
+    // MARK: Peers
 
+    /// A leader logs these for the clients of all nodes.
     package mutating func removeScriptDenials() { entries.removeAll { $0.event.context == .lua } }
 
-    /// Encodes them for a peer, with IDs from `firstID` on. The results of several logs may be concatenated.
-    package func encodedScriptDenials(firstID: UInt64, now: Instant) -> [UInt8] {
+    /// Encodes the entries with IDs from `firstID` on. The results of several logs may be concatenated. `onlyScripts` selects the
+    /// older format, which has no context.
+    package func encoded(onlyScripts: Bool = false, firstID: UInt64, now: Instant) -> [UInt8] {
         var bytes: [UInt8] = []
-        for entry in entries where entry.event.context == .lua {
+        for entry in entries where entry.event.context == .lua || !onlyScripts {
+            if !onlyScripts { bytes.append(sized: entry.event.context.rawValue) }
             bytes.append(sized: entry.event.reason.rawValue)
             bytes.append(sized: entry.event.object)
             bytes.append(sized: entry.event.user.bytes)
@@ -112,23 +115,25 @@ package struct AccessLog: Sendable {
     }
 
     /// Reads to the end.
-    package init(readingScriptDenials reader: inout ByteReader, now: Instant)
+    package init(reading reader: inout ByteReader, onlyScripts: Bool = false, now: Instant)
         throws(DecodingFailure)
     {
         self.init()
         while !reader.isAtEnd {
-            guard let reason = Reason(rawValue: try reader.readText("reason")) else {
-                throw DecodingFailure(what: "reason of a denial", offset: reader.offset)
+            let context = onlyScripts ? .lua : Context(rawValue: try reader.readText("context"))
+            guard let context, let reason = Reason(rawValue: try reader.readText("reason")) else {
+                throw DecodingFailure(what: "kind of a denial", offset: reader.offset)
             }
             let event = Event(
-                reason: reason, context: .lua, object: try reader.readSized("object"),
+                reason: reason, context: context, object: try reader.readSized("object"),
                 user: UserName(try reader.readSized("user")))
             entries.append(
                 Entry(
                     event: event, count: Int(try reader.read(UInt32.self, "count")),
                     at: try Self.readTime(&reader, now: now),
                     createdAt: try Self.readTime(&reader, now: now),
-                    id: try reader.readQuantity("entry ID"), client: try reader.readText("client")))
+                    id: Int(clamping: try reader.read(UInt64.self, "entry ID")),
+                    client: try reader.readText("client")))
         }
     }
 
