@@ -171,7 +171,7 @@ struct ShardReader {
                     try visit(piece, database)
                 }
             } else {
-                scripts = try? ShardHead.scripts(in: blocks.pending, at: block)
+                scripts = try? ShardHead.scripts(in: blocks.pending, at: block, level: blocks.level)
                 if scripts == nil { throw damaged("first block") }
             }
             isBehindFirstBlock = true

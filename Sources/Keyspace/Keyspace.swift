@@ -32,8 +32,12 @@ package struct Keyspace: ~Copyable {
     /// Bytes of the blocks that hold keys and short values; hashes that are not compact and
     /// streams count the bytes of what they hold besides. It depends on ``compactLimits``.
     package internal(set) var byteCount = 0
+    /// Entries with a deadline of their own, leases included.
+    private var timedCount = 0
+    /// How many keys have a TTL. It is the same on all replicas.
+    package var expiringKeyCount: Int { timedCount - leaseCount }
     /// How many keys have a deadline, or elements whose time will come. A key whose deadline was taken away may
-    /// still be counted until that time has come.
+    /// still be counted until that time has come, so replicas may differ.
     package var deadlineCount: Int { expiries.count - leaseCount }
     /// About when those expire, on average; `nil` where there are none.
     package var meanDeadline: Double? { expiries.meanDeadline }
@@ -99,12 +103,12 @@ package struct Keyspace: ~Copyable {
         let removed = FlushedKeys(
             tables: tables.takeAll(), expiries: expiries,
             counts: (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount),
-            kept: kept)
+            timedCount: timedCount, kept: kept)
         if let undo { undo.value.didFlush(removed) } else { release(removed) }
         expiries.removeAll()
         defragmenter = Defragmenter()
         keyCount = 0
-        leaseCount = 0
+        (leaseCount, timedCount) = (0, 0)
         kept = (0, 0)
         partitionCount = 0
         shardedStreamCount = 0
@@ -127,7 +131,7 @@ package struct Keyspace: ~Copyable {
     mutating func reinstate(_ keys: FlushedKeys) {
         precondition(keyCount == 0, "a flush is reverted over \(keyCount) keys")
         for (index, table) in keys.tables.enumerated() { tables[index] = table }
-        (expiries, kept) = (keys.expiries, keys.kept)
+        (expiries, kept, timedCount) = (keys.expiries, keys.kept, keys.timedCount)
         (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount) = keys.counts
     }
 
@@ -191,7 +195,7 @@ package struct Keyspace: ~Copyable {
         let entry = presentEntry(place)
         undo?.value.touch(entry)
         willChange(entry, .deadline)
-        entry.deadline = deadline
+        assign(deadline, to: entry)
         expiries.update(entry, hash: place.hash)
         refresh(&place, entry: entry)
     }
@@ -316,9 +320,24 @@ package struct Keyspace: ~Copyable {
 
     mutating func count(_ entry: Entry, by difference: Int) {
         keyCount += difference
+        countIfTimed(entry, by: difference)
         countIfKept(entry, by: difference)
         if entry.type == .sharding { shardedStreamCount += difference }
         if PartitionKey.isOne(entry.key) { partitionCount += difference }
+    }
+
+    @inline(__always)
+    mutating func countIfTimed(_ entry: Entry, by difference: Int) {
+        if entry.deadline != Self.noDeadline { timedCount &+= difference }
+    }
+
+    /// Changes the deadline of an entry that is in a table.
+    @inline(__always)
+    mutating func assign(_ deadline: Int64, to entry: Entry) {
+        guard entry.deadline != deadline else { return }
+        countIfTimed(entry, by: -1)
+        entry.deadline = deadline
+        countIfTimed(entry, by: 1)
     }
 
     mutating func countIfKept(_ entry: Entry, by difference: Int) {
@@ -380,7 +399,7 @@ package struct Keyspace: ~Copyable {
         hashSecret = other.hashSecret
         era = other.era
         swap(&keyCount, &other.keyCount)
-        leaseCount = other.leaseCount
+        (leaseCount, timedCount) = (other.leaseCount, other.timedCount)
         kept = other.kept
         partitionCount = other.partitionCount
         shardedStreamCount = other.shardedStreamCount

@@ -56,6 +56,8 @@ package struct LoopSettings: Sendable {
     package var inlineWork = 8 << 20
     /// The memory that the process can have (``ScriptHeadroom``); `nil`: scripts get the least limit.
     package var processByteLimit: Int?
+    /// For the simulator: a fixed allowance of scripts in bytes, instead of one by free memory.
+    package var scriptAllowance: Int?
     /// Whether to note each applied entry, for the simulator's checkers.
     package var tracksHistory = false
     /// Whether simple requests skip the questions of routing. The simulator compares both ways.

@@ -36,7 +36,7 @@ struct PartlyAppliedEntry: Sendable {
         seed = header?.seed ?? 0
         context = ExecutionContext(
             now: entry.stamp, index: entry.index.rawValue, level: header?.level ?? 0)
-
+        context.isOfEntry = true
     }
 
     var isDone: Bool {

@@ -91,7 +91,8 @@ extension Replicas {
         for index in logLoader.shards where !isStopping {
             logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
             if let read = logLoader.readAhead(
-                of: index, applied: shards[index].appliedIndex,
+                of: index,
+                applied: shards[index].loan?.waiting?.cursor.previous ?? shards[index].appliedIndex,
                 committed: shards[index].raft.commitIndex)
             {
                 request(read, .payloads, using: &services)

@@ -224,6 +224,11 @@ extension Replicas {
         case .scriptTerms:
             guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.scriptTerms = terms
+        case .scriptTime:
+            guard machine.scriptClock.advance(to: bytes) else {
+                return applying.stopBeforeUnreadable()
+            }
+        case .scriptGrant: break
         case .streamNodeSize:
             guard let size = StreamNodeSize(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.streamNodeSize = size

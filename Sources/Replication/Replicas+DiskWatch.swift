@@ -161,7 +161,8 @@ extension Replicas {
         guard case .append(let append) = message.body,
             !journal.hasRoomForEntries || isFilledUp(index, using: services)
         else { return false }
-        return append.entries.contains { $0.kind == .command }
+        // Without its grant, a shard could not take the snapshot that frees disk space.
+        return append.entries.contains { $0.kind == .command && EntryPayload.grant(by: $0) == nil }
     }
 
     /// The error for a write when no majority has room for it.

@@ -1,4 +1,5 @@
 import Commands
+import NodeProtocol
 import Primitives
 import RESP
 import Sessions
@@ -24,13 +25,19 @@ extension Replicas {
             index: shards[index].appliedIndex.next)
         let machine = shards[index].lend(loan)
         scriptHeadroom.invalidate()
-        services.outbox.add(
-            .work(WorkerJob(number: loanCount, shard: index, entry: entry, request, on: machine)))
+        let job = WorkerJob(number: loanCount, shard: index, entry: entry, request, on: machine)
+        if job.awaitsGrant { park(job) } else { services.outbox.add(.work(job)) }
+    }
+
+    private mutating func park(_ job: WorkerJob) {
+        shards[job.shard].loan?.waiting = WaitingScript(job)
+        mayAdmitScripts = true
     }
 
     /// Takes the state back, and concludes the request as if it had run here.
     package mutating func finish(_ job: WorkerJob, now: Moment, using services: inout LoopServices)
     {
+        if job.awaitsGrant, shards[job.shard].loan?.number == job.number { return park(job) }
         guard let machine = job.machine.take(), var outcome = job.outcome.take() else {
             preconditionFailure("job \(job.number) has not run")
         }
@@ -111,7 +118,11 @@ extension Replicas {
         let empty = StateMachine(kind: .shard)
         (empty.compactLimits, empty.changeCount) = (compactLimits, loan.summary.changeCount)
         shards[index].endLoan(with: empty)
-        services.outbox.add(.interrupt(job: loan.number))
+        if let job = loan.waiting.take()?.job, let machine = job.machine.take() {
+            discard(machine, of: job, using: &services)
+        } else {
+            services.outbox.add(.interrupt(job: loan.number))
+        }
     }
 
     /// The state of an abandoned loan has come back.
@@ -124,6 +135,108 @@ extension Replicas {
         forgetWaiters(of: job.shard, in: machine, using: &services)
         shards[job.shard].machine?.bury(machine)
     }
+
+    // MARK: Grants
+
+    /// Resumes the scripts whose grants are committed, and carries out the decisions of ``scriptAdmission``.
+    @inline(never)
+    package mutating func admitScripts(now: Moment, using services: inout LoopServices) {
+        guard !isJournalEnded else { return }
+        endReservations(now: now, using: &services)
+        var isAnyWaiting = false
+        for index in shards.indices where shards[index].loan != nil {
+            resumeIfGranted(index, using: &services)
+            let waiting = shards[index].loan?.waiting
+            if waiting != nil { isAnyWaiting = true }
+            guard shards[index].isLeader, shards[index].raft.hasCommittedOwnTerm else { continue }
+            let wantsGrant =
+                waiting.map {
+                    $0.cursor > shards[index].raft.commitIndex
+                        && $0.proposedTerm != shards[index].raft.term
+                } ?? false
+            for action in scriptAdmission.lead(
+                shards[index], wantsGrant: wantsGrant, now: now, services)
+            {
+                perform(action, now: now, using: &services)
+            }
+        }
+        let led = shards.indices.filter { shards[$0].isLeader && shards[$0].loan != nil }
+            .map { shards[$0].group }
+        scriptAdmission.endRounds(unless: led.contains)
+        makeOffers(now: now, using: &services)
+        mayAdmitScripts = isAnyWaiting || !scriptAdmission.isIdle
+    }
+
+    /// The first grant for the entry counts: two leaders may have logged one.
+    private func resumeIfGranted(_ index: ShardIndex, using services: inout LoopServices) {
+        guard let loan = shards[index].loan else { return }
+        while let waiting = loan.waiting, waiting.cursor <= shards[index].raft.commitIndex,
+            !shards[index].raft.unloadedIndexes.contains(waiting.cursor),
+            let entry = shards[index].entry(at: waiting.cursor)
+        {
+            loan.waiting?.cursor = waiting.cursor.next
+            guard let grant = EntryPayload.grant(by: entry), grant.index == waiting.job.entry.index
+            else { continue }
+            loan.waiting = nil
+            waiting.job.resume(under: grant)
+            services.outbox.add(.work(waiting.job))
+        }
+    }
+
+    private mutating func endReservations(now: Moment, using services: inout LoopServices) {
+        for group in scriptAdmission.reservedGroups {
+            if let index = shardIndexes[group],
+                !scriptAdmission.hasEnded(reservationOf: shards[index], now: now.boot)
+            {
+                continue
+            }
+            // The next offer, on any loop, must count what the script has stored.
+            watchMemory(now: now, using: &services)
+            scriptAdmission.release(group, using: &services)
+        }
+    }
+
+    private mutating func makeOffers(now: Moment, using services: inout LoopServices) {
+        for group in scriptAdmission.reservedGroups {
+            guard
+                let request = scriptAdmission.takeRequest(
+                    of: group, isMemoryComing: memory.left == 0 && memory.obtainable > 0,
+                    now: now.boot)
+            else { continue }
+            scriptHeadroom.invalidate()
+            shareScriptHeadroom(now: now, using: &services)
+            let offer = ScriptGrant(
+                index: request.index, memoryLimit: scriptHeadroom.limit(beside: []),
+                freeByteCount: memory.obtainable)
+            perform(
+                .send(MemoryNotice(.offer(offer), of: group), to: request.leader), now: now,
+                using: &services)
+        }
+    }
+
+    private mutating func perform(
+        _ action: ScriptAdmission.Action, now: Moment, using services: inout LoopServices
+    ) {
+        switch action {
+        case .send(let notice, let node):
+            if node == services.settings.nodeID {
+                try? receive(notice, from: node, now: now, using: &services)
+                services.outbox.post(.continueApplying, to: .loop(services.settings.loopIndex))
+            } else {
+                let frame = PeerFrame(type: .memory, body: notice.encode())
+                services.outbox.send(frame, to: node, over: .consensus)
+            }
+        case .propose(let grant, let group):
+            guard let index = shardIndexes[group] else { return }
+            let payload = EntryPayload.of(grant, level: shards[index].level)
+            if shards[index].raft.propose(payload, now: now, into: &raftEffects) != nil {
+                shards[index].loan?.waiting?.proposedTerm = shards[index].raft.term
+            }
+            handleRaftEffects(of: index, now: now, using: &services)
+        }
+    }
+
+    // MARK: Pacing
 
     /// Called at the end of each tick.
     ///

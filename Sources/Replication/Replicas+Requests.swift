@@ -331,6 +331,7 @@ extension Replicas {
         isMemoryFull: Bool, to shard: ShardIndex, using services: inout LoopServices
     ) {
         let level = shards[shard].level
+        if level >= ApplyLevel.scriptClock { appendScriptTime(to: shard, using: &services) }
         var terms = services.executor.scriptTerms
         terms.isMemoryFull = isMemoryFull
         terms.memoryLimit = shards[shard].local.scriptMemoryLimit
@@ -341,6 +342,18 @@ extension Replicas {
         let bytes = terms.bytes
         appendCommand(bytes.span, at: .none, kind: .scriptTerms, to: shard, using: &services)
         shards[shard].open.scriptTerms = terms
+    }
+
+    /// Logs the present in microseconds: once per batch, and again after a read-only script, whose time the next script must pass.
+    private mutating func appendScriptTime(to shard: ShardIndex, using services: inout LoopServices)
+    {
+        let lastRead = shards[shard].machine?.scriptClock.lastRead ?? 0
+        guard shards[shard].open.scriptTime <= lastRead else { return }
+        let present = ScriptClock.microseconds(
+            stamp: shards[shard].view.present, now: services.executor.present)
+        shards[shard].open.scriptTime = max(present, lastRead + 1)
+        let bytes = ScriptClock.encode(shards[shard].open.scriptTime)
+        appendCommand(bytes.span, at: .none, kind: .scriptTime, to: shard, using: &services)
     }
 
     /// Adds a command to the payload of the shard's open batch.

@@ -85,6 +85,9 @@ package struct Replicas: ~Copyable {
         didSet { for index in shards.indices { shards[index].viewTurn = 0 } }
     }
     package var scriptHeadroom = ScriptHeadroom()
+    package var scriptAdmission = ScriptAdmission()
+    /// Whether a script may wait for a grant, or ``scriptAdmission`` may have work.
+    package var mayAdmitScripts = false
     var unsettled = Deque<UnsettledPersistence>()
     package var isStopping = false
     /// Whether the journal's last record, that of a clean stop, is written or being written.
@@ -269,7 +272,7 @@ package struct Replicas: ~Copyable {
         case .memory:
             let notice = try MemoryNotice(decoding: frame.body)
             if handOn(frame, from: node, ifElsewhere: notice.group, using: &services) { return }
-            try receive(notice, from: node, now: now)
+            try receive(notice, from: node, now: now, using: &services)
         case .forward, .forwarded, .home, .query:
             preconditionFailure("\(frame.type) is for no replica")
         }
@@ -326,7 +329,9 @@ package struct Replicas: ~Copyable {
         _ index: ShardIndex, by message: RaftMessage, now: Moment,
         using services: inout LoopServices
     ) {
-        guard !catchUpWindow.isClosed(for: message.group) else { return }
+        // A waiting script needs later entries.
+        guard !catchUpWindow.isClosed(for: message.group) || shards[index].loan?.waiting != nil
+        else { return }
         let before = shards[index].heldByteCount
         shards[index].raft.receive(message, now: now, into: &raftEffects)
         handleRaftEffects(of: index, now: now, using: &services)

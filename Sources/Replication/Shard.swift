@@ -61,6 +61,8 @@ package struct Batch: Sendable {
     var budgeted = DatabaseMask()
     /// What a script goes by that is added now; `nil` for the defaults of the level.
     var scriptTerms: ScriptTerms?
+    /// The last time that it has logged for the ``ScriptClock``; 0 for none.
+    var scriptTime: Int64 = 0
     var lastTag = RequestTag.none
 
     package var isEmpty: Bool { commandCount == 0 && operations.isEmpty }

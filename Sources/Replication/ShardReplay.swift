@@ -1,3 +1,4 @@
+import Commands
 import Journal
 import NodeProtocol
 import Primitives
@@ -23,6 +24,7 @@ package final class ShardReplay {
     private var services: LoopServices
     private var replicas: Replicas
     private let hashSecret: UInt64
+    private lazy var runner = JobRunner(settings: services.settings)
 
     /// Starts with the empty state that `group` had at bootstrap.
     package init(_ group: GroupID, in metadata: DirectoryState) throws {
@@ -59,14 +61,19 @@ package final class ShardReplay {
     }
 
     /// Applies the next committed entries. If one splits off `child`, the state is the child's from then on.
-    package func apply(_ entries: [LogEntry], following child: GroupID?) throws {
+    ///
+    /// `findGrant` looks for the grant of an entry in the rest of the log.
+    package func apply(
+        _ entries: [LogEntry], following child: GroupID?,
+        findGrant: (LogIndex) throws -> ScriptGrant?
+    ) throws {
         for entry in entries {
             if let split = EntryPayload.split(by: entry) {
                 divide(by: split, followsChild: split.child == child)
                 let shard = shard
                 replicas.shards[shard].appliedIndex = entry.index
             } else {
-                try apply(entry)
+                try apply(entry, findGrant: findGrant)
             }
         }
         // Drop what a node would send or trim in its next tick.
@@ -104,7 +111,7 @@ package final class ShardReplay {
         replicas.shards[shard].recoveredIndex = LogIndex(highestCount)
     }
 
-    private func apply(_ entry: LogEntry) throws {
+    private func apply(_ entry: LogEntry, findGrant: (LogIndex) throws -> ScriptGrant?) throws {
         let shard = shard
         precondition(
             entry.index == replicas.shards[shard].appliedIndex.next, "a gap before \(entry.index)")
@@ -112,6 +119,15 @@ package final class ShardReplay {
         while unknown == nil, replicas.shards[shard].appliedIndex < entry.index {
             let budget = services.settings.applyBatchCommandCount
             _ = replicas.apply(entry, to: shard, budget: budget, now: Self.now, using: &services)
+            if let job = replicas.shards[shard].loan?.waiting.take()?.job {
+                // Where the log ends before the grant, no replica has got further, and nothing limits the script but its entry.
+                let fallback = ScriptGrant(
+                    index: entry.index, memoryLimit: job.request.context.scriptTerms.memoryLimit,
+                    freeByteCount: .max)
+                job.resume(under: try findGrant(entry.index) ?? fallback)
+                runner.run(job)
+                replicas.finish(job, now: Self.now, using: &services)
+            }
             unknown = replicas.shards[shard].unknownPart
             services.endTurn()
             freeGarbage(of: machine)

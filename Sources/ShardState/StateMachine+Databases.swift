@@ -183,6 +183,9 @@ extension StateMachine {
             slots.encode(into: &bytes)
             waiters.encode(into: &bytes)
             bytes.append(littleEndian: lastToken)
+            if level >= ApplyLevel.scriptClock {
+                bytes.append(littleEndian: UInt64(bitPattern: scriptClock.lastLogged))
+            }
             let parts = missesParts ? RequestInParts() : requestInParts
             let hasCounts = !subscriberCounts.isEmpty
             if !parts.isEmpty || !scripts.isEmpty || hasCounts { parts.encode(into: &bytes) }

@@ -60,6 +60,9 @@ package final class StateMachine {
     package var requestInParts = RequestInParts()
     /// Part of the replicated state.
     package var scripts = ScriptStore()
+    package var scriptClock = ScriptClock()
+    /// The same on all replicas while its entry is applied, with the entry's ``ExecutionContext/grownByteCount`` at its start.
+    package var grant: (terms: ScriptGrant, grownBefore: Int)?
     /// Part of the replicated state, until the term ends.
     package var subscriberCounts = SubscriberCounts()
     /// The same on all replicas while an entry is applied.
@@ -151,7 +154,7 @@ package final class StateMachine {
     package func install(_ reader: SnapshotFileReader) {
         dropHeir()
         reader.finish(into: self)
-        budget = EntryBudget()
+        (budget, grant) = (EntryBudget(), nil)
         mayHaveGarbage = true
         (isLoading, isReady) = (false, true)
     }
@@ -173,7 +176,7 @@ package final class StateMachine {
         requestInParts = RequestInParts()
         scripts = ScriptStore()
         subscriberCounts = SubscriberCounts()
-        budget = EntryBudget()
+        (budget, grant, scriptClock) = (EntryBudget(), nil, ScriptClock())
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }
@@ -198,6 +201,9 @@ package final class StateMachine {
             slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
             ^ subscriberCounts.stateHash
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
+        if scriptClock.lastLogged != 0 {
+            hash ^= SplitMix64.mix(~UInt64(bitPattern: scriptClock.lastLogged))
+        }
         return lastToken == 0 ? hash : hash ^ SplitMix64.mix(lastToken)
     }
 

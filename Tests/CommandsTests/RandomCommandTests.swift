@@ -139,6 +139,7 @@ import Testing
             CompactLimits(fieldCount: 0), CompactLimits(fieldCount: 8),
         ]
         var stateAtSnapshot: UInt64 = 0
+        var expiringAtSnapshot = 0
         for step in 0..<1500 {
             one.now += Int64(generator.below(4))
             other.now = one.now
@@ -160,9 +161,11 @@ import Testing
                     var restored = Keyspace(hashSecret: 0)
                     decoder.finish(into: &restored)
                     #expect(restored.stateHash() == stateAtSnapshot, "step \(step)")
+                    #expect(restored.expiringKeyCount == expiringAtSnapshot, "step \(step)")
                     #expect(try Self.restoredByKeys(records) == stateAtSnapshot, "step \(step)")
                 }
                 stateAtSnapshot = one.keyspace.stateHash()
+                expiringAtSnapshot = one.keyspace.expiringKeyCount
                 one.keyspace.beginSnapshot()
                 continue
             }

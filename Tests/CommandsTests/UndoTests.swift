@@ -211,7 +211,8 @@ private final class Replica {
         var state = State(
             hash: keyspace.stateHash(),
             counts: [
-                keyspace.keyCount, keyspace.shownKeyCount, keyspace.kept.count,
+                keyspace.keyCount, keyspace.shownKeyCount, keyspace.expiringKeyCount,
+                keyspace.kept.count,
                 keyspace.shardedStreamCount, keyspace.expiredCount,
             ],
             unaccountedByteCount: keyspace.byteCount)

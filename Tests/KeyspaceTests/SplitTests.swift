@@ -53,6 +53,6 @@ import Testing
         #expect(!isDone && (100...164).contains(heir.keyCount) && heir.deadlineCount == 0)
         while !keyspace.continueSplit(&cursor, into: &heir, limit: 100) {}
         #expect(keyspace.memoryByteCount == 0 && keyspace.earliestDeadlineBound == nil)
-        #expect(heir.deadlineCount == 10_000)
+        #expect(heir.deadlineCount == 10_000 && heir.expiringKeyCount == 10_000)
     }
 }

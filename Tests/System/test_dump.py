@@ -6,6 +6,7 @@ import struct
 
 import redis
 
+from dump_payloads import sealed
 from harness import LONG, ROOT, Suite, cluster, options_of, redis_server
 from key_contents import contents
 
@@ -14,15 +15,6 @@ suite = Suite("dump")
 # Payloads without their checksums.
 CORPUS = ROOT / "Tests/FuzzTests/Corpus/dump"
 BAD = "Bad data format"
-
-
-def sealed(data):
-    crc = 0
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x95AC9329AC4BC9B5 if crc & 1 else 0)
-    return bytes(data) + struct.pack("<Q", crc)
 
 
 def refusal(client, *words):

@@ -1,5 +1,6 @@
 import Journal
 import Primitives
+import ShardState
 
 /// The entries of one group that are provably committed, merged from all its replicas. There may be gaps.
 ///
@@ -70,6 +71,16 @@ struct CommittedLog {
         }
         (item.page.first, item.page.last) = (index, index)
         return try item.journal.entries(of: group, in: item.page).first
+    }
+
+    /// The first grant for the script that waits in an entry.
+    func grant(for index: LogIndex) throws -> ScriptGrant? {
+        var next = index.next
+        while let entry = try entry(at: next) {
+            if let grant = EntryPayload.grant(by: entry), grant.index == index { return grant }
+            next = next.next
+        }
+        return nil
     }
 
     /// The last index in `range` that was logged no later than `time`, or else the first.

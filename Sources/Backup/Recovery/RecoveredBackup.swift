@@ -79,7 +79,7 @@ package final class RecoveredBackup {
             replay = try rebuild(parent, through: base.index, in: metadata, child: history.group)
         }
         try history.log.read(after: base.index, through: index) { entries in
-            try replay.apply(entries, following: child)
+            try replay.apply(entries, following: child, findGrant: history.log.grant)
             report(progress)
         }
         return replay

@@ -171,6 +171,12 @@ enum DumpCommands {
             if inlineLimit < limit, value.isOverLimit || value.byteCount == inlineLimit {
                 try context.willWork(.max)
             }
+            if value.isOverLimit, context.level >= ApplyLevel.scriptAdmission,
+                context.scriptMemoryLeft <= limit
+            {
+                // The script is aborted, or runs again under a grant.
+                context.scriptMemoryLeft = -1
+            }
             throw value.isOverLimit && !context.hasElementLimits
                 ? .expandsTooMuch("RESTORE", byteLimit: limit) : error
         }

@@ -31,6 +31,8 @@ package struct ExecutionContext: Sendable {
     package var uses = (count: 0, lastHash: UInt64(0))
     /// Whether a read has a position in the log, so that an uncertain deadline doesn't make it run again.
     package var isBound = false
+    /// Whether the command runs while an entry is applied, as a write or as a read.
+    package var isOfEntry = false
     /// Whether a script has called the command.
     package var isInScript = false
     /// Whether all replicas keep the command's reply: after `ONCE`.
@@ -256,4 +258,8 @@ package enum KeyspaceFault: UInt8, Sendable {
     case resumedScriptRepeatsCall = 17
     /// An aborted script keeps its writes.
     case abortedScriptKeepsWrites = 18
+    /// `INFO` in a script counts TTLs that were removed, until the replica loads a snapshot.
+    case scriptInfoCountsHeap = 19
+    /// All scripts of a millisecond get the same `TIME`.
+    case scriptTimeOfEntry = 20
 }

@@ -11,7 +11,10 @@ package enum ScriptInfo {
         let wantsAll =
             wanted.isEmpty || wanted.contains { ["all", "default", "everything"].contains($0) }
         let isSharded = context.database.isSharded
-        let counts = "keys=\(keyspace.shownKeyCount),expires=\(keyspace.deadlineCount)"
+        let isExact =
+            context.level >= ApplyLevel.equalReplies && context.fault != .scriptInfoCountsHeap
+        let expiringCount = isExact ? keyspace.expiringKeyCount : keyspace.deadlineCount
+        let counts = "keys=\(keyspace.shownKeyCount),expires=\(expiringCount)"
         let sections: [(name: String, fields: [String])] = [
             (
                 "Server",

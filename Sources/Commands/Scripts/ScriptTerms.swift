@@ -14,6 +14,15 @@ package struct ScriptTerms: Equatable, Sendable {
     package var workLimit: UInt32
     private var memoryMebibytes = UInt16(leastMemoryLimit >> 20)
     package var isMemoryFull: Bool
+    /// 0 for no ``allowance``.
+    private var allowanceExponent: UInt8 = 0
+
+    /// The bytes that the entry's scripts may add without a grant, from ``ApplyLevel/scriptAdmission`` on. Rounded down to a power
+    /// of two; `nil`: only ``memoryLimit`` bounds them.
+    package var allowance: Int? {
+        get { allowanceExponent == 0 ? nil : 1 &<< Int(allowanceExponent) }
+        set { allowanceExponent = newValue.map { UInt8(63 - max(2, $0).leadingZeroBitCount) } ?? 0 }
+    }
 
     /// The bytes that a script may take on each replica: its Lua values, what it stores, and its undo log. Whole MiB.
     package var memoryLimit: Int {
@@ -28,26 +37,37 @@ package struct ScriptTerms: Equatable, Sendable {
 
     /// These terms as far as a level supports them. Where an entry names none, the default ones at its level hold.
     package func supported(at level: UInt16) -> ScriptTerms {
-        guard level < ApplyLevel.longCommands else { return self }
+        guard level < ApplyLevel.longCommands else {
+            var terms = self
+            if level < ApplyLevel.scriptAdmission { terms.allowanceExponent = 0 }
+            return terms
+        }
         let (usual, most) = Self.formerWorkLimits
         return ScriptTerms(
             workLimit: workLimit > most ? usual : workLimit, isMemoryFull: isMemoryFull)
     }
 
-    /// `UInt32` work limit · `UInt8` 1 if memory is full · `UInt16` memory limit in MiB, unless it is the least one.
+    /// `UInt32` work limit · `UInt8` 1 if memory is full · `UInt16` memory limit in MiB · `UInt8` exponent of the allowance.
+    /// Trailing fields with their default values are left out.
     package var bytes: [UInt8] {
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(7)
+        bytes.reserveCapacity(8)
         bytes.append(littleEndian: workLimit)
         bytes.append(isMemoryFull ? 1 : 0)
-        if memoryLimit > Self.leastMemoryLimit { bytes.append(littleEndian: memoryMebibytes) }
+        if memoryLimit > Self.leastMemoryLimit || allowanceExponent > 0 {
+            bytes.append(littleEndian: memoryMebibytes)
+        }
+        if allowanceExponent > 0 { bytes.append(allowanceExponent) }
         return bytes
     }
 
     package init?(_ bytes: Span<UInt8>) {
-        guard bytes.count == 5 || bytes.count == 7 else { return nil }
+        guard bytes.count == 5 || bytes.count == 7 || bytes.count == 8 && bytes[7] < 63 else {
+            return nil
+        }
         workLimit = bytes.littleEndian(UInt32.self, at: 0)
         isMemoryFull = bytes[4] != 0
-        if bytes.count == 7 { memoryLimit = Int(bytes.littleEndian(UInt16.self, at: 5)) << 20 }
+        if bytes.count >= 7 { memoryLimit = Int(bytes.littleEndian(UInt16.self, at: 5)) << 20 }
+        if bytes.count == 8 { allowanceExponent = bytes[7] }
     }
 }

@@ -108,7 +108,7 @@ extension Keyspace {
         } else {
             link(entry, at: &place)
         }
-        entry.deadline = deadline
+        assign(deadline, to: entry)
         entry.mark = mark
         if entry.isLease { leaseCount += 1 }
         expiries.update(entry, hash: place.hash)

@@ -76,7 +76,7 @@ extension Keyspace {
             current = makeString(key, value, type, capacity: value.count)
             replace(entry, with: current, at: place)
         }
-        current.deadline = deadline
+        assign(deadline, to: current)
         if deadline != Self.noDeadline || type != .string {
             expiries.update(current, hash: place.hash)
         }
@@ -174,6 +174,8 @@ extension Keyspace {
         replacement.use = entry.use
         countIfKept(entry, by: -1)
         countIfKept(replacement, by: 1)
+        countIfTimed(entry, by: -1)
+        countIfTimed(replacement, by: 1)
         tables[place.table].replace(entry, with: replacement, hash: place.hash)
         expiries.replace(entry, with: replacement, hash: place.hash)
         byteCount += Self.accountedByteCount(replacement) - Self.accountedByteCount(entry)

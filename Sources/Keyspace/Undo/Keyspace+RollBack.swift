@@ -75,7 +75,7 @@ extension Keyspace {
         var place = locate(named.bytes, now: .min)
         guard let entry = place.entry else { preconditionFailure("undo records of a missing key") }
         willChange(entry)
-        entry.deadline = Self.noDeadline
+        assign(Self.noDeadline, to: entry)
         refresh(&place, entry: entry)
         while let record = log.value.last {
             if let header = record.value(as: KeyHeader.self) { return restore(header, at: place) }
@@ -103,7 +103,8 @@ extension Keyspace {
                 entry = move(entry, intoRoomFor: needed, at: place)
             }
         }
-        (entry.deadline, entry.mark, entry.version) = (header.deadline, header.mark, header.version)
+        assign(header.deadline, to: entry)
+        (entry.mark, entry.version) = (header.mark, header.version)
         // An update alone would leave a deadline that the script set in the heap.
         expiries.remove(entry)
         expiries.update(entry, hash: place.hash)

@@ -172,5 +172,6 @@ struct FlushedKeys {
     let tables: [EntryTable]
     let expiries: KeyDeadlines
     let counts: (keys: Int, leases: Int, partitions: Int, shardedStreams: Int, bytes: Int)
+    let timedCount: Int
     let kept: (count: Int, byteCount: Int)
 }

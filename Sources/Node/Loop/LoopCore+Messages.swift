@@ -581,6 +581,8 @@ extension LoopCore {
         case .monitorLine(let line): subscribers.show(line, isRelayed: true, using: &services)
         case .script(let notice): scriptCache.receive(notice)
         case .lastMonitorGone: subscribers.note(monitors: false, of: loop, using: &services)
+        case .scriptMemory(let message):
+            replicas.scriptAdmission.receive(message, from: loop, using: &services)
         case .memory(let memory):
             replicas.memory.ofOtherLoops[loop] = memory
             replicas.watchMemory(now: now, using: &services)

@@ -134,6 +134,7 @@ package struct LoopCore: ~Copyable {
         useArrivals(now: now)
         if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
         replicas.applyCommitted(now: now, using: &services)
+        if replicas.mayAdmitScripts { replicas.admitScripts(now: now, using: &services) }
         if !followerReads.isIdle { serveFollowerReads(now: now) }
         if !readIndexResponder.isIdle { readIndexResponder.respond(&replicas, now: now, &services) }
         if services.cluster.finishSplits() { followShards(now: now) }

@@ -16,6 +16,8 @@ struct LoopAdministration: Sendable {
     /// As the shell uses them.
     var tls = TLSSettings()
     var lastTicket: UInt64 = 0
+    /// The last reply of `TIME`, in microseconds.
+    var lastTime: Int64 = 0
     /// `CONFIG SET` and changes of users on their way, by ticket.
     var changes = SortedMap<UInt64, ParameterChangeWait>()
     /// The counts of `INFO` at the last `CONFIG RESETSTAT`.

@@ -237,10 +237,11 @@ extension LoopCore {
         services.connections.writer.array(0)
     }
 
+    /// The requests of one iteration share a clock reading, and still get different times. A clock that is set back is followed.
     private mutating func time(_ now: Moment) {
-        services.connections.writer.array(2)
-        services.connections.writer.bulk("\(now.wallMilliseconds / 1000)")
-        services.connections.writer.bulk("\(now.wallMilliseconds % 1000 * 1000)")
+        let (wall, next) = (now.wallNanoseconds / 1000, administration.lastTime + 1)
+        administration.lastTime = (wall..<wall + 100_000).contains(next) ? next : wall
+        services.connections.writer.time(microseconds: administration.lastTime)
     }
 
     // MARK: Arguments

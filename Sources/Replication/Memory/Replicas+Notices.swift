@@ -32,14 +32,20 @@ extension Replicas {
                 used: memory.node.used, dataLimit: memory.limit, services.settings, now: now.boot)
         else { return }
         services.executor.scriptTerms.memoryLimit = own
-        // What running scripts store isn't counted before they end.
+        services.executor.scriptTerms.allowance =
+            services.settings.scriptAllowance
+            ?? scriptHeadroom.allowance(
+                obtainable: memory.obtainable,
+                shardCount: shardIndexes.count * services.settings.loopCount)
+        // What running scripts store isn't counted before they end. Without grants, each halves the limit.
         let runningCount = shards.indices.count { shards[$0].loan?.kind == .loggedScript }
         for index in shards.indices where shards[index].kind == .shard {
             let others = shards[index].raft.configuration.members.map(\.node).filter {
                 $0 != services.settings.nodeID
             }
+            let hasGrants = shards[index].level >= ApplyLevel.scriptAdmission
             shards[index].local.scriptMemoryLimit =
-                scriptHeadroom.limit(beside: others) >> runningCount
+                scriptHeadroom.limit(beside: others) >> (hasGrants ? 0 : runningCount)
             for node in others
             where shards[index].level >= ApplyLevel.longCommands && scriptHeadroom.isNoticeDue {
                 send(.scriptHeadroom(own), of: index, to: node, over: .consensus, using: &services)
@@ -131,11 +137,21 @@ extension Replicas {
     // MARK: Receiving
 
     package mutating func receive(
-        _ notice: MemoryNotice, from node: NodeID, now: Moment
+        _ notice: MemoryNotice, from node: NodeID, now: Moment, using services: inout LoopServices
     ) throws(DecodingFailure) {
-        guard let index = shardIndexes[notice.group], shards[index].kind == .shard,
-            shards[index].raft.configuration.members.contains(where: { $0.node == node })
-        else { return }
+        guard let index = shardIndexes[notice.group], shards[index].kind == .shard else { return }
+        // A new replica may not know its leader as a member yet, and must still answer it.
+        if case .reserve(let entry) = notice.content {
+            mayAdmitScripts = true
+            return scriptAdmission.reserve(
+                entry, of: shards[index], for: node, now: now.boot, using: &services)
+        }
+        if case .offer(let offer) = notice.content {
+            return scriptAdmission.note(offer, of: node, for: notice.group)
+        }
+        guard shards[index].raft.configuration.members.contains(where: { $0.node == node }) else {
+            return
+        }
         let local = shards[index].local
         switch notice.content {
         case .ask(let database, let byteCount, let applied):
@@ -175,6 +191,7 @@ extension Replicas {
             }
         case .consent(let consent): evictor.receive(consent, from: node, now: now.boot)
         case .scriptHeadroom(let byteCount): scriptHeadroom.note(byteCount, of: node)
+        case .reserve, .offer: break
         }
     }
 }

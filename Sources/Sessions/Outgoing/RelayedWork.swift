@@ -29,6 +29,14 @@ package enum RelayedWork: Sendable {
     case lastMonitorGone
     case script(ScriptNotice)
     case migration(MigrationBarrier.Message)
+    case scriptMemory(LockMessage)
+}
+
+/// Between a loop and the first one, which keeps the node's lock on the memory for large scripts. The numbers are the loop's tickets.
+package enum LockMessage: Sendable {
+    case acquire(UInt64)
+    case acquired(UInt64)
+    case release(UInt64)
 }
 
 /// Names a connection of this node.

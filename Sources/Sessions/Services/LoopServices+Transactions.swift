@@ -171,7 +171,10 @@ extension LoopServices {
         _ queued: Range<Int>, of request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
-        var progress = TransactionProgress(seed: context.seed, position: queued.lowerBound)
+        // The seeds of an entry's requests are consecutive, as are positions: unmixed, neighbors would draw the same numbers.
+        let seed =
+            context.level >= ApplyLevel.scriptClock ? SplitMix64.mix(~context.seed) : context.seed
+        var progress = TransactionProgress(seed: seed, position: queued.lowerBound)
         var frame = RequestFrame()
         let (replyStart, workBefore) = (connections.writer.buffer.count, executor.workInTurn)
         if executor.continuation.transaction == nil {

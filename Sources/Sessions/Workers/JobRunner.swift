@@ -18,7 +18,7 @@ package final class JobRunner {
     /// - Returns: Whether the system has granted it.
     package func prepare() -> Bool { (try? services.executor.lua.prepare()) != nil }
 
-    /// Runs the job to its end.
+    /// Runs the job to its end, or until it ``WorkerJob/awaitsGrant``.
     ///
     /// - Parameters:
     ///   - job: It gets its outcome.
@@ -49,6 +49,10 @@ package final class JobRunner {
         services.executor.lua.supervisor = nil
         context.inlineWork = suspended.context.inlineWork
         job.request.context = context
+        if context.report.isSuspended {
+            job.request.continuation = services.executor.continuation
+            services.executor.dropContinuation()
+        }
         // The entry's next command may need this memory before the loop gets to free it.
         machine.lookForGarbage()
         while machine.garbageByteCount > garbageBefore + keptGarbageByteCount, machine.hasGarbage {

@@ -20,6 +20,8 @@ package final class Loan {
     private let database: DatabaseID
     private let since: Instant
     private var hasWarned = false
+    /// While no worker has the job.
+    package var waiting: WaitingScript?
     /// To be freed by the state when it is back.
     package var abandonedReaders: [SnapshotFileReader] = []
 

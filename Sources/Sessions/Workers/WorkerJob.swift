@@ -36,6 +36,17 @@ package final class WorkerJob: @unchecked Sendable {
         self.request = request
         self.machine = machine
     }
+
+    /// Whether it must run again, after ``resume(under:)``.
+    package var awaitsGrant: Bool { request.continuation.awaitsGrant }
+
+    package func resume(under grant: ScriptGrant) {
+        precondition(
+            awaitsGrant && grant.index == entry.index,
+            "job \(number) of entry \(entry.index) gets the grant for \(grant.index)")
+        machine?.grant = (grant, request.context.grownByteCount)
+        (request.continuation.awaitsGrant, outcome) = (false, nil)
+    }
 }
 
 /// All that a worker must know of a request.
@@ -56,7 +67,9 @@ package struct SuspendedRequest {
     package var isTraced = false
 
     package var kind: Loan.Kind {
-        guard let script = continuation.script else { return .command }
+        guard let script = continuation.script else {
+            return continuation.awaitsGrant ? .loggedScript : .command
+        }
         return isRead || !script.run.mayWrite && continuation.transaction == nil
             ? .readOnlyScript : .loggedScript
     }

@@ -35,6 +35,14 @@ extension CommandExecutor {
             } else if form == .text, let script = call.evaluated {
                 machine.scripts.noteRead(of: script, present: context.present)
             }
+            let logged = context.scriptTerms
+            defer { context.scriptTerms = logged }
+            if !isRead, let grant = machine.grant, grant.terms.index.rawValue == context.index {
+                let grown = continuation.script.map { $0.run.before.made + $0.run.before.stored }
+                context.scriptTerms = grant.terms.terms(
+                    replacing: logged,
+                    grownByteCount: (grown ?? context.grownByteCount) - grant.grownBefore)
+            }
             try run(call, program, request, isRead: isRead, on: machine, &context, into: &reply)
         }
     }
@@ -63,9 +71,13 @@ extension CommandExecutor {
             rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
             before: (context.madeByteCount, context.storedByteCount))
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
-        if continuation.script != nil {
+        let isResumed = continuation.script != nil
+        if isResumed {
             resume(&script)
-        } else if script.canRollBack {
+        } else {
+            script.time = time(ofRead: isRead, on: machine, context)
+        }
+        if !isResumed, script.canRollBack {
             // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
             if isOptional, reply.isDiscarding || context.inlineWork == .max {
                 context.seed = script.seed
@@ -77,6 +89,11 @@ extension CommandExecutor {
             )
             context.scriptMemoryLeft = max(
                 smallScriptByteCount, limit &- max(0, grown))
+            if script.mayWrite, let allowance = context.scriptTerms.allowance {
+                let allowed = max(0, allowance &+ request.bytes.count &- max(0, grown))
+                script.withheldByteCount = max(0, context.scriptMemoryLeft &- allowed)
+                context.scriptMemoryLeft &-= script.withheldByteCount
+            }
         }
         let limit = Int(context.scriptTerms.workLimit)
         var job = LuaEngine.Job(
@@ -113,7 +130,10 @@ extension CommandExecutor {
             if isOptional { throw abandon(script, on: machine, &context) }
             return suspend(script, transcript, on: machine, &context)
         }
+        let needsGrant =
+            ending == .outOfMemory && context.scriptMemoryLeft < 0 && script.withheldByteCount > 0
         end(script, isAborted: ending != .answered, on: machine, &context)
+        if needsGrant { return awaitGrant(&context) }
         if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
             let byteCount = context.grownByteCount - script.before.made - script.before.stored
             scriptForecast.record(byteCount, of: request[1], now: present.boot)
@@ -143,6 +163,26 @@ extension CommandExecutor {
                             : "1280 MiB for Lua values")
                     : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
+    }
+
+    @inline(__always)
+    private func time(
+        ofRead isRead: Bool, on machine: StateMachine, _ context: borrowing ExecutionContext
+    ) -> Int64 {
+        guard machine.level >= ApplyLevel.scriptClock, fault != .scriptTimeOfEntry else {
+            return context.present &* 1000
+        }
+        if !isRead { return machine.scriptClock.nextLogged(stamp: context.now) }
+        if context.isOfEntry { return machine.scriptClock.current(stamp: context.now) }
+        return machine.scriptClock.nextRead(
+            present: ScriptClock.microseconds(stamp: context.present, now: present))
+    }
+
+    /// Suspends a request whose script was rolled back at its allowance.
+    @inline(never)
+    private mutating func awaitGrant(_ context: inout ExecutionContext) {
+        lua.messages.removeAll()
+        (scriptFlush, continuation.awaitsGrant, context.report.isSuspended) = (nil, true, true)
     }
 
     /// Ends a read-only script that takes too long for a mere receipt.
@@ -302,6 +342,11 @@ extension CommandExecutor {
             lua.charge(
                 byteCount: context.scriptMemoryLeft < 0
                     ? LuaEngine.beyondLimits : memoryBefore &- context.scriptMemoryLeft)
+            // Other replicas may take another path from here, so none may wait for a grant.
+            if script.hasDiverged, context.scriptMemoryLeft >= 0 {
+                context.scriptMemoryLeft &+= script.withheldByteCount
+            }
+            if script.hasDiverged { script.withheldByteCount = 0 }
         }
         let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
         return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
@@ -422,6 +467,7 @@ extension CommandExecutor {
                 forScript: request, mayWrite: script.mayWrite, on: machine, &context, into: &reply)
         case .session(.info) where machine.level >= ApplyLevel.scriptInfo:
             try machine.read(ScriptInfo.body, request, &context, &reply)
+        case .session(.time): reply.time(microseconds: script.time)
         case .session(let command): try Self.answer(command, request, context, into: &reply)
         }
     }
@@ -435,10 +481,6 @@ extension CommandExecutor {
         case .ping where request.count == 1: reply.simple("PONG")
         case .ping where request.count > 2: throw .wrongArgumentCount("ping")
         case .ping, .echo: reply.bulk(request[1])
-        case .time:
-            reply.array(2)
-            reply.bulk("\(context.present / 1000)")
-            reply.bulk("\(context.present % 1000 * 1000)")
         case .select:
             guard let number = request[1].decimalInteger() else { throw .notInteger }
             if context.level >= ApplyLevel.selectRange,
@@ -465,6 +507,15 @@ private var memoryOfMessage: Int { 512 }
 private var smallScriptByteCount: Int { 64 << 10 }
 private var inlineGrowthByteCount: Int { 1 << 20 }
 private let keptRightsLimit = 1024
+
+extension ReplyWriter {
+    /// The reply of `TIME`.
+    package mutating func time(microseconds: Int64) {
+        array(2)
+        bulk("\(microseconds / 1_000_000)")
+        bulk("\(microseconds % 1_000_000)")
+    }
+}
 
 extension CommandError {
     fileprivate static let notInScripts = CommandError(

@@ -83,6 +83,7 @@ package struct CommandExecutor: ~Copyable {
             case .abortedScriptKeepsWrites: .abortedScriptKeepsWrites
             default: nil
             }
+        scriptTerms.allowance = settings.scriptAllowance
         adopt(LoopParameters())
     }
 

@@ -7,6 +7,8 @@ package struct Continuation {
     package var transaction: (progress: TransactionProgress, reply: [UInt8])?
     /// ``ExecutionContext/grownByteCount`` at the request's start: the ``EntryBudget`` is charged once, at its end.
     package var grownBefore: Int?
+    /// Whether a script was rolled back at its allowance. It starts again under a ``ScriptGrant``.
+    package var awaitsGrant = false
 }
 
 /// The state of a transaction between two of its commands.

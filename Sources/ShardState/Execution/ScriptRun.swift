@@ -5,6 +5,10 @@ import Primitives
 /// What the commands of one script have in common.
 package struct ScriptRun {
     package let seed: UInt64
+    /// What `TIME` answers, in microseconds.
+    var time: Int64 = 0
+    /// The part of its memory limit that it can use only under a ``ScriptGrant``.
+    var withheldByteCount = 0
     package var mayWrite: Bool
     /// Whether it has seen a reply that only this replica has, which has made it read-only.
     var hasDiverged = false

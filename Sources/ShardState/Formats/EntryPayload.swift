@@ -41,6 +41,11 @@ package enum EntryCommandKind: UInt8, Sendable {
     case subscriberCounts = 142
     /// The rest of the entry trims by the ``StreamNodeSize`` that takes the place of the request.
     case streamNodeSize = 150
+    /// Advance the ``ScriptClock`` to the time that takes the place of the request.
+    case scriptTime = 152
+    /// Let an earlier entry's script continue; a ``ScriptGrant`` takes the place of the request. It is its entry's only command, and
+    /// applying it does nothing.
+    case scriptGrant = 154
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.
@@ -135,10 +140,22 @@ package enum EntryPayload {
     /// A whole payload that splits its shard.
     package static func of(_ split: ShardSplit, level: UInt16) -> SharedBytes {
         var plan: [UInt8] = []
-        var bytes = ByteBuffer()
         split.encode(into: &plan)
+        return of(.split, plan, level: level)
+    }
+
+    /// A whole payload with a grant.
+    package static func of(_ grant: ScriptGrant, level: UInt16) -> SharedBytes {
+        var body: [UInt8] = []
+        grant.encode(into: &body)
+        return of(.scriptGrant, body, level: level)
+    }
+
+    private static func of(_ kind: EntryCommandKind, _ body: [UInt8], level: UInt16) -> SharedBytes
+    {
+        var bytes = ByteBuffer()
         begin(in: &bytes, level: level, seed: 0)
-        append(plan.span, at: .none, kind: .split, to: &bytes)
+        append(body.span, at: .none, kind: kind, to: &bytes)
         var arena = ByteArena()
         return end(&bytes, commandCount: 1, into: &arena)
     }
@@ -146,22 +163,34 @@ package enum EntryPayload {
     /// How an entry of a shard splits it, if it does.
     @inline(__always)
     package static func split(by entry: borrowing LogEntry) -> ShardSplit? {
-        let kindOffset = headerByteCount + 6
-        guard entry.payload.count > kindOffset,
-            entry.payload.span[kindOffset] == EntryCommandKind.split.rawValue,
-            entry.kind == .command
+        guard begins(entry, with: .split), var reader = onlyCommand(in: entry.payload.array) else {
+            return nil
+        }
+        return try? ShardSplit(reading: &reader)
+    }
+
+    /// The grant in an entry of a shard, if it has one.
+    package static func grant(by entry: borrowing LogEntry) -> ScriptGrant? {
+        guard begins(entry, with: .scriptGrant), var reader = onlyCommand(in: entry.payload.array)
         else { return nil }
-        return split(in: entry.payload.array)
+        return try? ScriptGrant(reading: &reader)
+    }
+
+    @inline(__always)
+    private static func begins(_ entry: borrowing LogEntry, with kind: EntryCommandKind) -> Bool {
+        let kindOffset = headerByteCount + 6
+        guard entry.payload.count > kindOffset, entry.payload.span[kindOffset] == kind.rawValue
+        else { return false }
+        return entry.kind == .command
     }
 
     @inline(never)
-    private static func split(in payload: [UInt8]) -> ShardSplit? {
+    private static func onlyCommand(in payload: [UInt8]) -> ByteReader? {
         var offset = headerByteCount
         guard (try? header(of: payload.span))?.commandCount == 1,
             let command = try? command(of: payload.span, at: &offset)
         else { return nil }
-        var reader = ByteReader(payload, in: command.request)
-        return try? ShardSplit(reading: &reader)
+        return ByteReader(payload, in: command.request)
     }
 
     /// Raises the level of the shard with the payload.

@@ -16,8 +16,8 @@ import Topology
 ///
 /// A checksum is the CRC-32C of everything up to the end of its header or block, without the checksums; so
 /// the last one covers the whole file. A shard's first block holds its slots (``ServedSlots``), the
-/// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 2 on what has come of a long
-/// request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
+/// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 15 on the ``ScriptClock`` (Int64),
+/// from level 2 on what has come of a long request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
 /// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
@@ -35,6 +35,7 @@ package struct ShardHead: ~Copyable {
     fileprivate var slots: ServedSlots?
     fileprivate var waiters = WaiterQueue()
     fileprivate var lastToken: UInt64 = 0
+    fileprivate var scriptClock = ScriptClock()
     fileprivate var requestInParts = RequestInParts()
     fileprivate var scripts = ScriptStore()
     fileprivate var subscriberCounts = SubscriberCounts()
@@ -42,16 +43,21 @@ package struct ShardHead: ~Copyable {
     fileprivate init() {}
 
     package static func scripts(
-        in bytes: [UInt8], at block: Range<Int>
+        in bytes: [UInt8], at block: Range<Int>, level: UInt16
     ) throws(DecodingFailure) -> ScriptStore {
-        try ShardHead(bytes, in: block).scripts
+        try ShardHead(bytes, in: block, level: level).scripts
     }
 
-    fileprivate init(_ bytes: [UInt8], in block: Range<Int>) throws(DecodingFailure) {
+    fileprivate init(_ bytes: [UInt8], in block: Range<Int>, level: UInt16) throws(DecodingFailure)
+    {
         var reader = ByteReader(bytes, in: block)
         slots = try ServedSlots(reading: &reader)
         if !reader.isAtEnd { waiters = try WaiterQueue(reading: &reader, of: bytes) }
         if !reader.isAtEnd { lastToken = try reader.read(UInt64.self, "last token") }
+        if level >= ApplyLevel.scriptClock {
+            let time = try reader.read(UInt64.self, "script clock")
+            scriptClock = ScriptClock(lastLogged: Int64(bitPattern: time))
+        }
         if !reader.isAtEnd { requestInParts = try RequestInParts(reading: &reader) }
         if !reader.isAtEnd { scripts = try ScriptStore(reading: &reader) }
         if !reader.isAtEnd { try subscriberCounts.update(reading: &reader) }
@@ -177,7 +183,8 @@ package final class SnapshotFileReader {
                 throw DecodingFailure(what: "second state", offset: block.lowerBound)
             }
             state.directory = try DirectoryState(decoding: Array(bytes[block]))
-        case .shard where state.head.slots == nil: state.head = try ShardHead(bytes, in: block)
+        case .shard where state.head.slots == nil:
+            state.head = try ShardHead(bytes, in: block, level: blocks.level)
         case .shard: try takeRecords(bytes, block)
         }
     }
@@ -213,6 +220,7 @@ package final class SnapshotFileReader {
             machine.slots = slots
             swap(&machine.waiters, &state.head.waiters)
             machine.lastToken = state.head.lastToken
+            machine.scriptClock = state.head.scriptClock
             machine.level = blocks.level
             machine.requestInParts = state.head.requestInParts
             machine.scripts = state.head.scripts

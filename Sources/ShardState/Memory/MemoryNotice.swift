@@ -17,6 +17,10 @@ package struct MemoryNotice: Equatable, Sendable {
         case scriptHeadroom(Int)
         /// To the leader, from ``ApplyLevel/followerReads`` on: how many reads the sender has served, and the hashes of their keys.
         case reads(DatabaseID, count: Int, hashes: [UInt8])
+        /// From the leader, from ``ApplyLevel/scriptAdmission`` on: a script of that entry needs a grant.
+        case reserve(LogIndex)
+        /// The answer: the most that the sender's node can grant.
+        case offer(ScriptGrant)
     }
 
     package var group: GroupID
@@ -51,6 +55,12 @@ package struct MemoryNotice: Equatable, Sendable {
             begin(kind: 7, count)
             bytes.append(database.rawValue)
             bytes.append(sized: hashes)
+        case .reserve(let index):
+            begin(kind: 8, 0)
+            bytes.append(littleEndian: index.rawValue)
+        case .offer(let grant):
+            begin(kind: 9, 0)
+            grant.encode(into: &bytes)
         }
         return bytes
     }
@@ -78,6 +88,9 @@ package struct MemoryNotice: Equatable, Sendable {
             content = .reads(
                 try Self.database(&reader), count: number,
                 hashes: try reader.readSized("key hashes"))
+        case 8 where number == 0:
+            content = .reserve(LogIndex(try reader.read(UInt64.self, "index")))
+        case 9 where number == 0: content = .offer(try ScriptGrant(reading: &reader))
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

@@ -10,6 +10,7 @@ package struct ScriptHeadroom {
     /// What a process needs beside its data and its entry caches.
     private static let processByteCount = 64 << 20
     private static let largestByteCount = 4 << 30
+    private static let leastAllowance = 1 << 20
 
     private var own = 0
     private var others = SortedMap<NodeID, Int>()
@@ -43,6 +44,11 @@ package struct ScriptHeadroom {
             || now.milliseconds(since: told.at) >= Self.noticeMilliseconds
         if isNoticeDue { told = (own, now) }
         return own
+    }
+
+    /// The ``ScriptTerms/allowance``: so little that all shards of the node together take at most half of what is `obtainable`.
+    package func allowance(obtainable: Int, shardCount: Int) -> Int {
+        max(Self.leastAllowance, min(obtainable, 2 * own) / (2 * max(16, shardCount)))
     }
 
     /// Makes a measurement due.

@@ -5,12 +5,15 @@ struct VirtualWorkers {
     private var generator: SeededGenerator
     /// Most runs keep the default, so that the fast paths are tested as well.
     let variesThreshold: Bool
+    /// In some runs, so small that scripts often wait for a grant.
+    let scriptAllowance: Int?
     /// The duration of every job while a drill sets it.
     var fixedDuration: UInt64?
 
     init(seed: UInt64) {
         generator = SeededGenerator(seed: ~seed)
         variesThreshold = seed % 4 == 0
+        scriptAllowance = seed % 16 == 12 && seed < 1_000_000 ? 2 : nil
     }
 
     /// The ``LoopSettings/inlineWork`` of a loop that starts; `nil` for the default.

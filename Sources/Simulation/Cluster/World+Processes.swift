@@ -122,6 +122,7 @@ extension World {
         settings.limits.memoryByteCount = plan.memory?.limitByteCounts[node] ?? 0
         settings.partByteCount = plan.partByteCount
         if let work = workers.drawInlineWork() { settings.inlineWork = work }
+        settings.scriptAllowance = workers.scriptAllowance
         settings.applyBatchCommandCount = plan.applyBatchCommandCount
         settings.limits.snapshotLogByteCount = plan.snapshotLogByteCount
         settings.snapshotChunkByteCount = plan.snapshotChunkByteCount

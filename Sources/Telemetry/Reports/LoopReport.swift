@@ -226,7 +226,7 @@ package struct DatabaseCounts: Sendable {
 
     package init(_ keyspace: borrowing Keyspace) {
         keys = keyspace.shownKeyCount
-        deadlines = keyspace.deadlineCount
+        deadlines = keyspace.expiringKeyCount
         meanDeadline = keyspace.meanDeadline ?? 0
     }
 

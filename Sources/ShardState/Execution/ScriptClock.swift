@@ -1,0 +1,51 @@
+import Primitives
+
+/// What `TIME` answers in a shard's scripts from ``ApplyLevel/scriptClock`` on, in microseconds since the epoch.
+///
+/// Invariant: each logged script gets a later time than the one before it, and no earlier one than its entry's stamp. The clock is
+/// ahead of the stamps by at most a microsecond per script in flight, which is less than those take to run.
+package struct ScriptClock {
+    /// The time of the last logged script. Part of the replicated state.
+    package private(set) var lastLogged: Int64 = 0
+    /// The time of the last script that this replica has run as a read.
+    package private(set) var lastRead: Int64 = 0
+
+    package init(lastLogged: Int64 = 0) { self.lastLogged = lastLogged }
+
+    /// The shard clock at `stamp` (milliseconds), refined by the wall clock where the two agree.
+    package static func microseconds(stamp: Int64, now: Moment) -> Int64 {
+        now.wallMilliseconds == stamp ? now.wallNanoseconds / 1000 : stamp &* 1000
+    }
+
+    /// The body of an ``EntryCommandKind/scriptTime`` command: an `Int64`.
+    package static func encode(_ time: Int64) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: UInt64(bitPattern: time))
+        return bytes
+    }
+
+    /// Applies such a command: the next script gets no earlier time.
+    ///
+    /// - Returns: Whether it is well-formed.
+    package mutating func advance(to bytes: Span<UInt8>) -> Bool {
+        guard bytes.count == 8 else { return false }
+        let time = Int64(bitPattern: bytes.littleEndian(UInt64.self, at: 0))
+        lastLogged = max(lastLogged, time &- 1)
+        return true
+    }
+
+    /// For a script that all replicas start, in an entry with that stamp.
+    mutating func nextLogged(stamp: Int64) -> Int64 {
+        lastLogged = max(lastLogged &+ 1, stamp &* 1000)
+        return lastLogged
+    }
+
+    /// For a read between the commands of an entry. Only some replicas run it, so it can't advance the clock.
+    func current(stamp: Int64) -> Int64 { max(lastLogged, stamp &* 1000) }
+
+    /// For a read outside the log.
+    mutating func nextRead(present: Int64) -> Int64 {
+        lastRead = max(max(lastLogged, lastRead) &+ 1, present)
+        return lastRead
+    }
+}
