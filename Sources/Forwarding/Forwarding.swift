@@ -26,7 +26,7 @@ package struct Forwarding: ~Copyable {
     private let addressOnly = AddressOnly()
     var clients = TypedArray<SessionIndex, Client>()
     /// Clients with requests that were refused and are to be sent again.
-    private var resending: [SessionReference] = []
+    private(set) var resending: [SessionReference] = []
     var lastOverdueCheckAt = Instant.zero
     /// ``LeaderTable/changeCount`` at that time.
     var seenLeaderChanges = 0
@@ -562,7 +562,7 @@ package struct Forwarding: ~Copyable {
         }
         if isDone {
             services.connections[session].hasRefusedRequests = false
-        } else {
+        } else if services.settings.fault != .refusedRequestForgotten {
             resending.append(services.connections.reference(to: session))
         }
     }

@@ -9,7 +9,7 @@ struct OutgoingChannel {
     /// See ``ForwardFrame``.
     private(set) var attempt: UInt32 = 0
     /// The number of the attempt's next request.
-    private var next: UInt32 = 0
+    private(set) var next: UInt32 = 0
     /// Whether another loop or node was sent a write.
     var hasWrittenElsewhere = false
     /// Since when another node than ``target`` is known to lead.

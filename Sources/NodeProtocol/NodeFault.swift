@@ -144,4 +144,16 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case followerAheadOfLeader
     /// A follower serves reads before it has applied their read index.
     case followerBehindReadIndex
+    /// A shard's cached view is kept when a long request begins.
+    case staleViewKept
+    /// A suspended session that has to wait again is never retried.
+    case suspendedSessionForgotten
+    /// A refused request that can't be sent again at once is never retried.
+    case refusedRequestForgotten
+    /// A closed connection keeps its subscriptions.
+    case closedSubscriberStays
+    /// `TIME` in a script has whole milliseconds, as before feature version 15.
+    case scriptTimeOfEntry
+    /// `INFO` in a script counts removed TTLs until a snapshot is loaded, as before feature version 15.
+    case scriptInfoCountsHeap
 }

@@ -111,12 +111,15 @@ package struct Subscribers: ~Copyable {
 
     /// Takes note that a client may have begun or stopped to listen.
     mutating func recount(_ index: SessionIndex, using services: inout LoopServices) {
-        let listens =
-            clients[index].isSubscribed || clients[index].tracker != nil || clients[index].isMonitor
-            || changes.count(of: index) > 0
+        let listens = hasInterest(index)
         clientCount += (listens ? 1 : 0) - (clients[index].isCounted ? 1 : 0)
         clients[index].isCounted = listens
         noteListeners(using: &services)
+    }
+
+    private func hasInterest(_ index: SessionIndex) -> Bool {
+        clients[index].isSubscribed || clients[index].tracker != nil || clients[index].isMonitor
+            || changes.count(of: index) > 0
     }
 
     func noteListeners(using services: inout LoopServices) {
@@ -140,7 +143,9 @@ package struct Subscribers: ~Copyable {
         }
         stopTracking(index, using: &services)
         stopMonitoring(index, using: &services)
-        for kind in TopicKind.allCases { removeTopics(kind, of: index, services) }
+        for kind in TopicKind.allCases where services.settings.fault != .closedSubscriberStays {
+            removeTopics(kind, of: index, services)
+        }
         clients[index].overLimitSince = nil
         recount(index, using: &services)
     }
@@ -413,6 +418,57 @@ package struct Subscribers: ~Copyable {
             }
         }
         return found
+    }
+
+    // MARK: Invariants
+
+    /// The first invariant that does not hold. The simulator asks between turns.
+    package func brokenInvariant(_ services: borrowing LoopServices) -> String? {
+        var (listenerCount, trackedCount) = (0, 0)
+        for index in clients.indices {
+            if listens(index) != hasInterest(index) { return "exactly the listeners are counted" }
+            guard listens(index) else { continue }
+            if services.connections.session(services.connections.reference(to: index)) == nil {
+                return "a closed client listens to nothing"
+            }
+            listenerCount += 1
+            guard isTracked(index) else { continue }
+            if !trackedKeys.clients.contains(index) { return "each tracked client is listed" }
+            trackedCount += 1
+        }
+        if clientCount != listenerCount { return "clientCount is the number of listeners" }
+        if trackedKeys.clients.count != trackedCount { return "only tracked clients are listed" }
+        if clientCount > 0, !services.connections.hasListeners {
+            return "requests are screened while a client listens"
+        }
+        var wideCount = 0
+        for kind in TopicKind.allCases {
+            for item in topics[kind].items {
+                if let invariant = brokenInvariant(of: item.value, kind, item.name) {
+                    return invariant
+                }
+                if Self.isWide(kind, item.name) { wideCount += 1 }
+            }
+        }
+        return wideTopicCount == wideCount ? nil : "wideTopicCount counts the topics of all shards"
+    }
+
+    private func brokenInvariant(of topic: Topic, _ kind: TopicKind, _ name: [UInt8]) -> String? {
+        func isWanted(by index: SessionIndex) -> Bool {
+            listens(index) && clients[index].names[Int(kind.rawValue)].index(of: name.span) != nil
+        }
+        if topic.wantedCount != clients.indices.count(where: isWanted) {
+            return "wantedCount is the number of a topic's subscribers"
+        }
+        if !zip(topic.members, topic.members.dropFirst()).allSatisfy(<) {
+            return "the members of a topic are sorted and distinct"
+        }
+        for index in topic.members where !isWanted(by: index) {
+            if changes.first(of: index, kind, name) == nil {
+                return "a member of a topic subscribes to it, or is unsubscribing"
+            }
+        }
+        return nil
     }
 }
 

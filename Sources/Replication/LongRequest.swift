@@ -1,4 +1,5 @@
 import Keyspace
+import NodeProtocol
 import Primitives
 import Sessions
 import ShardState
@@ -40,9 +41,9 @@ extension Replicas {
         return isLong || first.index == session
     }
 
-    package mutating func begin(_ request: LongRequest, on shard: ShardIndex) {
+    mutating func begin(_ request: LongRequest, on shard: ShardIndex, fault: NodeFault?) {
         shards[shard].longRequest = request
-        shards[shard].viewTurn = 0
+        if fault != .staleViewKept { shards[shard].viewTurn = 0 }
     }
 
     /// Adds the next part of the shard's long request to the open batch, unless enough of them are on their way.

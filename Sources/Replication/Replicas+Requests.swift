@@ -44,7 +44,7 @@ extension Replicas {
             && !isSplitting
         let (own, told) = (shards[shard].raft.memoryLeft, standing.followersMemoryLeft)
         let left = min(own, told - memory.rise)
-        shards[shard].view = RaftView(
+        let fresh = RaftView(
             isLeader: standing.isLeader, term: standing.term,
             isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
             lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
@@ -54,7 +54,12 @@ extension Replicas {
                 || lacksReplicas(shard, now: now),
             level: shards[shard].level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
-        shards[shard].viewTurn = turn
+        let tag = viewAudit.tag(of: turn)
+        guard shards[shard].viewTurn != tag else {
+            return viewAudit.compare(
+                shards[shard].view, with: fresh, of: shards[shard].group, now: now.boot)
+        }
+        (shards[shard].view, shards[shard].viewTurn) = (fresh, tag)
     }
 
     /// The first key of a client's request that is a sharded stream's, going by what is applied.
@@ -234,7 +239,8 @@ extension Replicas {
                     bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
                     operation: operation,
                     tag: services.connections[requester.session].tag(of: operation.ticket.sequence),
-                    growth: growth, isMemoryFull: isMemoryFull), on: shard)
+                    growth: growth, isMemoryFull: isMemoryFull), on: shard,
+                fault: services.settings.fault)
             return .accepted
         }
         if services.executor.table.rows[row].mayGrow, services.executor.table.rows[row].isBudgeted,

@@ -21,6 +21,7 @@ package struct Replicas: ~Copyable {
     package let applyMark = ApplyMark()
     /// The number of the present turn, from 1.
     package var turn: UInt64 = 1
+    var viewAudit: ViewAudit
 
     package var shards = TypedArray<ShardIndex, Shard>()
     package var shardIndexes = SortedMap<GroupID, ShardIndex>()
@@ -139,6 +140,7 @@ package struct Replicas: ~Copyable {
         bootID: UInt64, now: Moment, using services: inout LoopServices
     ) throws(LoopStartFailure) {
         self.bootID = bootID
+        viewAudit = ViewAudit(isOn: services.settings.tracksHistory)
         startedAt = now.boot
         saves = Saves(now: now)
         diskWatch = DiskWatch(now: now.boot)
@@ -380,6 +382,9 @@ package struct Replicas: ~Copyable {
     }
 
     package mutating func takeApplied() -> [AppliedEntry] { exchange(&applied, with: []) }
+
+    /// The first stale ``RaftView`` that was used; only while the settings ask for the history.
+    package var staleView: String? { viewAudit.finding }
 
     /// The first invariant of a replica that does not hold. The simulator asks between turns.
     package func brokenInvariant(of index: ShardIndex) -> String? {

@@ -17,7 +17,7 @@ package enum Simulation {
     ///   - seed: Everything random comes from it.
     ///   - bug: Planted in every node.
     ///   - isJudged: Whether the checkers look on. A second run needs none of them: it takes the same course
-    ///     exactly when it has the same digest. Its nodes don't take the short way, which must make no difference.
+    ///     exactly when it has the same digest. Without compact frames its nodes take no fast path, which must make no difference.
     ///   - traceLineCount: How many of the last things that happened are reported if it fails.
     ///   - observer: Gets what happens, line by line, while it happens.
     /// - Returns: The result.
@@ -28,8 +28,8 @@ package enum Simulation {
         let plan = SimulationPlan(seed: seed, bug: bug)
         let world = World(
             plan: plan, bug: bug, isJudged: isJudged, traceCapacity: max(4_000, traceLineCount))
-        // Below the default threshold the two ways hand different requests to workers, which changes the timing.
-        world.takesShortWay = isJudged || world.workers.variesThreshold
+        // Compact frames change the timing. So does a lower threshold, with which the two paths hand different requests to workers.
+        world.takesShortWay = isJudged || plan.compactsRuns || world.workers.variesThreshold
         if let observer { world.trace.observer = { observer($0.description) } }
         world.trace.record(.fault, at: 0, host: 0, text: "plan: \(plan)")
         var undecidedCount = 0
@@ -76,6 +76,10 @@ package enum Simulation {
         found(world)
         guard let formedAt = world.formedAt, world.violations.isEmpty else { return }
         if let messages = world.messages { return world.live(with: messages) }
+        if let clients = world.drillClients, world.plan.isAboutScripts {
+            var drill = ScriptDrill(in: world, clients)
+            return drill.run()
+        }
         if let clients = world.drillClients {
             var drills = Drills(in: world, clients)
             return drills.run()
@@ -121,7 +125,7 @@ package enum Simulation {
         finish(world)
     }
 
-    private static func found(_ world: World) {
+    static func found(_ world: World) {
         world.schedule(.supervise, after: .milliseconds(100))
         world.startAll()
         let bound = foundingBound + (world.plan.troublesFounding ? .seconds(20) : 0)

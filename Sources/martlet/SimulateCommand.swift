@@ -11,14 +11,15 @@ struct SimulateCommand: ParsableCommand {
         commandName: "simulate",
         abstract: "Run seeds of the deterministic simulator.",
         discussion: """
-            Each seed bootstraps a cluster, injects faults and lets it recover. The first seed and each tenth \
-            one after it run twice, and both runs must be equal. The exit status is 0 when nothing was \
+            Each seed bootstraps a cluster, injects faults and lets it recover. The first seed and one in \
+            eight of the others run twice, and both runs must be equal. The exit status is 0 when nothing was \
             violated; with --bug it is 0 when the planted bug was found, by a seed that is clean without it, \
             and the batch ends there. Seeds from \(SimulationPlan.firstMessageSeed) on are about messages, \
             keyspace events and tracking, those from \(SimulationPlan.firstEvictionSeed) on about eviction, in \
             those from \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \
-            \(SimulationPlan.firstSplitSeed) on shards split, and from \(SimulationPlan.firstDrillSeed) on \
-            blocked clients disconnect and nodes with different settings hang.
+            \(SimulationPlan.firstSplitSeed) on shards split, from \(SimulationPlan.firstDrillSeed) on \
+            blocked clients disconnect and nodes with different settings hang, and from \
+            \(SimulationPlan.firstScriptSeed) on scripts store the reply of every command.
             """)
 
     @Option(
@@ -213,7 +214,7 @@ private final class SeedRunner: @unchecked Sendable {
                 second = report.isGood ? nil : Simulation.run(seed: seed)
             } else {
                 report = Simulation.run(seed: seed)
-                let runsTwice = (seed - seeds.first) % 10 == 0
+                let runsTwice = seed == seeds.first || SimulationPlan.isRepeated(seed)
                 second = runsTwice ? Simulation.run(seed: seed, isJudged: false) : nil
             }
             lock.withLock { sum.add(report, second: second) }

@@ -68,7 +68,8 @@ import Testing
 
     @Test("a bug of the short way makes another history than a run without that way")
     func shortWay() {
-        let found = (UInt64(1)...12).first { seed in
+        let seeds = (UInt64(1)...48).filter { !SimulationPlan(seed: $0, bug: nil).compactsRuns }
+        let found = seeds.first { seed in
             Simulation.run(seed: seed, bug: .runWakesNobody).digest
                 != Simulation.run(seed: seed, bug: .runWakesNobody, isJudged: false).digest
         }

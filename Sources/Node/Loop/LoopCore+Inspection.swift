@@ -1,7 +1,9 @@
 import Commands
 package import Consensus
+import Forwarding
 import Keyspace
 package import Primitives
+import PubSub
 import RESP
 import Replication
 import Sessions
@@ -66,6 +68,14 @@ extension LoopCore {
     /// The first invariant of the replica at `position` that does not hold.
     package func brokenInvariant(at position: Int) -> String? {
         replicas.brokenInvariant(of: ShardIndex(position))
+    }
+
+    /// The first invariant of the cached views, sessions, forwarded requests or subscriptions that does not hold between turns.
+    package var brokenInvariant: String? {
+        if let invariant = replicas.staleView { return invariant }
+        if let invariant = services.connections.brokenInvariant { return invariant }
+        if let invariant = forwarding.brokenInvariant(services) { return invariant }
+        return subscribers.brokenInvariant(services)
     }
 
     private func inspect(_ shard: ShardIndex) -> GroupInspection? {

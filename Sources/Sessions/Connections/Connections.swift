@@ -22,7 +22,7 @@ package struct Connections: ~Copyable {
     /// The same of sessions that carry subrequests.
     private var answered: [SessionIndex] = []
     /// Sessions whose next request waits and is to be tried again, in this order.
-    private var suspended: [SessionIndex] = []
+    private(set) var suspended: [SessionIndex] = []
     /// Those that are closed at the end of the turn.
     private var doomed: [SessionReference] = []
     /// Whether the keys of the requests that are being served are prefetched already.
@@ -332,7 +332,7 @@ package struct Connections: ~Copyable {
     /// Gives back sessions that still have to wait. They come before those that were tried and have to wait
     /// again.
     package mutating func keepSuspended(_ waiting: [SessionIndex]) {
-        if waiting.isEmpty { return }
+        if waiting.isEmpty || settings.fault == .suspendedSessionForgotten { return }
         for index in waiting { sessions[index].isListedAsSuspended = true }
         suspended = waiting + suspended
     }
@@ -358,7 +358,7 @@ package struct Connections: ~Copyable {
         return areRepliesDone(reason, for: index)
     }
 
-    private func areRepliesDone(_ reason: WaitReason, for index: SessionIndex) -> Bool {
+    func areRepliesDone(_ reason: WaitReason, for index: SessionIndex) -> Bool {
         switch reason {
         case .output: sessions[index].unsentByteCount <= outputLimit(of: index) / 2
         case .round: sessions[index].roundReadCount == 0

@@ -216,6 +216,22 @@ package struct Session: ~Copyable, Sendable {
     /// How many replies are reserved and not written.
     package var pendingReplyCount: Int { Int(replies.next - replies.head) }
 
+    /// The first invariant that does not hold between turns, for a session that takes requests.
+    var brokenInvariant: String? {
+        if unsentByteCount < 0 { return "only written replies are sent" }
+        if roundReadCount < 0 { return "only reads that wait for a heartbeat round end that wait" }
+        if hasNoPendingReplies ? replies.readyByteCount != 0 : !replies.isWaiting(replies.head) {
+            return "a ready reply is held only behind a pending one"
+        }
+        if waitReason?.isPolled == true, !isListedAsSuspended {
+            return "a session with a polled wait is listed as suspended"
+        }
+        if isPaused, waitReason == nil, !hasInputEnded {
+            return "a socket is paused only while its requests wait"
+        }
+        return nil
+    }
+
     /// Changes what is known of the client, if the session is one's.
     package mutating func changeClient(_ change: (inout ClientState) -> Void) {
         guard var changed = client.take() else { return }

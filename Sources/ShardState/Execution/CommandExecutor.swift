@@ -81,6 +81,8 @@ package struct CommandExecutor: ~Copyable {
             case .scriptLimitByClock: .scriptLimitByClock
             case .resumedScriptRepeatsCall: .resumedScriptRepeatsCall
             case .abortedScriptKeepsWrites: .abortedScriptKeepsWrites
+            case .scriptTimeOfEntry: .scriptTimeOfEntry
+            case .scriptInfoCountsHeap: .scriptInfoCountsHeap
             default: nil
             }
         scriptTerms.allowance = settings.scriptAllowance

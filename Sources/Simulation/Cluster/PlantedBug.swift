@@ -88,12 +88,18 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case leaseIgnoresPromises = "lease-ignores-promises"
     case followerAheadOfLeader = "follower-ahead-of-leader"
     case followerBehindReadIndex = "follower-behind-read-index"
+    case staleViewKept = "stale-view-kept"
+    case suspendedSessionForgotten = "suspended-session-forgotten"
+    case refusedRequestForgotten = "refused-request-forgotten"
+    case closedSubscriberStays = "closed-subscriber-stays"
+    case scriptTimeOfEntry = "script-time-of-entry"
+    case scriptInfoCountsHeap = "script-info-counts-heap"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
         let ofMessages: [Self] = [
             .silentGap, .channelsWithoutHub, .messagesReplayedTwice, .trackedKeysSurviveLeader,
-            .eventLeftOut,
+            .eventLeftOut, .closedSubscriberStays,
         ]
         let ofEviction: [Self] = [
             .protectedKeyEvicted, .rewrittenKeyEvicted, .followerMemoryIgnored,
@@ -117,6 +123,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .noShadowReads, .noLiteralReceipts, .dryRunPassesShadow, .servedWithoutReceipt,
             .waiterOutlivesSettle,
         ]
+        if [.scriptTimeOfEntry, .scriptInfoCountsHeap].contains(self) {
+            return SimulationPlan.firstScriptSeed
+        }
         if ofDrills.contains(self) || ofFailovers.contains(self) {
             return SimulationPlan.firstDrillSeed
         }
@@ -226,6 +235,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .abortedScriptKeepsWrites: "a script that meets a limit keeps its writes"
         case .workerWakesNobody: "a write that a worker thread finishes serves no blocked client"
         case .leaseIgnoresPromises: "a leader's lease follows its own election timeout"
+        case .staleViewKept: "a shard's cached view is kept when a long request begins"
+        case .suspendedSessionForgotten: "a session that has to wait again is never retried"
+        case .refusedRequestForgotten: "a refused request is retried only once"
+        case .closedSubscriberStays: "a closed connection keeps its subscriptions"
+        case .scriptTimeOfEntry: "scripts of one millisecond see the same TIME"
+        case .scriptInfoCountsHeap:
+            "INFO in a script counts removed TTLs until a snapshot is loaded"
         }
     }
 
@@ -324,6 +340,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .abortedScriptKeepsWrites: .node(.abortedScriptKeepsWrites)
         case .workerWakesNobody: .node(.workerWakesNobody)
         case .leaseIgnoresPromises: .raft(.leaseIgnoresPromises)
+        case .staleViewKept: .node(.staleViewKept)
+        case .suspendedSessionForgotten: .node(.suspendedSessionForgotten)
+        case .refusedRequestForgotten: .node(.refusedRequestForgotten)
+        case .closedSubscriberStays: .node(.closedSubscriberStays)
+        case .scriptTimeOfEntry: .node(.scriptTimeOfEntry)
+        case .scriptInfoCountsHeap: .node(.scriptInfoCountsHeap)
         }
     }
 

@@ -33,6 +33,7 @@ final class LoopHost {
     /// By the index of their ids.
     var connections: [ServerConnection?] = []
     var isTurnOpen = false
+    var checkCount = 0
     lazy var runner = JobRunner(settings: core.settings)
     /// What the checkers have seen of each group.
     var judged: [GroupProgress?] = []

@@ -100,9 +100,18 @@ package struct SimulationPlan: Sendable {
     package static let firstSplitSeed: UInt64 = 4_000_001
     /// From this seed on, runs are drills: see ``Drills``.
     package static let firstDrillSeed: UInt64 = 5_000_001
+    /// From this seed on, the drill is ``ScriptDrill``.
+    package static let firstScriptSeed: UInt64 = 6_000_001
 
     package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
     package var isDrill: Bool { seed >= Self.firstDrillSeed }
+    package var isAboutScripts: Bool { seed >= Self.firstScriptSeed }
+
+    /// See ``LoopSettings/compactsRuns``. Only the general path's frames let a run be compared with one without fast paths.
+    package var compactsRuns: Bool { ![2, 10, 11, 13].contains(seed % 16) }
+
+    /// Whether a batch runs the seed twice. Three of four such seeds compare the fast paths with the general one.
+    package static func isRepeated(_ seed: UInt64) -> Bool { [1, 2, 11, 13].contains(seed % 32) }
 
     /// See ``LoopSettings/applyPauseMilliseconds``. It lets followers get ahead of their leaders.
     var applyPauseMilliseconds: Int {
@@ -134,7 +143,7 @@ package struct SimulationPlan: Sendable {
         raft.snapshotRetryMilliseconds = generator.choice(of: [500, 2_000])
         raft.fault = bug?.raftFault
         // The other runs forward all reads, as proxies and nodes without a replica do.
-        raft.servesFollowerReads = seed % 2 == 1 || seed % 8 == 4
+        raft.servesFollowerReads = seed % 8 != 0 && seed % 8 != 2
         segmentByteCount = generator.choice(of: [16, 32, 128]) << 10
         snapshotLogByteCount = generator.choice(of: [2, 6, 20]) << 10
         snapshotChunkByteCount = generator.choice(of: [256, 4 << 10])
@@ -188,6 +197,7 @@ package struct SimulationPlan: Sendable {
         weather.nanosecondsPerByte = generator.choice(of: [1, 10, 200, 1_000])
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
+        if isAboutScripts { adaptToScripts() }
         if isDrill {
             adaptToDrills(&generator)
         } else if isAboutSplits {
@@ -212,6 +222,14 @@ package struct SimulationPlan: Sendable {
         (parkMilliseconds, unknownMilliseconds) = (1_000, 5_000)
         plainDatabaseZero = .whole(0)
         diskSpeed.stallPercent = 0
+    }
+
+    /// A small cluster with far more data than in the other drills, which goes in larger pieces.
+    private mutating func adaptToScripts() {
+        (nodeCount, seedNodeCount, replicationFactor, shardCount) = (3, 3, 3, 1)
+        (segmentByteCount, snapshotLogByteCount) = (256 << 10, 16 * snapshotLogByteCount)
+        (snapshotChunkByteCount, partByteCount) = (16 << 10, max(partByteCount, 2_000))
+        snapshotSliceByteCount = max(snapshotSliceByteCount, 4 << 10)
     }
 
     /// Of eight runs four are usual ones, two are about messages, one is about eviction, and in one the planner splits shards.
@@ -342,7 +360,8 @@ package struct SimulationPlan: Sendable {
 
 extension SimulationPlan: CustomStringConvertible {
     package var description: String {
-        let names = isDrill ? "drills" : kinds.map { "\($0)" }.joined(separator: ", ")
+        let drills = isAboutScripts ? "script drill" : "drills"
+        let names = isDrill ? drills : kinds.map { "\($0)" }.joined(separator: ", ")
         let timeouts =
             nodeTimings.isEmpty
             ? [raft.electionMilliseconds] : nodeTimings.map(\.electionMilliseconds)

@@ -31,6 +31,11 @@ extension World {
                 violate("node \(life.node + 1) breaks an invariant: \(invariant)")
             }
         }
+        // These walk all sessions, and a violation lasts: a forgotten session stays forgotten.
+        host.checkCount += 1
+        if host.checkCount % 4 == 0, let invariant = host.core.brokenInvariant {
+            violate("node \(life.node + 1) breaks an invariant: \(invariant)")
+        }
         var touched: [GroupID] = []
         for entry in host.core.takeApplied() where !isInDoubt(entry.group, on: life.node) {
             if let fault = canonical.applied(
@@ -156,7 +161,7 @@ extension World {
         }
     }
 
-    private func compareState(of group: GroupID, _ host: LoopHost, _ node: Int) {
+    func compareState(of group: GroupID, _ host: LoopHost, _ node: Int) {
         guard let shown = host.core.inspect().first(where: { $0.group == group }), shown.isReady,
             let hash = host.core.stateHash(of: group, without: Self.spoiltKey)
         else { return }

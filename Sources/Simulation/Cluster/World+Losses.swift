@@ -1,6 +1,7 @@
 import ControlPlane
 import Node
 import Primitives
+import Topology
 
 /// A permanent loss that the cluster must repair: replicas that their nodes may not use any more, those of
 /// nodes whose disks are damaged, or a node whose disks are gone. There is one at a time, so that each group keeps
@@ -150,7 +151,6 @@ extension World {
         let others = nodes.indices.filter { index in
             index != node && nodes[index].lastID.map { members.contains($0) } == true
         }
-        // A copy is recognized only by a node that has recorded a later contact (docs/decisions/0034).
         guard others.count >= 2, nodes[others[0]].process != nil, !areDisksStalled else { return }
         isolate(others[0], for: .milliseconds(1_500))
         schedule(
@@ -159,7 +159,8 @@ extension World {
 
     func restoreCopy(_ node: Int, _ id: NodeID, cutOff other: Int) {
         // The directory's membership may have changed meanwhile.
-        guard mayLose, replaceableNode(on: node) == id else { return }
+        guard mayLose, replaceableNode(on: node) == id, isCopyRefused(of: node, id, cutOff: other)
+        else { return }
         loss = .node(id, machine: node)
         cutPower(node)
         for disk in nodes[node].disks.indices {
@@ -171,6 +172,28 @@ extension World {
         scheduleStart(node, after: .milliseconds(100))
         isolate(other, for: .seconds(4))
         schedule(.step(.giveUpCopy(node, id)), after: .seconds(5))
+    }
+
+    /// Whether the peers would keep a rolled-back node out: all recognize the copy, or more than half do and can tell it so.
+    ///
+    /// The node itself can't recognize a disk snapshot, so any other rollback is outside the guarantees: a peer that has been
+    /// down since about the time of the copy admits it, and the two may elect a leader that lacks committed entries.
+    private func isCopyRefused(of node: Int, _ id: NodeID, cutOff other: Int) -> Bool {
+        func identity(on disks: [VirtualDisk]) -> NodeIdentity? {
+            disks.last?.read(SimulatedNode.identityFile).flatMap {
+                try? NodeIdentity(decoding: $0, clusterName: nil)
+            }
+        }
+        guard let copy = identity(on: nodes[node].oldDisks) else { return false }
+        let peers = nodes.filter { $0.index != node && !$0.isGone }
+        let refusers = peers.filter { peer in
+            identity(on: peer.disks)?.peers[id].map { !copy.starts.contains($0) } ?? false
+        }
+        let reachableCount = refusers.count {
+            $0.index != other && $0.process != nil && !$0.isPaused
+                && paths.isOpen(from: node, to: $0.index) && paths.isOpen(from: $0.index, to: node)
+        }
+        return refusers.count == peers.count || 2 * reachableCount > peers.count
     }
 
     /// The operator does what the nodes' logs say: the machine starts again without its old data.

@@ -139,8 +139,7 @@ extension World {
         if !plan.nodeTimings.isEmpty { plan.nodeTimings[node].apply(to: &settings) }
         settings.tracksHistory = isJudged
         settings.takesShortWay = takesShortWay
-        // Only these runs aren't compared with the general path.
-        settings.compactsRuns = workers.variesThreshold
+        settings.compactsRuns = plan.compactsRuns
         settings.applyPauseMilliseconds = plan.applyPauseMilliseconds
         settings.fault = bug?.nodeFault
         return settings

@@ -28,7 +28,7 @@ struct Drills {
     let world: World
     let clients: DrillClients
     let producer = DrillClients.numbers.lowerBound
-    private(set) var key = ""
+    var key = ""
 
     init(in world: World, _ clients: DrillClients) { (self.world, self.clients) = (world, clients) }
 
@@ -217,7 +217,7 @@ struct Drills {
         wait("a client is connected") { clients.isConnected(client) }
     }
 
-    private func disconnect(_ client: Int) {
+    func disconnect(_ client: Int) {
         world.perform(Workload.Effect.disconnect(client: client))
         clients.closed(client)
     }

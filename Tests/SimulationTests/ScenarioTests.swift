@@ -1,0 +1,59 @@
+import Primitives
+import Testing
+import Workloads
+
+@testable import Simulation
+
+@Suite struct ScenarioTests {
+    @Test("most seeds of each scenario run compact frames with follower reads", arguments: 0...6)
+    func shippedConfiguration(scenario: Int) {
+        let plans = (1...32).map {
+            SimulationPlan(seed: UInt64(scenario * 1_000_000 + $0), bug: nil)
+        }
+        #expect(plans.count { $0.compactsRuns && $0.raft.servesFollowerReads } == 20)
+        let repeated = plans.filter { SimulationPlan.isRepeated($0.seed) }
+        #expect(repeated.contains { $0.compactsRuns && $0.raft.servesFollowerReads })
+        for readsFromFollowers in [false, true] {
+            #expect(
+                repeated.contains {
+                    !$0.compactsRuns && $0.raft.servesFollowerReads == readsFromFollowers
+                })
+        }
+    }
+
+    @Test("the script drill makes a valid call of every command that scripts may call")
+    func scriptCommands() throws {
+        let plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
+        let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
+        Simulation.found(world)
+        var drill = ScriptDrill(in: world, try #require(world.drillClients))
+        drill.run()
+        #expect(world.violations == [])
+        #expect(drill.untestedCommands == [])
+    }
+
+    @Test(
+        "a disk is rolled back only if the peers can recognize the copy",
+        arguments: [false, true])
+    func rollback(isPeerDownSinceCopy: Bool) throws {
+        var plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
+        (plan.durability, plan.nodeTimings) = (.sync, [])
+        let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
+        Simulation.found(world)
+        try #require(world.wait(until: { world.isWhole && world.mayLose }, "no cluster"))
+        let id = try #require(world.nodes[0].lastID)
+        world.nodes[0].oldDisks = world.nodes[0].disks
+        if isPeerDownSinceCopy { world.crash(2) }
+        // Nodes 0 and 1 commit entries that the copy lacks, and tell each other their uptime.
+        for _ in 0..<8 {
+            world.writeToDirectory()
+            world.run(until: world.now + .seconds(1))
+        }
+        try #require(world.mayLose)
+        world.restoreCopy(0, id, cutOff: 1)
+        #expect(world.marks.oldCopies == (isPeerDownSinceCopy ? 0 : 1))
+        world.scheduleStart(2, after: .milliseconds(200))
+        world.run(until: world.now + .seconds(4))
+        #expect(world.violations == [])
+    }
+}
