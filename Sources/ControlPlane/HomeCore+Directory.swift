@@ -13,6 +13,7 @@ struct RegistrationWish: Sendable {
 struct DirectoryProposals: Sendable {
     var createdAt: Instant?
     var formedAt: Instant?
+    var labelsAt: Instant?
     var membersAt: Instant?
     var movesAt: Instant?
     var levelsAt: Instant?
@@ -60,7 +61,7 @@ extension HomeCore {
         noteWish(nodeID, settings.addresses, now: now)
         proposeWishes(now: now, into: &effects)
         noteLevels(now: now, into: &effects)
-        formShards(now: now, into: &effects)
+        formShards(status, now: now, into: &effects)
         continueMoves(status, now: now, into: &effects)
         balanceCopies(now: now, into: &effects)
         adjustMembers(status, now: now, into: &effects)
@@ -80,12 +81,23 @@ extension HomeCore {
 
     /// Makes sure that the directory has this node with its addresses.
     mutating func registerSelf(now: Instant, into effects: inout [HomeEffect]) {
+        reportLabels(now: now, into: &effects)
         guard founding.membership != nil, ledDirectory == nil, now >= nextRegistrationAt,
             directory.nodes[nodeID]?.addresses != settings.addresses,
             let leader = directoryLeader, leader != nodeID
         else { return }
         nextRegistrationAt = now.advanced(milliseconds: settings.retryMilliseconds)
         send(.register(nodeID, settings.addresses), to: leader, into: &effects)
+    }
+
+    /// Repeats this node's zone and weight to the metadata leader until the shards exist.
+    private mutating func reportLabels(now: Instant, into effects: inout [HomeEffect]) {
+        guard !directory.isFormed, isDue(proposals.labelsAt, now: now),
+            let leader = directoryLeader, leader != nodeID,
+            peerLevels[leader] ?? ApplyLevel.first >= ApplyLevel.bootstrapLabels
+        else { return }
+        proposals.labelsAt = now
+        send(.labels(settings.labels), to: leader, into: &effects)
     }
 
     /// Passes another node's wish to be registered on to the leader of group 0.
@@ -130,19 +142,41 @@ extension HomeCore {
     // MARK: Shards
 
     /// Creates the shards once all founders are registered, or, where some will never come, once
-    /// others have taken their places.
-    private mutating func formShards(now: Instant, into effects: inout [HomeEffect]) {
+    /// others have taken their places. Zones and weights are recorded first, and the metadata voters are spread over zones.
+    private mutating func formShards(
+        _ status: GroupStatus, now: Instant, into effects: inout [HomeEffect]
+    ) {
         guard !directory.isFormed, isDue(proposals.formedAt, now: now) else { return }
+        roster.note(settings.labels, of: nodeID)
+        let descriptions = roster.descriptions(missingFrom: directory)
+        if !descriptions.isEmpty, isDue(proposals.labelsAt, now: now) {
+            proposals.labelsAt = now
+            for command in descriptions { propose(command, into: &effects) }
+        }
         let founders = directory.founders.map(\.node)
         let registered = directory.nodes.keys
         let areAllRegistered =
             settings.firstNodeCount == 0 && founders.allSatisfy { directory.nodes[$0] != nil }
         guard areAllRegistered || registered.count >= max(founders.count, settings.firstNodeCount)
         else { return }
+        guard
+            let holders = roster.holders(
+                seeds: areAllRegistered ? founders : registered,
+                joining: founding.recentAskers(now: now), levels: peerLevels, directory: directory,
+                now: now)
+        else { return }
+        if !roster.isOverdue(now: now) {
+            guard spreadVoters(over: holders, status, now: now, into: &effects) else { return }
+        } else if proposals.formedAt == nil {
+            let text =
+                "creating the shards without waiting longer for all nodes: until they are rebalanced, "
+                + "replicas may not follow node.zone and node.weight"
+            effects.append(.log(.warning, text))
+        }
         proposals.formedAt = now
         let plans = Placement.initialShards(
-            on: areAllRegistered ? founders : registered, shardCount: settings.shardCount,
-            replicationFactor: directory.replicationFactor)
+            on: holders.keys, labels: settings.fault == .zoneIgnored ? SortedMap() : holders,
+            shardCount: settings.shardCount, replicationFactor: directory.replicationFactor)
         propose(.createShards(plans), into: &effects)
     }
 }

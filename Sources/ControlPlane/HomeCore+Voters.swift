@@ -1,5 +1,6 @@
 import NodeProtocol
 import Primitives
+import Topology
 
 /// Who votes on the directory. A vote is never given up while another node can take it: with two voters
 /// left, the next failure would stop the cluster.
@@ -16,8 +17,42 @@ extension HomeCore {
         _ status: GroupStatus, now: Instant, into effects: inout [HomeEffect]
     ) {
         guard status.isSettled, isDue(proposals.membersAt, now: now) else { return }
+        changeVoters(to: nextVoters(status), status, now: now, into: &effects)
+    }
+
+    /// At bootstrap, replaces voters that would lose their quorum with one zone.
+    ///
+    /// - Returns: Whether the voters can stay as they are.
+    mutating func spreadVoters(
+        over nodes: SortedMap<NodeID, NodeLabels>, _ status: GroupStatus, now: Instant,
+        into effects: inout [HomeEffect]
+    ) -> Bool {
+        let current = status.configuration.voters.map(\.node)
+        guard let chosen = ZoneSpread(nodes).replacement(of: current, keeping: nodeID) else {
+            return true
+        }
+        let voters = chosen.compactMap { directory.nodes[$0]?.directoryMember }.sorted()
+        if status.isSettled, isDue(proposals.membersAt, now: now),
+            voters.allSatisfy({ $0.replica == status.replica || isClose($0, status) })
+        {
+            changeVoters(to: voters, status, now: now, into: &effects)
+        }
+        return false
+    }
+
+    /// Limits a number of voters to what the zones allow: a further voter must not give one zone half of the votes.
+    private func voterCount(atMost limit: Int) -> Int {
+        var labels = SortedMap<NodeID, NodeLabels>()
+        for (node, record) in directory.nodes where directory.departures[node] == nil {
+            labels[node] = record.labels
+        }
+        return ZoneSpread(labels).voterCount(atMost: limit)
+    }
+
+    private mutating func changeVoters(
+        to voters: [Member], _ status: GroupStatus, now: Instant, into effects: inout [HomeEffect]
+    ) {
         let configuration = status.configuration
-        let voters = nextVoters(status)
         let members = directory.nodes.values.map(\.directoryMember) + removedLearners(status)
         let learners = members.filter { !voters.contains($0) }.sorted()
         guard voters != configuration.voters || learners != configuration.learners else { return }
@@ -52,6 +87,7 @@ extension HomeCore {
         }
         // A node has left with its vote when there was nobody to take it.
         if voters.count < directory.foundingVoterCount,
+            voters.count < voterCount(atMost: directory.foundingVoterCount),
             let spare = spareVoter(
                 status, beside: voters, where: { presence(of: $0, growthSettings) != .lost })
         {
@@ -83,7 +119,7 @@ extension HomeCore {
         guard voters.allSatisfy({ isFit($0.node) }) else { return nil }
         let fitCount = directory.nodes.keys.count(where: isFit)
         let wanted = [Self.usualVoterCount, Self.leastVoterCount].first { $0 <= fitCount } ?? 1
-        if voters.count < wanted {
+        if voters.count < wanted, voters.count < voterCount(atMost: wanted) {
             return spareVoter(status, beside: voters, where: isFit).map { (voters + [$0]).sorted() }
         }
         guard

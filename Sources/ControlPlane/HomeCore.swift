@@ -39,6 +39,7 @@ package struct HomeCore: ~Copyable {
     /// When this node, if it leads group 0, last made each kind of proposal.
     var proposals = DirectoryProposals()
     var directoryLead: DirectoryLead?
+    var roster = BootstrapRoster()
     /// As the loops know it.
     var standing = Standing.serves
     var hasWarnedOfFounding = false
@@ -296,6 +297,10 @@ package struct HomeCore: ~Copyable {
             learnReplica(group, replica, configuration, into: &effects)
         case .propose(let command):
             if ledDirectory != nil { propose(command, into: &effects) }
+        case .labels(let labels):
+            guard !directory.isFormed else { return }
+            roster.note(labels, of: node)
+            leadDirectory(now: now.boot, into: &effects)
         case .removed: stopAsRemoved(into: &effects)
         case .masterHeartbeat: masterWatch.heard(from: node)
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)

@@ -45,6 +45,8 @@ package enum HomeMessage: Equatable, Sendable {
     case hasChange(ParameterChangeMark)
     /// Where clients reach each of the sender's loops. Only a hint: earlier releases can do without it.
     case loopPorts([UInt16])
+    /// To the metadata leader, until the shards exist: the sender's zone and weight. Needs ``ApplyLevel/bootstrapLabels``.
+    case labels(NodeLabels)
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -66,6 +68,7 @@ package enum HomeMessage: Equatable, Sendable {
         case hasChange = 16
         case loopPorts = 17
         case masterHeartbeat = 32
+        case labels = 48
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -110,6 +113,9 @@ package enum HomeMessage: Equatable, Sendable {
             bytes += command.encode()
         case .removed: bytes.append(Kind.removed.rawValue)
         case .masterHeartbeat: bytes.append(Kind.masterHeartbeat.rawValue)
+        case .labels(let labels):
+            bytes.append(Kind.labels.rawValue)
+            labels.encode(into: &bytes)
         case .running(let start):
             bytes.append(Kind.running.rawValue)
             start.encode(into: &bytes)
@@ -211,6 +217,7 @@ package enum HomeMessage: Equatable, Sendable {
             self = .propose(try DirectoryCommand(decoding: payload))
         case .removed: self = .removed
         case .masterHeartbeat: self = .masterHeartbeat
+        case .labels: self = .labels(try NodeLabels(reading: &reader))
         case .running: self = .running(try ProcessStart(reading: &reader))
         case .question: self = .question(try reader.read(UInt64.self, "number"))
         case .answer: self = .answer(try reader.read(UInt64.self, "number"))

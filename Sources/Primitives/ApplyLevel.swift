@@ -73,6 +73,8 @@ package enum ApplyLevel {
     package static let scriptAdmission: UInt16 = 15
     /// `CLIENT PAUSE`, `CLIENT KILL` and `min-replicas-to-write` act on all nodes and proxies.
     package static let clusterWideControls: UInt16 = 15
+    /// Nodes report their zones and weights to the metadata leader before the first shards are placed.
+    package static let bootstrapLabels: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

@@ -90,6 +90,13 @@ package struct Founding: Sendable {
         return known.filter { $0.node != node }.sorted { $0.node < $1.node }
     }
 
+    /// The nodes that list this one as a seed and have contacted it lately.
+    package func recentAskers(now: Instant) -> [NodeID] {
+        askers.compactMap { node, asker in
+            now.milliseconds(since: asker.askedAt) <= settings.freshMilliseconds ? node : nil
+        }
+    }
+
     // MARK: Events
 
     /// `process`: drawn at random for this start. Other nodes may hear of it once it is on disk.

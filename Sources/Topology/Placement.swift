@@ -7,27 +7,30 @@ package enum Placement {
     /// How many replicas a shard has unless told otherwise, nodes permitting.
     package static let defaultReplicationFactor = 3
 
-    /// The first shards of a cluster: equal shares of the slots, replicas and leaders spread so that
-    /// two nodes differ by at most one of each. Two nodes share as few shards as can be, so that the
-    /// work of a lost node falls to many.
+    /// The first shards of a cluster: equal shares of the slots, replicas as ``InitialLayout`` assigns them, and leaders
+    /// spread by weight. Without zones and weights, two nodes differ by at most one replica and one leader.
     ///
     /// - Parameters:
     ///   - nodes: Where replicas may live; at least one.
+    ///   - labels: Their zones and weights; a node that is missing has the defaults.
     ///   - shardCount: 1…16384.
     ///   - replicationFactor: At least 1; with fewer nodes, every node gets a replica.
     /// - Returns: Shards 1…`shardCount`.
     package static func initialShards(
-        on nodes: [NodeID], shardCount: Int = defaultShardCount,
+        on nodes: [NodeID], labels: SortedMap<NodeID, NodeLabels> = SortedMap(),
+        shardCount: Int = defaultShardCount,
         replicationFactor: Int = defaultReplicationFactor
     ) -> [ShardPlan] {
         precondition(!nodes.isEmpty && replicationFactor > 0, "nothing to place replicas on")
         precondition((1...SlotID.count).contains(shardCount), "\(shardCount) shards")
         let nodes = nodes.sorted()
-        let homes = placeReplicas(
-            nodeCount: nodes.count, shardCount: shardCount,
-            replicaCount: min(replicationFactor, nodes.count))
+        let labels = nodes.map { labels[$0] ?? NodeLabels() }
+        let homes = InitialLayout(
+            labels: labels, shardCount: shardCount,
+            replicaCount: min(replicationFactor, nodes.count)
+        ).homes
         var balance = LeaderBalance(
-            weights: nodes.map { _ in 1 },
+            weights: labels.map(\.weight),
             shards: homes.map { LeaderBalance.Shard(leader: $0[0], homes: $0, preferred: $0[0]) })
         while balance.improve() {}
         let leaders = balance.shards.map(\.leader)
@@ -101,38 +104,6 @@ package enum Placement {
 
     /// How far the transfers are thought through: it takes time on a loop that serves clients.
     private static let improvementLimit = 32
-
-    /// For each shard, the places of the nodes that hold its replicas. Each shard takes the nodes
-    /// with the fewest replicas, which keeps any two nodes within one of each other.
-    private static func placeReplicas(
-        nodeCount: Int, shardCount: Int, replicaCount: Int
-    ) -> [[Int]] {
-        var load = [Int](repeating: 0, count: nodeCount)
-        var shared = [[Int]](
-            repeating: Array(repeating: 0, count: nodeCount), count: nodeCount)
-        return (0..<shardCount).map { shard in
-            var chosen: [Int] = []
-            for _ in 0..<replicaCount {
-                let rank = { (node: Int) -> (Int, Int, Int) in
-                    var together = 0
-                    for other in chosen { together += shared[node][other] }
-                    return (
-                        load[node], together, (node + nodeCount * shardCount - shard) % nodeCount
-                    )
-                }
-                let free = (0..<nodeCount).filter { !chosen.contains($0) }
-                let best = free.min { rank($0) < rank($1) }
-                guard let best else { break }
-                for other in chosen {
-                    shared[best][other] += 1
-                    shared[other][best] += 1
-                }
-                load[best] += 1
-                chosen.append(best)
-            }
-            return chosen
-        }
-    }
 }
 
 /// A leadership that should be handed over.

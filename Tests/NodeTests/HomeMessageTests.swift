@@ -38,6 +38,7 @@ import Topology
 
     private static let messages: [(HomeMessage, String)] = [
         (.gossip([1, 2]), "010102"),
+        (.labels(NodeLabels(zone: "a", weight: 2)), "3001000000610200"),
         (.loopPorts([1, 258]), "110201000201"),
         (
             .register(NodeID(5), addresses),

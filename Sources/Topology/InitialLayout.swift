@@ -1,0 +1,80 @@
+import Primitives
+
+/// Assigns the replicas of a new cluster to nodes, which are named by their indexes.
+///
+/// The priorities are those of ``Balance``, so that it finds nothing to move afterwards: spares get only replicas that fit
+/// nowhere else, a shard's replicas lie in as many zones as possible, and nodes get shares by their weights.
+struct InitialLayout {
+    /// For each shard, the nodes that hold its replicas.
+    private(set) var homes: [[Int]] = []
+    private let weights: [Int]
+    private let zones: [Int]
+    private var loads: [Int]
+
+    init(labels: [NodeLabels], shardCount: Int, replicaCount: Int) {
+        precondition(
+            replicaCount <= labels.count, "\(replicaCount) replicas, \(labels.count) nodes")
+        weights = labels.map(\.weight)
+        zones = ZoneSpread.zoneIndexes(of: labels)
+        loads = labels.map { _ in 0 }
+        placeGreedily(shardCount: shardCount, replicaCount: replicaCount)
+        while evenOut() {}
+    }
+
+    /// Ties go to the nodes that share the fewest shards, so that the work of a lost node falls to many.
+    private mutating func placeGreedily(shardCount: Int, replicaCount: Int) {
+        let nodeCount = loads.count
+        var shared = [[Int]](repeating: Array(repeating: 0, count: nodeCount), count: nodeCount)
+        for shard in 0..<shardCount {
+            var chosen: [Int] = []
+            func rank(_ node: Int) -> (Int, Int, Double, Int, Int) {
+                (
+                    weights[node] == 0 ? 1 : 0, chosen.count { zones[$0] == zones[node] },
+                    fullness(node, with: 0.5), chosen.reduce(0) { $0 + shared[node][$1] },
+                    (node + nodeCount * shardCount - shard) % nodeCount
+                )
+            }
+            while chosen.count < replicaCount,
+                let best = loads.indices.filter({ !chosen.contains($0) })
+                    .min(by: { rank($0) < rank($1) })
+            {
+                for other in chosen {
+                    shared[best][other] += 1
+                    shared[other][best] += 1
+                }
+                loads[best] += 1
+                chosen.append(best)
+            }
+            homes.append(chosen)
+        }
+    }
+
+    /// Moves replicas to emptier nodes where zones or weights have led the greedy pass astray.
+    ///
+    /// - Returns: Whether any moved. Each move lowers the sum of the squared loads, each divided by its node's weight.
+    private mutating func evenOut() -> Bool {
+        var hasMoved = false
+        for shard in homes.indices {
+            for (place, giver) in homes[shard].enumerated() where weights[giver] > 0 {
+                let others = homes[shard].filter { $0 != giver }
+                let neighbourCount = others.count { zones[$0] == zones[giver] }
+                let takers = loads.indices.filter { node in
+                    weights[node] > 0 && fullness(node, with: 0.5) < fullness(giver, with: -0.5)
+                        && !others.contains(node)
+                        && others.count { zones[$0] == zones[node] } <= neighbourCount
+                }
+                let best = takers.min { fullness($0, with: 0.5) < fullness($1, with: 0.5) }
+                guard let best else { continue }
+                homes[shard][place] = best
+                loads[giver] -= 1
+                loads[best] += 1
+                hasMoved = true
+            }
+        }
+        return hasMoved
+    }
+
+    private func fullness(_ node: Int, with more: Double) -> Double {
+        (Double(loads[node]) + more) / Double(max(weights[node], 1))
+    }
+}
