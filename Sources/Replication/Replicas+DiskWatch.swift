@@ -161,8 +161,9 @@ extension Replicas {
         guard case .append(let append) = message.body,
             !journal.hasRoomForEntries || isFilledUp(index, using: services)
         else { return false }
-        // Without its grant, a shard could not take the snapshot that frees disk space.
-        return append.entries.contains { $0.kind == .command && EntryPayload.grant(by: $0) == nil }
+        // Until the log reaches a script's grant, its shard can't take the snapshot that frees disk space.
+        return shards[index].loan?.waiting == nil
+            && append.entries.contains { $0.kind == .command }
     }
 
     /// The error for a write when no majority has room for it.

@@ -138,6 +138,31 @@ import Testing
         expectEqualStates(rig)
     }
 
+    @Test("a follower that needs a snapshot gets the stored one, and completes the majority")
+    func laggingFollower() throws {
+        let rig = try ClusterRig(segmentByteCount: 32 << 10) { _, settings in
+            settings.scriptAllowance = 4096
+            settings.limits.entryCacheByteCount = 4096
+            settings.limits.snapshotLogByteCount = 64 << 10
+        }
+        rig.link()
+        rig.readsLog = { _ in nil }
+        rig.crash(2)
+        let client = connect(rig, node: 0, database: 0)
+        func write() {
+            _ = rig.run([["SET", "k", String(repeating: "y", count: 2000)]], on: client)
+            rig.advance(milliseconds: 10)
+        }
+        for _ in 0..<200 where rig.counters(0).snapshotsTaken == 0 { write() }
+        for _ in 0..<10 { write() }
+        let loader = startWaitingLoad(rig)
+        rig.crash(1)
+        rig.deliversBulk = { _, _ in true }
+        try rig.start(2)
+        rig.advance(milliseconds: 5000)
+        #expect(rig.counters(2).snapshotsInstalled > 0 && rig.take(loader) == ":1\r\n")
+    }
+
     @Test("a shard that can't get its grant holds up no other") func lapse() throws {
         let rig = try makeRig()
         rig.lead(1, group: 2)

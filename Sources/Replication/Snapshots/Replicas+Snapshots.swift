@@ -98,15 +98,20 @@ extension Replicas {
         guard let group = snapshots.writer.group, let index = shardIndexes[group] else {
             return false
         }
-        return shards[index].loan == nil && !isStopping && snapshots.writer.canContinue
+        return scannableMachine(of: index) != nil && !isStopping && snapshots.writer.canContinue
     }
 
     mutating func continueSnapshot(using services: inout LoopServices) {
         guard canContinueSnapshot, let group = snapshots.writer.group,
-            let index = shardIndexes[group]
+            let index = shardIndexes[group], let machine = scannableMachine(of: index)
         else { return }
-        snapshots.writer.writeSlice(of: shards[index].ownedMachine, into: &snapshotEffects)
+        snapshots.writer.writeSlice(of: machine, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
+    }
+
+    /// The state, unless a worker has it. A script may wait long for its grant, and other shards need the writer meanwhile.
+    private func scannableMachine(of index: ShardIndex) -> StateMachine? {
+        shards[index].machine ?? shards[index].loan?.waiting?.job.machine
     }
 
     /// The snapshot's file is durable.

@@ -21,9 +21,11 @@ extension Replicas {
         defer { handleSnapshotEffects(using: &services) }
         let target = SnapshotSender.Target(group: group, member: member)
         if snapshots.sender.resume(target, now: now.boot, into: &snapshotEffects) { return }
+        // A shard that waits for a grant can't take a snapshot, and may need this follower to commit the grant.
+        let takesAny = isFresh || shards[index].loan?.waiting != nil
         guard let stored = shards[index].storedSnapshot,
             stored.metadata.index.next
-                >= (isFresh
+                >= (takesAny
                     ? shards[index].raft.firstAvailableIndex : shards[index].raft.firstIndex)
         else {
             return snapshots.sender.awaitSnapshot(for: target)

@@ -243,7 +243,7 @@ package struct LoopServices: ~Copyable {
         }
         if suspended.isRead || executor.table.isTransaction(row) { countLookups(suspended.context) }
         if executor.table.isTransaction(row) { return }
-        if suspended.continuation.script != nil, let before = suspended.continuation.grownBefore {
+        if executor.table.rows[row].mayRunScript, let before = suspended.continuation.grownBefore {
             executor.scriptForecast.record(
                 suspended.context.grownByteCount - before, of: request[1],
                 now: executor.present.boot)

@@ -13,7 +13,7 @@ struct VirtualWorkers {
     init(seed: UInt64) {
         generator = SeededGenerator(seed: ~seed)
         variesThreshold = seed % 4 == 0
-        scriptAllowance = seed % 16 == 12 && seed < 1_000_000 ? 2 : nil
+        scriptAllowance = seed % 16 == 12 && seed < 1_000_000 ? [2, 128, 512][Int(seed % 3)] : nil
     }
 
     /// The ``LoopSettings/inlineWork`` of a loop that starts; `nil` for the default.
