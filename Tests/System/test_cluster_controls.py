@@ -166,7 +166,6 @@ def test_acl_log_counts_every_failed_login(ports, connect, source):
 def test_parameters_are_written_back_or_refused_with_an_alternative(ports, connect):
     admin = connect(ports[FOLLOWER])
     assert "client-output-buffer-limit" in admin.ask("CONFIG", "SET", "maxmemory-clients", "5%")
-    assert "cluster port" in admin.ask("CONFIG", "SET", "tls-auth-clients", "yes")
     for name in ("maxmemory-clients", "min-replicas-to-write", "min-slaves-max-lag"):
         admin.ok("CONFIG", "SET", *admin.ask("CONFIG", "GET", name))
 

@@ -6,8 +6,6 @@ package struct Parameter: Sendable {
         case works
         /// It takes the place of a setting on the node that is asked, until that reads its settings again.
         case ofNode
-        /// The same for a security policy. The standalone port refuses to change it, because the other nodes would not enforce it.
-        case policyOfNode
         /// It is stored for the whole cluster and ignored, which is safe for this reason.
         case ignored(Reason)
         /// It has no effect although its sender would rely on one, so only its default and its present value are accepted.
@@ -54,11 +52,9 @@ package struct Parameter: Sendable {
     package var isStored: Bool {
         switch effect {
         case .works, .ignored, .unsupported: true
-        case .ofNode, .policyOfNode, .fixed, .settled: false
+        case .ofNode, .fixed, .settled: false
         }
     }
-
-    package var isOfNode: Bool { effect == .ofNode || effect == .policyOfNode }
 
     static let immutable = Effect.fixed(refusal: "can't set immutable config")
     static let protected = Effect.fixed(refusal: "can't set protected config")

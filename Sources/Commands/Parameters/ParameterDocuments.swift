@@ -4,7 +4,7 @@ package enum ParameterDocuments {
     package static var effective: String {
         table { $0.effect == .works }
             + "\nThese apply only to the node that receives the command, until restart or SIGHUP. Each "
-            + "overrides the `[tls]` setting of the same name.\n" + table { $0.isOfNode }
+            + "overrides the `[tls]` setting of the same name.\n" + table { $0.effect == .ofNode }
     }
 
     /// For `docs/reference/parameters.md`: all others.
@@ -15,7 +15,7 @@ package enum ParameterDocuments {
         }
         text += "\n## Refused, except for the default and the present value\n"
         text += table { if case .unsupported = $0.effect { true } else { false } }
-        return text + "\n## Read-only\n" + table { !$0.isStored && !$0.isOfNode }
+        return text + "\n## Read-only\n" + table { !$0.isStored && $0.effect != .ofNode }
     }
 
     private static func table(_ takes: (Parameter) -> Bool) -> String {

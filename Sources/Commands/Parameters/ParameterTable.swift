@@ -216,20 +216,15 @@ package enum ParameterTable {
                 "tls-port", .text, "0",
                 .fixed(refusal: "TLS is on the ports that there are: set tls.mode"),
                 note: "TLS uses the regular ports."),
-            Parameter(
-                "tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .policyOfNode,
-                note: policyNote),
+            Parameter("tls-auth-clients", .choice(["no", "yes", "optional"]), "no", .ofNode),
             Parameter("tls-prefer-server-ciphers", .yesNo, "no", .ofNode),
             Parameter("tls-key-file-pass", .text, "", .ofNode, note: "Never displayed."),
         ]
-        + tlsFiles + tlsPolicies
-
-    private static let tlsFiles = ["cert-file", "key-file", "ca-cert-file", "ca-cert-dir"]
+        + [
+            "cert-file", "key-file", "ca-cert-file", "ca-cert-dir", "protocols", "ciphers",
+            "ciphersuites",
+        ]
         .map { Parameter("tls-" + $0, .text, "", .ofNode) }
-    private static let tlsPolicies = ["protocols", "ciphers", "ciphersuites"]
-        .map { Parameter("tls-" + $0, .text, "", .policyOfNode, note: policyNote) }
-    private static let policyNote =
-        "With several nodes, it can be changed only on the cluster port."
 
     private static let persistence = [
         Parameter(

@@ -152,7 +152,7 @@ extension LoopCore {
                 request[3].isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + request.copy(3)
             return change(.set(.standard, rules: [Array("resetpass".utf8), rule]), for: index)
         }
-        let own = values.filter { ParameterTable.find($0.name)?.isOfNode == true }
+        let own = values.filter { ParameterTable.find($0.name)?.effect == .ofNode }
         guard let first = own.first else { return nil }
         guard own.count == values.count else {
             throw failure(
@@ -227,7 +227,7 @@ extension LoopCore {
             }
             try checkEviction(parameter, value)
             try checkWorkLimit(parameter, value)
-            if value != present { try checkEffect(parameter, value, from: index) }
+            if value != present { try checkEffect(parameter, value) }
             if parameter.effect == .settled {
                 guard value == present else {
                     throw failure(
@@ -244,22 +244,10 @@ extension LoopCore {
     }
 
     /// Refuses a change that would not do what its sender relies on. Tools can still write back what they have read.
-    private func checkEffect(_ parameter: Parameter, _ value: String, from index: SessionIndex)
-        throws(CommandError)
-    {
-        switch parameter.effect {
-        case .unsupported(let alternative) where value != parameter.standard:
-            throw failure(
-                parameter.name, "can't set it, because it has no effect; use \(alternative)")
-        case .policyOfNode
-        where services.connections[index].isStandaloneClient
-            && services.cluster.directory.nodes.count > 1:
-            throw failure(
-                parameter.name,
-                "it would apply to only one node or proxy; change [tls] on each and send SIGHUP, or use each node's cluster port"
-            )
-        default: break
-        }
+    private func checkEffect(_ parameter: Parameter, _ value: String) throws(CommandError) {
+        guard case .unsupported(let alternative) = parameter.effect, value != parameter.standard
+        else { return }
+        throw failure(parameter.name, "can't set it, because it has no effect; use \(alternative)")
     }
 
     /// The name under which the metadata keeps a value. Refuses a `min-replicas-to-write` that an older leader would ignore.
