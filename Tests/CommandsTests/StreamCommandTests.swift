@@ -197,4 +197,18 @@ import Testing
         #expect(runner.run("XPENDING s g") == "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n")
         #expect(runner.run("XLEN s") == ":1000\r\n")
     }
+
+    @Test(
+        "XSETID can't go below a deleted ID from feature version 15",
+        arguments: [14, 15] as [UInt16])
+    func deletedID(level: UInt16) {
+        var runner = CommandRunner()
+        runner.level = level
+        _ = runner.run("XADD s 5-5 a 1")
+        _ = runner.run("XDEL s 5-5")
+        let refusal =
+            "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n"
+        #expect(runner.run("XSETID s 5-4") == (level < 15 ? "+OK\r\n" : refusal))
+        #expect(runner.run("XADD s 5-* a 1") == (level < 15 ? "$3\r\n5-5\r\n" : "$3\r\n5-6\r\n"))
+    }
 }

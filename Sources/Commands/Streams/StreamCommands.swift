@@ -230,7 +230,7 @@ enum StreamCommands {
         guard let stream = try context.locateStream(request[1], in: keyspace) else {
             throw .noSuchKey
         }
-        try options.set(id, of: &keyspace[stream])
+        try options.set(id, of: &keyspace[stream], level: context.level)
         reply.ok()
     }
 

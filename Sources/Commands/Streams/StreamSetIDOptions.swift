@@ -3,6 +3,9 @@ import RESP
 
 /// The arguments of `XSETID` behind the ID.
 struct StreamSetIDOptions {
+    /// The feature version from which the ID must not be below a deleted entry's.
+    private static let deletedIDLevel: UInt16 = 15
+
     private var addedCount: Int64?
     private var greatestDeletedID: StreamID?
 
@@ -28,7 +31,10 @@ struct StreamSetIDOptions {
     }
 
     /// Makes `id` the last one of a stream, and sets what else was given.
-    func set(_ id: StreamID, of stream: inout Stream) throws(CommandError) {
+    func set(_ id: StreamID, of stream: inout Stream, level: UInt16) throws(CommandError) {
+        if level >= Self.deletedIDLevel, id < stream.greatestDeletedID {
+            throw .smallerID(than: "current max_deleted_entry_id")
+        }
         if let last = stream.lastEntryID {
             guard id >= last else { throw .smallerID(than: "the target stream top item") }
             if let addedCount, addedCount < stream.count {
