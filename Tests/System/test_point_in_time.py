@@ -303,6 +303,37 @@ def test_flushes_within_a_second_are_told_apart():
         assert [keys_in_recovery(nodes, 1, "--before-flush", each) for each in points] == [[b"a"], [b"b"], [b"c"]]
 
 
+def test_a_skewed_point_between_two_flushes_is_refused(tmp_path):
+    with harness.cluster(1, (*SMALL, *RETAINED)) as nodes:
+        client = client_of(nodes, 1)
+        for name in "ab":
+            client.set(f"key:{name};", 1)
+            client.flushdb()
+            time.sleep(0.45)
+        nodes.local("stop")
+        first, second = (datetime.datetime.fromisoformat(each).timestamp() * 1000
+                         for each in re.findall(r"--before-flush (\S+)/db0", log(nodes, 1)))
+        # The first flush, as logged by a node whose clock is ahead.
+        skewed = text_of(first + 0.6 * (second - first))
+        said = martlet("recover", data(nodes), "--before-flush", f"{skewed}/db0", "--out", tmp_path / "out", status=65)
+        times = re.findall(r"\d{4}-\S+Z", said.split("was flushed at")[1])
+        assert [keys_in_recovery(nodes, 1, "--before-flush", f"{each}/db0") for each in times] == [[b"a"], [b"b"]]
+
+
+def test_a_flush_that_is_rolled_back_is_not_logged():
+    with harness.cluster(1, SMALL) as nodes, RawClient("127.0.0.1", nodes.nodes[0]["plain_port"], 60) as client:
+        client.run("SET", "kept", 1)
+        # The script ends on the event loop, and then on a worker.
+        for limit in (10_000, 10_000_000):
+            assert client.run("CONFIG", "SET", "script-work-limit", limit) == b"+OK\r\n"
+            assert b"Nothing was written" in client.run("EVAL", "redis.call('FLUSHDB') while true do end", 0)
+        assert client.run("DBSIZE") == b":1\r\n"
+        client.run("SELECT", 1)
+        assert client.run("EVAL", "redis.call('FLUSHDB') for i = 1, 2e6 do end return 1", 0) == b":1\r\n"
+        wait_until(lambda: "database 1 in a script" in log(nodes, 1), 10, "the flush is logged")
+        assert log(nodes, 1).count("--before-flush") == 1
+
+
 def test_a_shard_whose_clock_lags():
     with harness.cluster(3, (*SMALL, *RETAINED)) as nodes:
         def shard_lag():

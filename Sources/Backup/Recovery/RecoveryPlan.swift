@@ -13,6 +13,8 @@ package struct RecoveryPlan {
 
     /// A logged flush has the wall time of its client's node, and reaches each shard a little later.
     private static let flushToleranceMilliseconds: Int64 = 1000
+    /// Among several flushes, only one this close is taken for the logged one.
+    private static let matchMilliseconds: Int64 = 50
     private static let searchMilliseconds: Int64 = 60_000
 
     private let point: Point
@@ -120,7 +122,9 @@ package struct RecoveryPlan {
                 (index, excludedFlush) = (entry.previous, time)
             }
         case .beforeFlush(_, let database):
-            guard let flush = Self.first(of: finder.flushes, at: time, in: database) else { break }
+            guard let flush = try Self.first(of: finder.flushes, at: time, in: database) else {
+                break
+            }
             (index, excludedFlush) = (flush.index.previous, min(flush.time, excludedFlush ?? .max))
         }
         for flush in finder.flushes where flush.index <= index {
@@ -130,14 +134,27 @@ package struct RecoveryPlan {
     }
 
     /// Where the command logged at `time` begins in a shard. Its part in each database is the flush nearest to that time.
+    ///
+    /// - Throws: If there are several and none matches: clock skew or a delay can put a later flush nearer than the logged one.
     private static func first(
         of flushes: [FlushFinder.Flush], at time: Int64, in database: DatabaseID?
-    ) -> FlushFinder.Flush? {
+    ) throws -> FlushFinder.Flush? {
         let near = flushes.filter { abs($0.time - time) <= flushToleranceMilliseconds }
-        let parts = (database.map { [$0] } ?? Array(DatabaseID.all)).compactMap { database in
-            near.filter { $0.database == database }.min {
-                abs($0.time - time) < abs($1.time - time)
+        var parts: [FlushFinder.Flush] = []
+        for database in database.map({ [$0] }) ?? Array(DatabaseID.all) {
+            let candidates = near.filter { $0.database == database }
+            guard let nearest = candidates.min(by: { abs($0.time - time) < abs($1.time - time) })
+            else { continue }
+            if abs(nearest.time - time) > matchMilliseconds,
+                candidates.contains(where: { $0.index != nearest.index })
+            {
+                throw BackupFailure.badHistory(
+                    "\(timestampText(time)) is ambiguous: \(database.prose) was flushed at "
+                        + candidates.map { timestampText($0.time) }.joined(separator: ", ")
+                        + ". The clock of the node that logged it may differ. Put one of these times into the recovery point"
+                )
             }
+            parts.append(nearest)
         }
         return parts.min { $0.index < $1.index }
     }

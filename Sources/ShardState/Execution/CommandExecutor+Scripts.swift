@@ -231,6 +231,11 @@ extension CommandExecutor {
         if script.canRollBack, isAborted || !script.mayWrite {
             context.resetGrowth(made: script.before.made, stored: script.before.stored)
         }
+        if script.hasFlushed, !(isAborted && script.canRollBack) {
+            scriptFlush = FlushNotice(
+                scriptIn: context.database, index: context.index, stamp: context.now,
+                user: script.rights?.user)
+        }
         if machine.isHeard { releaseNotifications(of: machine, in: context.database) }
     }
 
@@ -433,9 +438,7 @@ extension CommandExecutor {
             if context.report.isSuspended { return }
             script.hasWritten = true
             if table.rows[row].isScriptOrFlush, script.counts, !reply.isError {
-                scriptFlush = FlushNotice(
-                    scriptIn: context.database, index: context.index, stamp: context.now,
-                    user: script.rights?.user)
+                script.hasFlushed = true
             }
             var byteCount = 0
             if table.heard[row].message == nil {

@@ -26,6 +26,8 @@ package struct ScriptRun {
     var checkpoint: (messageCount: Int, eventCount: Int)?
     var callCount: UInt64 = 0
     var hasWritten = false
+    /// Whether it has flushed its database, which is logged unless the script is rolled back.
+    var hasFlushed = false
     /// Whether it has added to ``CaughtErrors``.
     var hasSeenError = false
     package var hits = 0
