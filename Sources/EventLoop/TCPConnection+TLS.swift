@@ -70,6 +70,16 @@ extension TCPConnection {
         if session.isAtEnd { endInput(failure) }
     }
 
+    /// The plain text in the last bytes of a connection that has ended.
+    func decrypt(last bytes: [UInt8]) -> [UInt8] {
+        guard let layer = tls else { return bytes }
+        guard let session = layer.session, session.isEstablished else { return [] }
+        let sealed = layer.waiting + bytes
+        var plain: [UInt8] = []
+        _ = open(sealed.span, by: session, into: &plain)
+        return plain
+    }
+
     private func open(
         _ bytes: Span<UInt8>, by session: TLSSession, into plain: inout [UInt8]
     ) -> SystemError? {

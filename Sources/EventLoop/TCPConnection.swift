@@ -11,6 +11,8 @@ package import Primitives
     static let heldByteCount = 64 << 10
     /// Consecutive full reads from one socket before other sockets are served.
     private static let readLimit = 32
+    /// The most that is kept for ``onUnreadInput``: more than Linux's largest default receive buffer.
+    private static let unreadByteLimit = 32 << 20
     /// In effect until ``keepAlive(seconds:)`` is called.
     package static let defaultKeepAliveSeconds = 300
 
@@ -25,6 +27,8 @@ package import Primitives
     /// Nothing more will be received. If this is set, the peer's half-close leaves the connection open for sending; after a read
     /// error ``onEnd`` follows.
     package var onEndOfInput: (() -> Void)?
+    /// After a write error, ahead of ``onEnd``: what had arrived and was not read yet.
+    package var onUnreadInput: ((Span<UInt8>) -> Void)?
 
     /// A client's handshake of TLS is over.
     package var onEstablished: (() -> Void)?
@@ -45,6 +49,7 @@ package import Primitives
     private(set) var hasInputEnded = false
     private var endedByItself = false
     private var failure: SystemError?
+    private var unread: [UInt8] = []
 
     private var tcp: UnsafeMutablePointer<uv_tcp_t> {
         unsafe memory.assumingMemoryBound(to: uv_tcp_t.self)
@@ -182,6 +187,20 @@ package import Primitives
         return status == 0 ? SocketAddress(storage).address : nil
     }
 
+    /// The other end, even if it has reset the connection. What it sent before that can still be read.
+    package var lastRemoteAddress: Address? {
+        if let remoteAddress { return remoteAddress }
+        // The option fails if the buffer is longer than the address.
+        for size in [MemoryLayout<sockaddr_in6>.size, MemoryLayout<sockaddr_in>.size] {
+            var (storage, byteCount) = (sockaddr_storage(), socklen_t(size))
+            if unsafe getsockopt(descriptor, SOL_SOCKET, peerNameOption, &storage, &byteCount) == 0
+            {
+                return SocketAddress(storage).address
+            }
+        }
+        return nil
+    }
+
     /// Whether bytes have arrived that ``onReceive`` has not had yet.
     package var hasUnread: Bool {
         guard isOpen else { return false }
@@ -265,7 +284,7 @@ package import Primitives
                 unsafe descriptor < 0
                 ? 0 : Glibc.send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL))
             guard status >= 0 || Self.mayRetry else {
-                end(.last("write"))
+                failWrite(.last("write"))
                 return 0
             }
             let sent = max(status, 0)
@@ -290,7 +309,7 @@ package import Primitives
             guard let data = unsafe request?.pointee.data else { return }
             unsafe Unmanaged<TCPConnection>.fromOpaque(data).takeUnretainedValue().didWrite(status)
         }
-        if status < 0 { end(SystemError(code: -status, operation: "write")) }
+        if status < 0 { failWrite(SystemError(code: -status, operation: "write")) }
         return byteCount
     }
 
@@ -299,7 +318,7 @@ package import Primitives
         unsafe held = nil
         guard isOpen else { return }
         if status < 0 {
-            end(SystemError(code: -status, operation: "write"))
+            failWrite(SystemError(code: -status, operation: "write"))
         } else {
             if let session = tls?.session { sendOutput(of: session) }
             if !isFlushing { onWritable?(self) }
@@ -342,6 +361,20 @@ package import Primitives
         onEndOfInput?()
     }
 
+    /// Ends the connection, and keeps the input that closing the socket would discard.
+    private func failWrite(_ error: SystemError) {
+        if isAlive, !hasInputEnded, onUnreadInput != nil {
+            var buffer = [UInt8](repeating: 0, count: 16 << 10)
+            let capacity = buffer.count
+            while unread.count < Self.unreadByteLimit {
+                let byteCount = unsafe recv(descriptor, &buffer, capacity, Int32(MSG_DONTWAIT))
+                guard byteCount > 0 else { break }
+                unread += buffer[..<byteCount]
+            }
+        }
+        end(error)
+    }
+
     private func finishTLS() {
         guard let session = tls?.session else { return }
         session.finish()
@@ -363,6 +396,11 @@ package import Primitives
         if endedByItself, onConnect != nil {
             completeConnecting(failure ?? SystemError(TLSFailure("it has closed the connection")))
         } else if endedByItself {
+            if !unread.isEmpty {
+                let plain = decrypt(last: unread)
+                unread = []
+                if !plain.isEmpty { onUnreadInput?(plain.span) }
+            }
             onEnd?(self, failure)
         }
         tls = nil
@@ -371,6 +409,7 @@ package import Primitives
         onWritable = nil
         onEnd = nil
         onEndOfInput = nil
+        onUnreadInput = nil
         onConnect = nil
     }
 }
@@ -386,3 +425,5 @@ extension uv_buf_t {
 
 /// `TCP_RTO_MIN_US` of Linux, in microseconds. The C library has no name for it yet. It is 200 ms otherwise.
 private let shortestRetransmissionTimeout: Int32 = 45
+/// `SO_PEERNAME` of Linux. Unlike `getpeername`, it answers after a reset.
+private let peerNameOption: Int32 = 28

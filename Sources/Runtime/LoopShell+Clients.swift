@@ -35,7 +35,7 @@ extension LoopShell {
         guard let connection = try? TCPConnection(loop: loop, descriptor: descriptor) else {
             return
         }
-        guard !isDisconnecting, let remote = connection.remoteAddress else {
+        guard !isDisconnecting, let remote = connection.lastRemoteAddress else {
             return connection.close()
         }
         let id = core.clientConnected(kind, remote: remote, now: now)
@@ -93,7 +93,13 @@ extension LoopShell {
                 core.noteTLSFailure()
                 linkFailed("a client at \(remote.host)", "TLS: \(failure)", now: eventTime().boot)
             }
-            clientEnded(id)
+            socketEnded(id)
+        }
+        connection.onUnreadInput = { [unowned self] bytes in
+            guard self.client(id) != nil, !isDisconnecting else { return }
+            // First, so that no blocking request among these starts.
+            core.clientHalfClosed(id, now: eventTime())
+            core.clientReceived(id, bytes, now: eventTime())
         }
         connection.onEndOfInput = { [unowned self] in
             needsEndOfTurn = true
@@ -158,6 +164,15 @@ extension LoopShell {
 
     private func abortRDBTransfer(_ id: ConnectionID) {
         rdbTransfers[id]?.close(failure: "the node has closed the connection")
+    }
+
+    /// A client stays listed, and counts for `maxclients`, until the core has run its last requests.
+    private func socketEnded(_ id: ConnectionID) {
+        guard let client = client(id), !client.isClosing, client.finishedAt == nil else {
+            return clientEnded(id)
+        }
+        needsEndOfTurn = true
+        if core.clientDisconnected(id, now: eventTime()) { clients[Int(id.index)] = nil }
     }
 
     private func clientEnded(_ id: ConnectionID) {

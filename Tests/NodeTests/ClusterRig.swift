@@ -222,6 +222,13 @@ final class ClusterRig {
         }
     }
 
+    /// Tells all others that a node refuses connections.
+    func refuseConnections(to node: Int) {
+        for box in machines.flatMap(\.boxes) {
+            box.core.linkRefused(by: Self.nodeID(node), now: now)
+        }
+    }
+
     func propose(_ command: DirectoryCommand) {
         for node in machines.indices {
             core(node).core.received(.proposeDirectory(command), from: .home, now: now)
@@ -389,7 +396,8 @@ final class ClusterRig {
     func end(_ client: Client, isReset: Bool = false) {
         let box = core(client.node, loop: client.loop)
         if isReset {
-            box.core.clientClosed(client.id, now: now)
+            guard box.core.clientDisconnected(client.id, now: now) else { return }
+            machines[client.node].closed[client.loop, default: []].insert(client.id)
         } else {
             box.core.clientHalfClosed(client.id, now: now)
         }
@@ -426,6 +434,13 @@ final class ClusterRig {
             for machine in machines { for box in machine.boxes { box.core.tick(now: now) } }
             settle()
         }
+    }
+
+    /// Lets time pass with a single tick at its end.
+    func skip(milliseconds: Int) {
+        now.boot = now.boot.advanced(milliseconds: milliseconds - 10)
+        now.wallMilliseconds += Int64(milliseconds - 10)
+        advance(milliseconds: 10)
     }
 
     func settle() {

@@ -42,7 +42,21 @@ extension LoopCore {
         return index
     }
 
-    /// The connection is gone; what it asked for may still be done.
+    /// The client's socket has failed or was reset. The requests that it has delivered still run.
+    ///
+    /// - Returns: Whether the session has ended. Otherwise ``LoopEffect/dropClient(_:)`` follows when it does.
+    package mutating func clientDisconnected(_ id: ConnectionID, now: Moment) -> Bool {
+        guard let index = services.connections.session(id) else { return true }
+        endInput(of: index, now: now)
+        if HalfClosedClients.isFinished(services.connections[index]) {
+            clientClosed(id, now: now)
+            return true
+        }
+        halfClosed.add(index, isDisconnected: true, now: now.boot, in: services.connections)
+        return false
+    }
+
+    /// Ends a session and discards its waiting input. Requests that have started may still take effect.
     package mutating func clientClosed(_ id: ConnectionID, now: Moment) {
         guard let index = services.connections.session(id) else { return }
         endInput(of: index, now: now)
@@ -61,7 +75,7 @@ extension LoopCore {
     /// The client has closed its sending side. It gets the replies that it is owed, and is then closed.
     package mutating func clientHalfClosed(_ id: ConnectionID, now: Moment) {
         guard let index = services.connections.session(id) else { return }
-        halfClosed.add(services.connections.reference(to: index), now: now.boot)
+        halfClosed.add(index, isDisconnected: false, now: now.boot, in: services.connections)
         endInput(of: index, now: now)
     }
 

@@ -145,6 +145,7 @@ final class ProxyShell {
         for case let client? in shell.clients where !client.isHalfClosed {
             client.connection.onReceive = { _, _ in }
             client.connection.onEndOfInput = nil
+            client.connection.onUnreadInput = nil
             shell.core.clientHalfClosed(client.id, now: now)
         }
     }

@@ -1,34 +1,91 @@
 import Primitives
+import ShardState
 
-/// Clients that have closed their sending side. Each gets the replies that it is owed, and is then closed (RFC 9293, 3.6.1).
+/// Clients that send nothing more, and whose received requests still run.
+///
+/// A client that has closed its sending side gets the replies that it is owed, and is then closed (RFC 9293, 3.6.1). If the socket is
+/// gone too, the replies are discarded, and the session lasts at most ``disconnectedMilliseconds``.
 package struct HalfClosedClients: Sendable {
-    /// How long a blocked client is kept if its shard doesn't confirm the cancellation.
-    private static let graceMilliseconds = 1000
+    private struct Client {
+        let session: SessionReference
+        let disconnectedAt: Instant?
+        /// The number of the oldest pending reply, and since when it has been the oldest.
+        var head: UInt64
+        var since: Instant
+    }
 
-    private var clients: [(session: SessionReference, since: Instant)] = []
+    /// How long a `WAIT` may take, or a blocking request whose shard doesn't confirm the cancellation.
+    private static let graceMilliseconds = 1000
+    private static let disconnectedMilliseconds = 60_000
+
+    /// A client that half-closes and then disconnects is listed twice.
+    private var clients: [Client] = []
 
     package init() {}
 
     package var isEmpty: Bool { clients.isEmpty }
 
-    package mutating func add(_ session: SessionReference, now: Instant) {
-        clients.append((session, now))
+    package mutating func add(
+        _ index: SessionIndex, isDisconnected: Bool, now: Instant,
+        in connections: borrowing Connections
+    ) {
+        clients.append(
+            Client(
+                session: connections.reference(to: index),
+                disconnectedAt: isDisconnected ? now : nil,
+                head: connections[index].replies.head, since: now))
+    }
+
+    /// Whether a session whose client is gone has nothing left to run.
+    package static func isFinished(_ session: borrowing Session) -> Bool {
+        if session.isAnswered || session.isClosing && session.hasNoPendingReplies { return true }
+        guard session.pendingReplyCount == 1 else { return false }
+        if session.waitsToBeServed { return true }
+        return session.input.isEmpty && (session.blocking.isStarted || session.waitNumber != nil)
     }
 
     /// Closes the clients to which no further reply will come.
+    ///
+    /// - Returns: The disconnected ones among them, whose sessions the caller must end.
     package mutating func closeAnswered(
         now: Instant, in connections: inout Connections, into outbox: inout Outbox
-    ) {
-        clients.removeAll { client in
-            guard let index = connections.session(client.session) else { return true }
+    ) -> [SessionIndex] {
+        var finished: [SessionIndex] = []
+        var keptCount = 0
+        for position in clients.indices {
+            var client = clients[position]
+            guard let index = connections.session(client.session) else { continue }
+            if connections[index].replies.head != client.head {
+                (client.head, client.since) = (connections[index].replies.head, now)
+            }
             let isOverdue =
                 now.milliseconds(since: client.since) >= Self.graceMilliseconds
                 && connections[index].pendingReplyCount == 1
                 && (connections[index].waitsToBeServed || connections[index].waitNumber != nil)
-            guard connections[index].isAnswered || isOverdue else { return false }
-            connections[index].isClosing = true
-            connections.finishClosing(index, into: &outbox)
-            return true
+            if let disconnectedAt = client.disconnectedAt {
+                _ = connections.sendOutput(of: index) { $0.count }
+                if isOverdue || Self.isFinished(connections[index]) {
+                    finished.append(index)
+                    continue
+                }
+                if now.milliseconds(since: disconnectedAt) >= Self.disconnectedMilliseconds {
+                    outbox.log(
+                        .warning,
+                        "the client at \(connections.address(of: index)) disconnected "
+                            + "\(Self.disconnectedMilliseconds / 1000) s ago: its remaining requests are dropped"
+                    )
+                    finished.append(index)
+                    continue
+                }
+            } else if isOverdue || connections[index].isAnswered {
+                connections[index].isClosing = true
+                connections.finishClosing(index, into: &outbox)
+                continue
+            }
+            clients[keptCount] = client
+            keptCount += 1
         }
+        clients.removeLast(clients.count - keptCount)
+        return finished
     }
 }
