@@ -11,6 +11,8 @@ struct EarlyElection: Sendable {
     /// The suspected leader's term.
     fileprivate let term: Term
     fileprivate var campaignAt: Instant
+    /// Whether a candidate had a shorter log. This replica then campaigns despite an ``ApplyBacklog``, and hands over afterwards.
+    fileprivate var hasLongerLog = false
 }
 
 extension RaftGroup {
@@ -33,7 +35,9 @@ extension RaftGroup {
         guard let plan = earlyElection, plan.term == term else { return }
         if role == .preCandidate {
             requestVotes(isTransfer: false, now: now, into: &effects)
-        } else if now.boot >= plan.campaignAt, hindrance == .none, !hasBacklog, !isAmnesiac {
+        } else if now.boot >= plan.campaignAt, hindrance == .none, !hasBacklog, !isAmnesiac,
+            !hasApplyBacklog || plan.hasLongerLog
+        {
             earlyElection?.campaignAt = .distantFuture
             campaign(now: now, into: &effects)
         }
@@ -49,6 +53,7 @@ extension RaftGroup {
         if own > other {
             guard role == .follower else { return }
             earlyElection?.campaignAt = now.boot
+            earlyElection?.hasLongerLog = true
             continueEarlyElection(now: now, into: &effects)
         } else if role == .follower || other > own || campaignsEarlier(rival) {
             becomeFollower(term, leader: leader, now: now, into: &effects)

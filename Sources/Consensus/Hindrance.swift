@@ -58,7 +58,7 @@ extension RaftGroup {
     }
 
     /// The voter that is best fit to take the leadership over: nothing hinders it, it was heard within
-    /// an election timeout, and its log is the furthest of such.
+    /// an election timeout, and its log is the furthest of such. One with a long backlog comes last.
     package func successor(now: Moment) -> Member? {
         guard role == .leader else { return nil }
         let fit = followers.filter { follower in
@@ -66,7 +66,10 @@ extension RaftGroup {
                 && isHeard(follower, now: now)
                 && configuration.voters.contains { $0.replica == follower.member.replica }
         }
-        return fit.max { ($0.match, $1.member.replica) < ($1.match, $0.member.replica) }?.member
+        let current = fit.filter { !$0.applyBacklog.isLong }
+        return (current.isEmpty ? fit : current).max {
+            ($0.match, $1.member.replica) < ($1.match, $0.member.replica)
+        }?.member
     }
 
     /// How many election timeouts a pause may take.

@@ -18,6 +18,7 @@ struct Progress: Sendable {
     /// As the member last reported it.
     var hindrance = Hindrance.none
     var memoryLeft = Int.max
+    var applyBacklog = ApplyBacklog()
     /// The latest heartbeat round that the member answered.
     var answeredRound: UInt64 = 0
     /// For how long after that round the member refuses to vote.
@@ -120,4 +121,6 @@ package struct FollowerProgress: Equatable, Sendable {
     package var lastHeard: Instant
     /// As the member last reported it.
     package var hindrance: Hindrance
+    /// Whether it needs long to apply what another replica has applied.
+    package var hasApplyBacklog = false
 }

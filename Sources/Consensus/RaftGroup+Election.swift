@@ -25,7 +25,7 @@ extension RaftGroup {
     /// halted, only a few.
     mutating func leavesElectionToOthers() -> Bool {
         // Once is enough to come second. All replicas may have a backlog, and clients are refused if no leader comes soon.
-        let yieldsOnce = hasBacklog && postponedElectionCount == 0
+        let yieldsOnce = (hasBacklog || hasApplyBacklog) && postponedElectionCount == 0
         guard hindrance != .none || yieldsOnce, !isSoleVoter else { return false }
         if hindrance != .stalled, postponedElectionCount >= settings.postponedElectionLimit {
             return false
@@ -40,6 +40,7 @@ extension RaftGroup {
     ) {
         becomeFollower(term.next, leader: nil, now: now, into: &effects)
         role = .candidate
+        mayHandOverBacklog = !isTransfer
         vote = replica
         ballots = []
         resetElectionDeadline(now)

@@ -45,12 +45,14 @@ extension RaftGroup {
             lastHeartbeat = (term, heartbeat.commitIndex, heartbeat.clock)
             advanceCommit(toward: heartbeat.commitIndex, into: &effects)
             endAmnesiaIfCaughtUp(into: &effects)
+            notePeerApplied(message, now: now)
             let body = RaftMessage.Body.heartbeatResponse(
                 round: heartbeat.round, matched: matchedIndex, hindrance: hindrance,
                 memoryLeft: memoryLeft)
             var response = self.message(body, to: message.from, term: term)
             response.promiseMilliseconds = UInt16(
                 clamping: min(settings.electionMilliseconds, settings.promiseLimitMilliseconds))
+            response.appliedIndex = applyBacklog.appliedIndex
             durability.send(response, into: &effects)
         case .preVote, .preVoteResponse, .vote, .voteResponse, .appendAccepted, .appendRejected,
             .heartbeatResponse, .timeoutNow, .readIndexRequest, .readIndexResponse:
@@ -84,6 +86,7 @@ extension RaftGroup {
             if let position = followerPosition(sender) {
                 followers[position].hindrance = hindrance
                 followers[position].memoryLeft = memoryLeft
+                notePeerApplied(message, now: now)
             }
             receiveHeartbeatResponse(
                 round, matched: matched, promise: Int(message.promiseMilliseconds), from: sender,

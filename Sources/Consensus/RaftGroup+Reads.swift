@@ -54,6 +54,7 @@ extension RaftGroup {
             commitIndex: commitIndex, clock: stamp(now: now), round: round)
         for follower in followers {
             var request = message(.heartbeat(heartbeat), to: follower.member, term: term)
+            request.appliedIndex = applyBacklog.appliedIndex
             request.promiseMilliseconds = promise
             effects.append(.send(request))
         }

@@ -100,6 +100,8 @@ package struct RaftGroup: Sendable {
     var isLeaseForfeited = false
     var heartbeatDue = Instant.zero
     var quorumCheckDue = Instant.zero
+    /// See ``handOverBacklog(now:into:)``.
+    var mayHandOverBacklog = false
 
     /// Who elects the next leader, if an operator has given up the other members; else empty.
     var survivors: [Member] = []
@@ -112,6 +114,10 @@ package struct RaftGroup: Sendable {
     package var hasBacklog = false
     /// Whether that backlog is on disk and takes so long that the replica also declines leadership transfers.
     package var isLoading = false
+    /// The backlog in work, which the size of the log doesn't show. A long one has the effects of ``hasBacklog``.
+    var applyBacklog = ApplyBacklog()
+    /// The highest applied index that another replica has reported.
+    var peerAppliedIndex = LogIndex.zero
     /// How many more bytes the host may keep in memory, as it says; the largest number: it has no limit. A
     /// follower applies what it gets all the same: the leader must refuse writes before.
     package var memoryLeft = Int.max
@@ -205,7 +211,8 @@ package struct RaftGroup: Sendable {
             FollowerProgress(
                 member: follower.member, match: follower.match, next: follower.next,
                 isLearner: !configuration.hasVote(follower.member.replica), state: follower.state,
-                lastHeard: follower.lastHeard, hindrance: follower.hindrance)
+                lastHeard: follower.lastHeard, hindrance: follower.hindrance,
+                hasApplyBacklog: follower.applyBacklog.isLong)
         }
     }
 

@@ -7,6 +7,8 @@ package struct RaftMessage: Equatable, Sendable {
     /// most that the follower grants, and the smaller one binds. 0 if the sender doesn't
     /// state it: it follows the body, and only in messages that are sent with their length.
     package var promiseMilliseconds: UInt16 = 0
+    /// In a heartbeat and its response: how far the sender has applied the log. It follows the promise; zero if it isn't stated.
+    package var appliedIndex = LogIndex.zero
     package var from: Member
     package var to: Member
     /// The sender's term; in a pre-vote request and its grant the term that the election would have.

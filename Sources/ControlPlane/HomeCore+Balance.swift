@@ -72,14 +72,23 @@ extension HomeCore {
                     .info,
                     "moving the leadership of shard \(move.shard) from node \(label(move.from)) to \(label(move.to)) "
                         + "to rebalance load"))
-            if move.from == nodeID, let report = ownReports[move.shard] {
-                effects.append(
-                    .post(.transferLeadership(move.shard, to: move.to), to: .loop(report.loop)))
+            if move.from == nodeID {
+                moveLeader(of: move.shard, to: move.to, into: &effects)
             } else {
                 send(
                     .transferLeadership(move.shard, to: move.to), to: move.from, into: &effects)
             }
         }
+    }
+
+    /// Performs a move of the balancer on the shard's leader, unless clients would wait for the target's backlog.
+    func moveLeader(of group: GroupID, to node: NodeID, into effects: inout [HomeEffect]) {
+        guard let report = ownReports[group],
+            !report.status.followers.contains(where: {
+                $0.member.node == node && $0.hasApplyBacklog
+            })
+        else { return }
+        effects.append(.post(.transferLeadership(group, to: node), to: .loop(report.loop)))
     }
 
     /// Another leader would have to start the snapshot over, and may lack the log.
@@ -231,7 +240,7 @@ extension HomeCore {
         handOver(into: &effects)
     }
 
-    /// The voter with the longest log among those heard lately; one that isn't slow, has room on its disk and
+    /// The voter with the longest log among those heard lately; one that has room on its disk and no backlog, isn't slow and
     /// stays in the cluster, if there is any.
     private func successor(of status: GroupStatus, among nodes: [NodeID]? = nil) -> NodeID? {
         fittest(of: status, among: nodes).max {
@@ -251,7 +260,8 @@ extension HomeCore {
     }
 
     private func fitness(of follower: FollowerStatus) -> Int {
-        (follower.hindrance == .none ? 4 : 0) + (slowNodes.contains(follower.member.node) ? 0 : 2)
+        (follower.hindrance == .none ? 8 : 0) + (follower.hasApplyBacklog ? 0 : 4)
+            + (slowNodes.contains(follower.member.node) ? 0 : 2)
             + (directory.departures[follower.member.node] == nil ? 1 : 0)
     }
 }

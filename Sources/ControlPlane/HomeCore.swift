@@ -286,9 +286,7 @@ package struct HomeCore: ~Copyable {
             noteWish(wisher, addresses, now: now.boot)
             leadDirectory(now: now.boot, into: &effects)
         case .transferLeadership(let group, let successor):
-            guard let report = ownReports[group] else { return }
-            effects.append(
-                .post(.transferLeadership(group, to: successor), to: .loop(report.loop)))
+            moveLeader(of: group, to: successor, into: &effects)
         case .reports(let reports):
             receiveReports(reports, from: node, now: now.boot, into: &effects)
         case .quarantined(let replicas):

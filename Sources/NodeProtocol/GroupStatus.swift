@@ -34,7 +34,7 @@ package struct GroupStatus: Equatable, Sendable {
     package var halves: ShardHalves?
     /// That of the log's last entry; not told to other nodes.
     package var lastTerm = Term.zero
-    /// Whether a worker thread has the replica's state; not told to other nodes.
+    /// Whether a worker thread has the replica's state, and no other replica is far ahead; not told to other nodes.
     package var isBusy = false
     /// The snapshot that the replica is receiving or loading; not told to other nodes.
     package var snapshotProgress: CatchUpProgress?
@@ -69,11 +69,14 @@ package struct FollowerStatus: Equatable, Sendable {
     package var matchIndex: LogIndex
     package var lastHeardMilliseconds: Int
     package var hindrance: Hindrance
+    /// Whether it needs long to apply what another replica has applied; not told to other nodes.
+    package var hasApplyBacklog: Bool
 
     package init(
         member: Member, matchIndex: LogIndex, lastHeardMilliseconds: Int,
-        hindrance: Hindrance = .none
+        hindrance: Hindrance = .none, hasApplyBacklog: Bool = false
     ) {
+        self.hasApplyBacklog = hasApplyBacklog
         self.member = member
         self.matchIndex = matchIndex
         self.lastHeardMilliseconds = lastHeardMilliseconds

@@ -146,6 +146,12 @@ extension Replicas {
             isLoading || shards[index].machine?.isLoading == true
             || shards[index].appliedIndex < shards[index].raft.commitIndex
                 && shards[index].heldByteCount > limit
+        if services.cluster.directory.level >= appliedIndexLevel {
+            // A snapshot's index counts as applied before the snapshot is loaded.
+            let applied = shards[index].isReady ? shards[index].appliedIndex : LogIndex(1)
+            shards[index].raft.noteApplied(applied, now: now)
+            shards[index].raft.handOverBacklog(now: now, into: &raftEffects)
+        }
         guard isLoading else { return }
         if !shards[index].isLeader {
             if shards[index].raft.leader != nil { shards[index].hasFollowedWhileLoading = true }
@@ -162,3 +168,5 @@ extension Replicas {
 
 /// Keys and fields that one turn frees.
 private let freedAtOnceCount = 1000
+/// The feature version from which heartbeats carry the applied index.
+private let appliedIndexLevel: UInt16 = 15

@@ -40,7 +40,10 @@ extension Replicas {
             !follower.isLearner && next.hasVote(follower.member.replica)
                 && follower.hindrance == .none && isClose(follower, to: raft, now: now)
         }
-        guard let heir = heirs.max(by: { $0.match < $1.match }) else { return false }
+        let current = heirs.filter { !$0.hasApplyBacklog }
+        guard let heir = (current.isEmpty ? heirs : current).max(by: { $0.match < $1.match }) else {
+            return false
+        }
         shards[index].handOverTerm = raft.term
         _ = shards[index].raft.transferLeadership(
             to: heir.member.replica, now: now, into: &raftEffects)

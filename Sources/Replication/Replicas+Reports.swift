@@ -75,7 +75,7 @@ extension Replicas {
                     FollowerStatus(
                         member: $0.member, matchIndex: $0.match,
                         lastHeardMilliseconds: now.boot.milliseconds(since: $0.lastHeard),
-                        hindrance: $0.hindrance)
+                        hindrance: $0.hindrance, hasApplyBacklog: $0.hasApplyBacklog)
                 } : [])
         status.byteCount = state.memoryByteCount
         if shards[index].isLeader, !isSplitting(index), let machine = shards[index].machine {
@@ -84,7 +84,7 @@ extension Replicas {
         }
         status.lastTerm = shards[index].raft.lastTerm
         status.requestCount = state.requestCount
-        status.isBusy = shards[index].loan != nil
+        status.isBusy = shards[index].loan != nil && !shards[index].raft.hasApplyBacklog
         status.copiedPercent = copiedPercent(of: status)
         status.snapshotProgress = snapshotProgress(of: index)
         return status

@@ -69,6 +69,7 @@ enum FrameFuzz {
                 var sizedReader = RaftMessageReader(PeerFrame(type: .sizedConsensus, body: sized))
                 try expect(sizedReader.next() == message, "\(message) differs behind its length")
                 message.promiseMilliseconds = 0
+                message.appliedIndex = .zero
                 var bytes: [UInt8] = []
                 message.encode(into: &bytes)
                 var again = ByteReader(bytes)

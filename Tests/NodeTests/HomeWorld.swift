@@ -51,6 +51,8 @@ final class HomeWorld {
         var acknowledges = true
         /// How many entries of each shard's log the loops have yet to apply.
         var unappliedCount: UInt64 = 0
+        /// Whether leaders find its replicas to have a long backlog.
+        var hasApplyBacklog = false
         /// What the loops report of each replica's snapshot.
         var snapshotProgress: CatchUpProgress?
         /// What the loops say of the machine's disk.
@@ -443,7 +445,8 @@ final class HomeWorld {
                     member: other,
                     matchIndex: machine.map { machines[$0].acknowledges } == false ? .zero : last,
                     lastHeardMilliseconds: machine == nil ? 60_000 : 30,
-                    hindrance: machine.map { machines[$0].hindrance } ?? .none)
+                    hindrance: machine.map { machines[$0].hindrance } ?? .none,
+                    hasApplyBacklog: machine.map { machines[$0].hasApplyBacklog } ?? false)
             }
             reports.append(
                 GroupStatus(

@@ -40,4 +40,15 @@ import Testing
         #expect(world.leaderCounts[2] == 0 && world.status(2)?.behind.isEmpty == false)
         #expect(world.status(2)?.nodes.compactMap(\.progress?.percent) == [50])
     }
+
+    @Test("gets no leadership from the balancer or a stopping node while leaders see its backlog")
+    func backlog() throws {
+        let world = try restartedWorld(seed: 0)
+        world.adjust(2) { ($0.unappliedCount, $0.hasApplyBacklog) = (0, true) }
+        world.run(milliseconds: 25_000)
+        #expect(world.leaderCounts[2] == 0)
+        world.drain(0)
+        world.run(milliseconds: 2000)
+        #expect(world.leaderCounts[0] == 0 && world.leaderCounts[2] == 0)
+    }
 }

@@ -4,6 +4,7 @@ import pathlib
 import re
 import resource
 import subprocess
+import time
 
 import harness
 import pytest
@@ -135,3 +136,25 @@ def test_aborted_script_evicts_no_keys_of_other_shards():
             assert b"script-work-limit" in reply and other.run("DBSIZE") == b":100\r\n"
         log = nodes.path / "node-1" / "node.log"
         harness.wait_until(lambda: "was aborted by script-work-limit" in log.read_text(), 10, "the abort is logged")
+
+
+@pytest.mark.parametrize("offset", [0, 1])
+def test_a_follower_that_replays_scripts_does_not_take_over(offset):
+    """Followers campaign in a fixed order, so each of them is the late one once."""
+    with harness.cluster(3, (*harness.CALM, *ONE_SHARD)) as nodes:
+        leader, _ = leader_and_follower(nodes)
+        late, current = (leader + offset) % 3 + 1, (leader + 1 - offset) % 3 + 1
+        with connect(nodes, current) as client, connect(nodes, late) as observer:
+            client.run("EVAL", "return 1", 0)
+            nodes.pause(late)
+            try:
+                count, end = 0, time.monotonic() + 4
+                while time.monotonic() < end:
+                    count = int(client.run("EVAL", "for i = 1, 3e6 do end return redis.call('INCR', 'runs')", 0)[1:])
+                harness.wait_until(lambda: b"martlet_busy_shards:0" in client.run("INFO", "everything"), 30, "it has caught up")
+            finally:
+                nodes.resume(late)
+            harness.wait_until(lambda: b"martlet_busy_shards:1" in observer.run("INFO", "everything"), 30, "the replay begins")
+            nodes.kill(leader)
+            assert client.run("INCR", "runs") == b":%d\r\n" % (count + 1)
+            assert nodes.slots_led_by(current)

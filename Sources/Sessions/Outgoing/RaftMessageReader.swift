@@ -41,6 +41,10 @@ package struct RaftMessageReader: Sendable {
                 switch message?.body {
                 case .heartbeat?, .heartbeatResponse?:
                     message?.promiseMilliseconds = (try? reader.read(UInt16.self, "promise")) ?? 0
+                    if !reader.isAtEnd {
+                        let applied = (try? reader.read(UInt64.self, "applied index")) ?? 0
+                        message?.appliedIndex = LogIndex(applied <= Int64.max ? applied : 0)
+                    }
                 default: break
                 }
             }
@@ -58,7 +62,12 @@ extension RaftMessage {
         let start = bytes.count
         bytes.append(littleEndian: UInt32(0))
         encode(into: &bytes)
-        if promiseMilliseconds > 0 { bytes.append(littleEndian: promiseMilliseconds) }
+        if appliedIndex > .zero {
+            bytes.append(littleEndian: promiseMilliseconds)
+            bytes.append(littleEndian: appliedIndex.rawValue)
+        } else if promiseMilliseconds > 0 {
+            bytes.append(littleEndian: promiseMilliseconds)
+        }
         bytes.store(littleEndian: UInt32(bytes.count - start - 4), at: start)
     }
 }
