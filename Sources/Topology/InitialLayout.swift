@@ -21,17 +21,21 @@ struct InitialLayout {
         while evenOut() {}
     }
 
-    /// Ties go to the nodes that share the fewest shards, so that the work of a lost node falls to many.
+    /// Ties go to larger zones, which cannot catch up later because they get one replica of a shard. Further ties go to the
+    /// nodes that share the fewest shards, so that the work of a lost node falls to many.
     private mutating func placeGreedily(shardCount: Int, replicaCount: Int) {
         let nodeCount = loads.count
         var shared = [[Int]](repeating: Array(repeating: 0, count: nodeCount), count: nodeCount)
+        let zoneSizes: [Int] = zones.map { zone in zones.count { $0 == zone } }
         for shard in 0..<shardCount {
             var chosen: [Int] = []
-            func rank(_ node: Int) -> (Int, Int, Double, Int, Int) {
-                (
-                    weights[node] == 0 ? 1 : 0, chosen.count { zones[$0] == zones[node] },
-                    fullness(node, with: 0.5), chosen.reduce(0) { $0 + shared[node][$1] },
-                    (node + nodeCount * shardCount - shard) % nodeCount
+            func rank(_ node: Int) -> (Int, Int, Double, Int, Int, Int) {
+                let neighbourCount: Int = chosen.count { zones[$0] == zones[node] }
+                let sharedCount: Int = chosen.reduce(0) { $0 + shared[node][$1] }
+                let turn: Int = (node + nodeCount * shardCount - shard) % nodeCount
+                return (
+                    weights[node] == 0 ? 1 : 0, neighbourCount, fullness(node, with: 0.5),
+                    -zoneSizes[node], sharedCount, turn
                 )
             }
             while chosen.count < replicaCount,
