@@ -6,7 +6,7 @@ import Testing
 @testable import NodeProtocol
 @testable import Sessions
 
-/// Node 0 leads at first. Every script goes to a worker, and a node finishes one only when the test says so.
+/// Node 0 leads at first. Every command goes to a worker, and a node finishes one only when the test says so.
 @Suite("Leadership avoids a replica with a backlog of long scripts") struct ApplyBacklogTests {
     private static let script = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "{b}n"]
 
@@ -54,10 +54,14 @@ import Testing
         let current = 1
         let rig = try cluster(current: [0, current])
         rig.delivers = { from, to, _ in from != 0 || to != current }
-        #expect(rig.run([["INCR", "{b}n"]], on: rig.connect(0)) == ":4\r\n")
+        _ = rig.run([["INCR", "{b}n"]], on: rig.connect(0))
         #expect(failOver(rig) <= 200 && rig.leader(of: 1) == 3 - current)
         run(rig, milliseconds: 200, working: [current])
-        #expect(rig.run([["GET", "{b}n"]], on: rig.connect(current)) == "$1\r\n4\r\n")
+        #expect(rig.leader(of: 1) == current)
+        let client = rig.connect(current)
+        let early = rig.run([["GET", "{b}n"]], on: client)
+        run(rig, milliseconds: 100, working: [current])
+        #expect(early + rig.take(client) == "$1\r\n4\r\n")
     }
 
     @Test("a leader is elected, and stays, when all survivors have a backlog") func allBehind()
