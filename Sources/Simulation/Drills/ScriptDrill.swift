@@ -79,8 +79,9 @@ struct ScriptDrill {
         // Elections may take several of the longest timeouts.
         let limit = world.now + .seconds(30)
         while world.isFaultless {
-            // Longer than a tick: virtual time passes only with events.
-            steps.sleep(.milliseconds(25))
+            // Virtual time passes only with events, and those are rare while all nodes are down.
+            let later: UInt64 = world.now + .milliseconds(25)
+            world.run(until: max(later, world.queue.nextTime ?? later))
             var replicas: [(node: Int, host: LoopHost, index: LogIndex)] = []
             for node in world.nodes {
                 for host in node.process?.loops ?? [] {
