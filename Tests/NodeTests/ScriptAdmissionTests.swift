@@ -146,21 +146,26 @@ import Testing
             settings.limits.snapshotLogByteCount = 64 << 10
         }
         rig.link()
-        rig.readsLog = { _ in nil }
         rig.crash(2)
+        // After this long, little WAL is retained for it.
+        rig.advance(milliseconds: 11_000)
         let client = connect(rig, node: 0, database: 0)
         func write() {
             _ = rig.run([["SET", "k", String(repeating: "y", count: 2000)]], on: client)
             rig.advance(milliseconds: 10)
         }
-        for _ in 0..<200 where rig.counters(0).snapshotsTaken == 0 { write() }
-        for _ in 0..<10 { write() }
+        for _ in 0..<150 { write() }
+        let snapshotCount = rig.counters(0).snapshotsTaken
+        for _ in 0..<100 where rig.counters(0).snapshotsTaken == snapshotCount { write() }
+        // These push the snapshot's index out of the entry cache.
+        for _ in 0..<5 { write() }
         let loader = startWaitingLoad(rig)
         rig.crash(1)
         rig.deliversBulk = { _, _ in true }
         try rig.start(2)
         rig.advance(milliseconds: 5000)
-        #expect(rig.counters(2).snapshotsInstalled > 0 && rig.take(loader) == ":1\r\n")
+        #expect(rig.counters(2).snapshotsInstalled > 0)
+        #expect(rig.take(loader) == ":1\r\n")
     }
 
     @Test("a shard that can't get its grant holds up no other") func lapse() throws {
