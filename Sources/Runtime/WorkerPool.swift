@@ -20,7 +20,8 @@ final class WorkerPool: @unchecked Sendable {
         }
     }
 
-    private static let threadLimit = 8
+    /// The address space that each worker and each event loop maps for scripts, with its stack.
+    private static let threadByteCount = 200 << 20
     /// Each script's memory limit assumes that it is alone. So only one at a time may take more than this; others pause there.
     private static let sharedByteCount = 16 << 20
 
@@ -55,9 +56,9 @@ final class WorkerPool: @unchecked Sendable {
     /// Starts a thread if a task has none. If the system refuses, the task waits for another thread or a later call.
     func grow(_ settings: @autoclosure () -> LoopSettings, _ context: LoopContext) {
         let isNeeded = lock.withLock {
-            guard threadCount < min(queue.count + runningCount, Self.threadLimit) else {
-                return false
-            }
+            guard threadCount < queue.count + runningCount,
+                threadCount < Self.threadLimit(loopCount: context.loopCount)
+            else { return false }
             threadCount += 1
             return true
         }
@@ -78,6 +79,12 @@ final class WorkerPool: @unchecked Sendable {
         } catch {
             noteFailure("\(error)", log)
         }
+    }
+
+    /// Under `ulimit -v`, data and scripts may take one half. The threads share the other with the program and its buffers.
+    private static func threadLimit(loopCount: Int) -> Int {
+        let fitting = (Heap.addressSpaceLimit / 2 - (256 << 20)) / threadByteCount - loopCount
+        return min(8, max(1, fitting))
     }
 
     private func noteFailure(_ cause: String, _ log: (LogLevel, String) -> Void) {

@@ -105,7 +105,8 @@ def fewer_clients(loops):
                 with contextlib.suppress(ConnectionError):
                     return connection.recv(100) == b"+PONG\r\n"
             # The connection by which it was seen that the node serves may not have ended yet.
-            wait_until(lambda: int(answered(client)["Clients"]["connected_clients"]) == 1, 10, "one client")
+            wait_until(lambda: int(answered(client)["Clients"]["connected_clients"]) == 1, 10,
+                       lambda: client.run("CLIENT", "LIST"))
             assert [served(port) for port in (base, base + 40) * 4] == [True] * 4 + [False] * 4
             assert client.run("CONFIG", "SET", "maxclients", "7") == b"+OK\r\n"
             assert client.run("CONFIG", "GET", "maxclients").endswith(b"$1\r\n7\r\n")

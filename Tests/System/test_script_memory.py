@@ -1,5 +1,6 @@
 """Large scripts in several databases at once: one passes maxmemory, none fails because of another, and replay repeats each decision."""
 import contextlib
+import resource
 import struct
 import subprocess
 
@@ -13,13 +14,13 @@ LOAD = "local v = string.rep('x', 10000) for i = 1, ARGV[1] do redis.call('SET',
 DATABASES = range(8)
 
 
-def load_all(nodes, count):
+def load_all(nodes, count, refusals=("OOM ",)):
     """Sends one script per database, all at once and through all nodes. A refused one counts as 0 keys."""
     def outcome(client):
         try:
             return client.reply()
         except Refused as error:
-            assert str(error).startswith("OOM ")
+            assert str(error).startswith(refusals)
             return 0
 
     with contextlib.ExitStack() as stack:
@@ -55,6 +56,17 @@ def test_one_script_passes_maxmemory_and_replay_agrees(loops):
         nodes.start()
         nodes.wait_ready()
         assert sizes(nodes) == stored
+
+
+def test_workers_fit_into_the_address_space():
+    """Eight threads' arenas and two loads of 300 MB would exceed it."""
+    with harness.cluster(1, (*harness.CALM, "limits.max-memory=400mb")) as nodes:
+        nodes.kill(1)
+        subprocess.run([harness.MARTLET, "local", "restart", "1", "--dir", nodes.path], check=True,
+                       preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_AS, (2400 << 20, 2400 << 20)))
+        nodes.wait_ready()
+        stored = load_all(nodes, 30_000, refusals=("OOM ", "ERR the script was ended when it had reached its memory limit"))
+        assert stored.count(30_000) in (1, 2) and sizes(nodes) == stored
 
 
 @pytest.fixture(scope="module")
