@@ -1,10 +1,11 @@
-"""A real etcd, API server and StatefulSet controller on loopback, in a network namespace of their own."""
+"""A real etcd, API server and controller manager on loopback, in a network namespace of their own."""
 import contextlib
 import ctypes
 import http.client
 import json
 import os
 import secrets
+import signal
 import ssl
 import subprocess
 from collections.abc import Iterator
@@ -25,6 +26,7 @@ class Api:
     def __init__(self, path: Path, token: str) -> None:
         self.path = path
         self.kubeconfig = path / "kubeconfig"
+        self.controllers: subprocess.Popen[bytes] | None = None
         self._token = token
         certificate = path / "server.crt"
         self.kubeconfig.write_text(json.dumps({
@@ -50,6 +52,16 @@ class Api:
         status, text = self.send(method, path, body)
         assert 200 <= status < 300, f"{method} {path}: {status} {text}"
         return json.loads(text)
+
+    @contextlib.contextmanager
+    def lagging_controllers(self) -> Iterator[None]:
+        """Keeps every status as it is."""
+        assert self.controllers
+        self.controllers.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.controllers.send_signal(signal.SIGCONT)
 
     def close(self) -> None:
         self._connection.close()
@@ -99,7 +111,8 @@ def control_plane() -> Iterator[Api]:
         wait_until(lambda: server.poll() is not None or api.send("GET", "/readyz")[0] == 200, 60, "the API server is ready")
         assert server.poll() is None, (path / "kube-apiserver.log").read_text()
         # As in production, the controller acts under its own service account.
-        start("kube-controller-manager", f"--kubeconfig={api.kubeconfig}", "--controllers=statefulset-controller",
-              "--use-service-account-credentials", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=200")
+        api.controllers = start(
+            "kube-controller-manager", f"--kubeconfig={api.kubeconfig}", "--controllers=statefulset-controller,disruption-controller",
+            "--use-service-account-credentials", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=200")
         stack.callback(api.close)
         yield api

@@ -23,7 +23,7 @@ def manifest():
     statefulset = yaml.safe_load((MANIFESTS / "statefulset.yaml").read_text())
     # A refused deletion is retried this long after a pod has become ready.
     assert statefulset["spec"]["minReadySeconds"] > 0
-    statefulset["spec"]["minReadySeconds"] = 1
+    statefulset["spec"]["minReadySeconds"] = 3
     return statefulset
 
 
@@ -35,10 +35,14 @@ class Pods:
         self.namespace = f"test-{next(NUMBERS)}"
         self.core = f"/api/v1/namespaces/{self.namespace}"
         self.sets = f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets"
+        self.budgets = f"/apis/policy/v1/namespaces/{self.namespace}/poddisruptionbudgets"
         api.call("POST", "/api/v1/namespaces", {"metadata": {"name": self.namespace}})
         api.call("POST", f"{self.core}/serviceaccounts", {"metadata": {"name": "default"}})
 
     def create(self, statefulset):
+        budget = yaml.safe_load((MANIFESTS / "disruption.yaml").read_text())
+        budget["spec"]["selector"] = statefulset["spec"]["selector"]
+        self.api.call("POST", self.budgets, budget)
         self.api.call("POST", self.sets, statefulset)
         return self.come_up()
 
@@ -90,9 +94,11 @@ class Pods:
         It writes the status at the end of a pass. A change of an irrelevant field forces one more pass, with that status."""
         def is_current():
             pods, status = self.all().values(), self.status()
-            ready = sum(condition["status"] == "True" for pod in pods for condition in pod["status"].get("conditions", [])
-                        if condition["type"] == "Ready")
-            return (status["replicas"], status.get("readyReplicas", 0)) == (len(pods), ready)
+            ready = [pod for pod in pods for condition in pod["status"].get("conditions", [])
+                     if (condition["type"], condition["status"]) == ("Ready", "True")]
+            healthy = sum("deletionTimestamp" not in pod["metadata"] for pod in ready)
+            return (status["replicas"], status.get("readyReplicas", 0)) == (len(pods), len(ready)) and all(
+                budget["status"]["currentHealthy"] == healthy for budget in self.api.call("GET", self.budgets)["items"])
 
         wait_until(is_current, 30, self.status)
         generation = self.patch({"revisionHistoryLimit": 10 + next(NUMBERS)})["metadata"]["generation"]
@@ -127,11 +133,12 @@ def api():
         pods = Pods(api)
         api.kubectl("apply", "-n", pods.namespace, "-k", MANIFESTS)
         pods.come_up()
-        # The API server loads policies about a second after their creation.
+        # The API server loads policies about a second after their creation, and reports only one refusal.
+        api.call("DELETE", f"{pods.budgets}/martlet")
         pods.delete(1, seconds=45)
-        wait_until(lambda: "waiting for martlet-1" in pods.refusal(2), 10, "the first policy is in force")
+        wait_until(lambda: "waiting for martlet-1" in pods.refusal(2), 10, "the policy on pods is in force")
         pods.report(0, ready=False)
-        wait_until(lambda: "waiting until all pods are ready" in pods.refusal(0), 10, "the second policy is in force")
+        wait_until(lambda: "waiting until all pods are ready" in pods.refusal(0), 10, "the last policy is in force")
         yield api
 
 
@@ -197,8 +204,18 @@ def test_a_rollout_waits_for_a_drained_pod_until_it_is_back(pods):
     pods.finish(2, 1)
 
 
+def test_a_drained_pod_that_has_just_gone_counts_as_unready(pods):
+    """The controller acts on the pod's removal before it writes the status, which still counts the pod as ready."""
+    pods.delete(0, seconds=45)
+    pods.settle()
+    with pods.api.lagging_controllers():
+        pods.delete(0)
+        assert pods.status()["readyReplicas"] == 3
+        wait_until(lambda: "waiting until all pods are ready" in pods.refusal(2), 10, "the deletion is refused")
+
+
 def test_a_missing_pod_counts_as_unready(pods):
-    assert not pods.refusal(2)
+    wait_until(lambda: not pods.refusal(2), 10, "the deletion is allowed")
     # Without its service account, the pod cannot be created again.
     pods.api.call("DELETE", f"{pods.core}/serviceaccounts/default")
     pods.settle()

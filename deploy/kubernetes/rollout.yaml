@@ -3,6 +3,47 @@
 # With podManagementPolicy: Parallel, the StatefulSet controller waits only for pods that it has already updated, and it
 # ignores disruption budgets. These policies refuse its deletions until they are safe; it retries by itself. They don't
 # affect `kubectl delete pod` or evictions. One copy serves all namespaces.
+---
+# Covers a drained pod that has just gone. The StatefulSet's status still counts it as ready; the disruption budget doesn't.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: martlet-rollout-budget
+  labels: {app.kubernetes.io/name: martlet}
+spec:
+  paramKind: {apiVersion: policy/v1, kind: PodDisruptionBudget}
+  matchConstraints:
+    objectSelector:
+      matchLabels: {app.kubernetes.io/name: martlet}
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+  matchConditions:
+    - name: by-the-controller
+      expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'
+    - name: pod-is-ready
+      expression: >-
+        oldObject.status.phase == 'Running'
+        && oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
+    - name: budget-of-the-set
+      expression: oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.name == params.metadata.name)
+  validations:
+    - expression: params.status.currentHealthy >= params.status.expectedPods
+      message: waiting until all pods are ready
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: martlet-rollout-budget
+  labels: {app.kubernetes.io/name: martlet}
+spec:
+  policyName: martlet-rollout-budget
+  validationActions: [Deny]
+  paramRef:
+    selector:
+      matchLabels: {app.kubernetes.io/name: martlet}
+    parameterNotFoundAction: Allow
+---
+# Covers an unready or terminating pod at once, before any controller has written a status.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -47,7 +88,7 @@ spec:
       matchLabels: {app.kubernetes.io/name: martlet}
     parameterNotFoundAction: Allow
 ---
-# Covers what the first policy cannot: a pod that is missing, and the deletion of a second unready pod, which may still vote.
+# Covers a pod that is missing, and the deletion of a second unready pod, which may still vote.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
