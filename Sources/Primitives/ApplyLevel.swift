@@ -75,6 +75,12 @@ package enum ApplyLevel {
     package static let clusterWideControls: UInt16 = 15
     /// Nodes report their zones and weights to the metadata leader before the first shards are placed.
     package static let bootstrapLabels: UInt16 = 15
+    /// Each transaction of an entry draws its own random numbers.
+    package static let transactionSeeds: UInt16 = 15
+    /// Heartbeats carry the applied index.
+    package static let appliedIndexes: UInt16 = 15
+    /// `XSETID` refuses an ID below a deleted entry's.
+    package static let deletedStreamIDs: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

@@ -146,7 +146,7 @@ extension Replicas {
             isLoading || shards[index].machine?.isLoading == true
             || shards[index].appliedIndex < shards[index].raft.commitIndex
                 && shards[index].heldByteCount > limit
-        if services.cluster.directory.level >= appliedIndexLevel {
+        if services.cluster.directory.level >= ApplyLevel.appliedIndexes {
             // A snapshot's index counts as applied before the snapshot is loaded.
             let applied = shards[index].isReady ? shards[index].appliedIndex : LogIndex(1)
             shards[index].raft.noteApplied(applied, now: now)
@@ -168,5 +168,3 @@ extension Replicas {
 
 /// Keys and fields that one turn frees.
 private let freedAtOnceCount = 1000
-/// The feature version from which heartbeats carry the applied index.
-private let appliedIndexLevel: UInt16 = 15

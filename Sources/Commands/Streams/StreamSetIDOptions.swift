@@ -1,11 +1,9 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// The arguments of `XSETID` behind the ID.
 struct StreamSetIDOptions {
-    /// The feature version from which the ID must not be below a deleted entry's.
-    private static let deletedIDLevel: UInt16 = 15
-
     private var addedCount: Int64?
     private var greatestDeletedID: StreamID?
 
@@ -32,7 +30,7 @@ struct StreamSetIDOptions {
 
     /// Makes `id` the last one of a stream, and sets what else was given.
     func set(_ id: StreamID, of stream: inout Stream, level: UInt16) throws(CommandError) {
-        if level >= Self.deletedIDLevel, id < stream.greatestDeletedID {
+        if level >= ApplyLevel.deletedStreamIDs, id < stream.greatestDeletedID {
             throw .smallerID(than: "current max_deleted_entry_id")
         }
         if let last = stream.lastEntryID {

@@ -173,7 +173,8 @@ extension LoopServices {
     ) {
         // The seeds of an entry's requests are consecutive, as are positions: unmixed, neighbors would draw the same numbers.
         let seed =
-            context.level >= ApplyLevel.scriptClock ? SplitMix64.mix(~context.seed) : context.seed
+            context.level >= ApplyLevel.transactionSeeds
+            ? SplitMix64.mix(~context.seed) : context.seed
         var progress = TransactionProgress(seed: seed, position: queued.lowerBound)
         var frame = RequestFrame()
         let (replyStart, workBefore) = (connections.writer.buffer.count, executor.workInTurn)
