@@ -70,6 +70,18 @@ enum PlacementCheck {
         return nil
     }
 
+    /// The metadata voters that a balanced cluster has: five, unless that many cannot survive the loss of a zone and fewer can.
+    static func leastVoterCount(of directory: DirectoryState) -> Int {
+        let zones = directory.nodes.values.map(\.labels.zone)
+        guard zones.count >= 5 else { return zones.count >= 3 ? 3 : 1 }
+        func candidateCount(perZone limit: Int) -> Int {
+            zones.indices.count { node in
+                zones[node].isEmpty || zones[..<node].count { $0 == zones[node] } < limit
+            }
+        }
+        return candidateCount(perZone: 2) < 5 && candidateCount(perZone: 1) >= 3 ? 3 : 5
+    }
+
     static func copyCounts(of directory: DirectoryState) -> SortedMap<NodeID, Int> {
         var counts = SortedMap<NodeID, Int>()
         for node in directory.nodes.keys { counts[node] = 0 }

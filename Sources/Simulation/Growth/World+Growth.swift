@@ -134,7 +134,7 @@ extension World {
     /// What is not yet as it should be in the end.
     private var growthFault: String? {
         let count = directory.nodes.count
-        guard directoryVoterCount >= (count >= 5 ? 5 : count >= 3 ? 3 : 1) else {
+        guard directoryVoterCount >= PlacementCheck.leastVoterCount(of: directory) else {
             return "\(directoryVoterCount) of \(count) nodes vote on the directory"
         }
         return PlacementCheck.imbalance(of: directory)
