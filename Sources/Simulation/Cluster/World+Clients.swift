@@ -219,8 +219,10 @@ extension World: WorkloadHost {
         if !connection.isPaused, !connection.isClosing, random.chance(percent: 50) {
             return withLoop(life, loop) { core, moment in core.clientHalfClosed(id, now: moment) }
         }
-        host.connections[Int(id.index)] = nil
-        withLoop(life, loop) { core, moment in core.clientClosed(id, now: moment) }
+        withLoop(life, loop) { core, moment in
+            if connection.isClosing { core.clientClosed(id, now: moment) }
+            if core.clientDisconnected(id, now: moment) { host.connections[Int(id.index)] = nil }
+        }
     }
 }
 
