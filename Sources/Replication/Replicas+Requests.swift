@@ -340,6 +340,9 @@ extension Replicas {
         if level >= ApplyLevel.scriptClock { appendScriptTime(to: shard, using: &services) }
         var terms = services.executor.scriptTerms
         terms.isMemoryFull = isMemoryFull
+        if writeGate.followerCount > 0, level >= ApplyLevel.clusterWideControls {
+            terms.lacksReplicas = lacksReplicas(shard, now: services.executor.present)
+        }
         terms.memoryLimit = shards[shard].local.scriptMemoryLimit
         terms = terms.supported(at: level)
         guard terms != shards[shard].open.scriptTerms ?? ScriptTerms().supported(at: level),
@@ -442,7 +445,7 @@ extension Replicas {
         _ services: borrowing LoopServices
     ) -> Bool {
         (writeGate.isPaused || lacksReplicas(shard, now: now))
-            && WriteGate.applies(to: request, row, on: shards[shard].ownedMachine, services)
+            && writeGate.applies(to: request, row, on: shards[shard].ownedMachine, services)
     }
 
     /// Delays or refuses a write that the ``WriteGate`` stops. Returns `nil` while it can't be decided.
@@ -453,7 +456,7 @@ extension Replicas {
     ) -> Disposition? {
         if writeGate.isPaused { return .wait(.backlog(shards[shard].group)) }
         guard services.executor.table.isTransaction(row) else {
-            return services.refuse(requester, CommandError(WriteGate.refusal))
+            return services.refuse(requester, .noReplicas)
         }
         // The refusal says that nothing was done, but a repeated `ONCE` may have been.
         if services.executor.beginsWithOnce(row, request) {

@@ -18,7 +18,7 @@ package struct WriteGate: Equatable, Sendable {
     /// Like Redis's disconnected replicas, their followers stop counting at once.
     package var unreachableNodes: [NodeID] = []
 
-    static let refusal = "NOREPLICAS Not enough good replicas to write."
+    static let refusal = CommandError.noReplicas.text
     /// How long a follower counts before its first acknowledgment in a term, so that a leadership transfer refuses no write.
     private static let graceMilliseconds = 1000
 
@@ -37,7 +37,8 @@ package struct WriteGate: Equatable, Sendable {
     }
 
     /// Whether the gate applies to a request that goes through the log. Messages, the script cache and `no-writes` scripts pass.
-    static func applies(
+    /// Outside a pause, so do scripts without a shebang: as in Redis, their writes fail instead (``ScriptTerms/lacksReplicas``).
+    func applies(
         to request: borrowing Request, _ row: Int, on machine: StateMachine,
         _ services: borrowing LoopServices
     ) -> Bool {
@@ -62,9 +63,11 @@ package struct WriteGate: Equatable, Sendable {
         }
         switch services.executor.table.rows[row].script {
         case .run(let form)?:
+            let stopsUndeclared = isPaused || machine.level < ApplyLevel.clusterWideControls
             guard ScriptCall.mayOnlyRead(form, request),
-                let call = try? ScriptCall(form, request, in: &machine.scripts)
-            else { return true }
+                let call = try? ScriptCall(form, request, in: &machine.scripts),
+                !call.flags.isEmpty
+            else { return stopsUndeclared }
             return !call.flags.contains(.noWrites)
         case .scripts?, .probe?, .keep?: return false
         case .functions?, nil: return true

@@ -137,7 +137,11 @@ def test_min_replicas(ports, connect, source):
     assert admin.ask("CONFIG", "GET", "min-replicas-to-write") == ["min-replicas-to-write", "3"]
     for client in clients:
         assert [client.ask("INCR", "n"), client.ask("GET", "n"), client.ask("PUBLISH", "c", "m")] == [NOREPLICAS, None, 0]
-    assert admin.ask("EVAL", "return redis.call('INCR', 'n')", 0) == admin.ask("FLUSHALL") == NOREPLICAS
+    assert admin.ask("EVAL", "#!lua\nreturn 1", 0) == admin.ask("FLUSHALL") == NOREPLICAS
+    # Without a shebang, only the writes of a script fail.
+    assert admin.ask("EVAL", "return redis.call('INCR', 'n')", 0).startswith(NOREPLICAS)
+    reader = admin.ask("SCRIPT", "LOAD", "redis.pcall('INCR', 'n') return redis.call('EXISTS', 'n') + redis.call('PUBLISH', 'c', 'm')")
+    assert [client.ask("EVALSHA", reader, 0) for client in clients] == [0] * len(clients)
     admin.ok("CONFIG", "SET", "min-replicas-to-write", 2)
     assert [client.ask("INCR", "n") for client in clients] == list(range(1, 51))
 

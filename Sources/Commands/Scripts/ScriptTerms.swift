@@ -13,9 +13,21 @@ package struct ScriptTerms: Equatable, Sendable {
     /// In units: each is an instruction of Lua's machine, or takes as long.
     package var workLimit: UInt32
     private var memoryMebibytes = UInt16(leastMemoryLimit >> 20)
-    package var isMemoryFull: Bool
+    /// Bit 0: ``isMemoryFull``; bit 1: ``lacksReplicas``.
+    private var flags: UInt8 = 0
     /// 0 for no ``allowance``.
     private var allowanceExponent: UInt8 = 0
+
+    package var isMemoryFull: Bool {
+        get { flags & 1 != 0 }
+        set { flags = flags & ~1 | (newValue ? 1 : 0) }
+    }
+
+    /// Whether `min-replicas-to-write` refuses the scripts' writes, from ``ApplyLevel/clusterWideControls`` on.
+    package var lacksReplicas: Bool {
+        get { flags & 2 != 0 }
+        set { flags = flags & ~2 | (newValue ? 2 : 0) }
+    }
 
     /// The bytes that the entry's scripts may add without a grant, from ``ApplyLevel/scriptAdmission`` on. Rounded down to a power
     /// of two; `nil`: only ``memoryLimit`` bounds them.
@@ -47,13 +59,13 @@ package struct ScriptTerms: Equatable, Sendable {
             workLimit: workLimit > most ? usual : workLimit, isMemoryFull: isMemoryFull)
     }
 
-    /// `UInt32` work limit · `UInt8` 1 if memory is full · `UInt16` memory limit in MiB · `UInt8` exponent of the allowance.
+    /// `UInt32` work limit · `UInt8` flags · `UInt16` memory limit in MiB · `UInt8` exponent of the allowance.
     /// Trailing fields with their default values are left out.
     package var bytes: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(8)
         bytes.append(littleEndian: workLimit)
-        bytes.append(isMemoryFull ? 1 : 0)
+        bytes.append(flags)
         if memoryLimit > Self.leastMemoryLimit || allowanceExponent > 0 {
             bytes.append(littleEndian: memoryMebibytes)
         }
@@ -66,7 +78,7 @@ package struct ScriptTerms: Equatable, Sendable {
             return nil
         }
         workLimit = bytes.littleEndian(UInt32.self, at: 0)
-        isMemoryFull = bytes[4] != 0
+        flags = bytes[4]
         if bytes.count >= 7 { memoryLimit = Int(bytes.littleEndian(UInt16.self, at: 5)) << 20 }
         if bytes.count == 8 { allowanceExponent = bytes[7] }
     }

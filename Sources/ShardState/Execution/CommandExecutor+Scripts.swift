@@ -398,6 +398,9 @@ extension CommandExecutor {
             guard script.mayWrite else {
                 throw CommandError("ERR Write commands are not allowed from read-only scripts.")
             }
+            if context.scriptTerms.lacksReplicas, table.heard[index].message == nil {
+                throw .noReplicas
+            }
             if script.lacksMemory, row.needsMemory { throw .outOfMemory }
         }
         if row.isBlocking, row.isOfStreams, table.mayWait(request, index) {

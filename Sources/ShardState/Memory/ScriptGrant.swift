@@ -44,6 +44,7 @@ package struct ScriptGrant: Equatable, Sendable {
             workLimit: logged.workLimit,
             isMemoryFull: logged.isMemoryFull || grownByteCount >= freeByteCount)
         terms.memoryLimit = memoryLimit
+        terms.lacksReplicas = logged.lacksReplicas
         return terms
     }
 }
