@@ -251,7 +251,7 @@ final class LoopShell {
             case .metrics(let reply): reply(core.metrics())
             case .credentials(let credentials): use(credentials, now: now)
             case .tlsChanged(let ticket, let name, let failure):
-                core.tlsChanged(ticket: ticket, name, failure: failure)
+                core.tlsChanged(ticket: ticket, name, failure: failure, now: now)
             case .jobFinished(let job):
                 tasks.removeAll { $0.job === job }
                 core.jobFinished(job, now: now)

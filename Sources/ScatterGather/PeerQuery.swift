@@ -22,6 +22,7 @@ package enum PeerQuery: Sendable {
     /// The whole `ACL LOG`. Below feature version 15 there are only ``scriptDenials``.
     case denials
     case resetDenials
+    case tlsPolicy(TLSPolicy)
 
     /// What a client of the standalone port needs from peers; empty if its own node suffices.
     package static func parts(of query: NodeQuery) -> [PeerQuery] {
@@ -47,6 +48,7 @@ package enum PeerQuery: Sendable {
         case .resetAccessLog: return [.resetScriptDenials]
         case .clusterAccessLog: return [.denials]
         case .resetClusterAccessLog: return [.resetDenials]
+        case .tlsPolicy(let policy): return [.tlsPolicy(policy)]
         default: return []
         }
     }
@@ -55,7 +57,7 @@ package enum PeerQuery: Sendable {
     var isAboutStatistics: Bool {
         switch self {
         case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate, .pause,
-            .monitorLines, .denials, .resetDenials:
+            .monitorLines, .denials, .resetDenials, .tlsPolicy:
             false
         case .executionCounts, .resetStatistics, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
@@ -66,7 +68,8 @@ package enum PeerQuery: Sendable {
     /// The feature version that a peer needs to decode it.
     var level: UInt16 {
         switch self {
-        case .pause, .monitorLines, .denials, .resetDenials: ApplyLevel.clusterWideControls
+        case .pause, .monitorLines, .denials, .resetDenials, .tlsPolicy:
+            ApplyLevel.clusterWideControls
         default: ApplyLevel.peerQueries
         }
     }
@@ -94,6 +97,7 @@ package enum PeerQuery: Sendable {
         case .monitorLines(let poller): .monitorLines(poller: poller)
         case .denials: .clusterAccessLog(count: .max, at: .zero)
         case .resetDenials: .resetClusterAccessLog
+        case .tlsPolicy(let policy): .tlsPolicy(policy)
         }
     }
 
@@ -117,7 +121,7 @@ package enum PeerQuery: Sendable {
         switch self {
         // Health checks call INFO, commonly with a timeout of one second.
         case .keyspace, .executionCounts: 400
-        case .killClients, .unblock: 3000
+        case .killClients, .unblock, .tlsPolicy: 3000
         default: 1000
         }
     }
@@ -158,6 +162,9 @@ package enum PeerQuery: Sendable {
             bytes.append(littleEndian: poller)
         case .denials: bytes.append(50)
         case .resetDenials: bytes.append(51)
+        case .tlsPolicy(let policy):
+            bytes.append(52)
+            policy.encode(into: &bytes)
         }
     }
 
@@ -183,6 +190,7 @@ package enum PeerQuery: Sendable {
         case 49: self = .monitorLines(poller: try reader.read(UInt64.self, "poller"))
         case 50: self = .denials
         case 51: self = .resetDenials
+        case 52: self = .tlsPolicy(try TLSPolicy(reading: &reader))
         default: throw DecodingFailure(what: "query", offset: reader.offset - 1)
         }
     }
@@ -222,6 +230,7 @@ package enum PeerQuery: Sendable {
         case .executionCounts: return .executionCounts(try ExecutionCounts(reading: &reader))
         case .pause: return .pause(try PauseReport(reading: &reader))
         case .slowLog: return .slowEntries(try SlowLogExcerpt(reading: &reader))
+        case .tlsPolicy: return .count(try reader.readQuantity("failure count"))
         case .slowLogCount: return .count(try reader.readQuantity("entry count"))
         case .scriptDenials:
             return .denials(try AccessLog(reading: &reader, onlyScripts: true, now: now))

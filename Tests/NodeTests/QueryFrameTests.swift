@@ -62,7 +62,11 @@ import Testing
             (.slowLogCount, .count(1)), (.resetSlowLog, .done), (.resetScriptDenials, .done),
         ]
         let encoded = denials.encoded(onlyScripts: true, firstID: 1, now: Self.now.boot)
-        return pairs.map { ($0, $1, $1) } + [(.scriptDenials, .encoded(encoded), .denials(denials))]
+        let policies: [(PeerQuery, QueryResult)] =
+            TLSPolicy([.init("tls-auth-clients", "yes")]).map { [(.tlsPolicy($0), .count(1))] }
+            ?? []
+        return (pairs + policies).map { ($0, $1, $1) }
+            + [(.scriptDenials, .encoded(encoded), .denials(denials))]
     }
 
     /// The header of a loop's first query (kind 1), or of its answer (kind 3).

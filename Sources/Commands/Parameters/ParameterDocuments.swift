@@ -3,8 +3,8 @@ package enum ParameterDocuments {
     /// For `docs/reference/configuration.md`: the parameters that do something.
     package static var effective: String {
         table { $0.effect == .works }
-            + "\nThese apply only to the node that receives the command, until restart or SIGHUP. Each "
-            + "overrides the `[tls]` setting of the same name.\n" + table { $0.effect == .ofNode }
+            + "\nThese override the `[tls]` settings of the same names, until restart or SIGHUP, "
+            + "[on one node or on all](scope.md#tls-parameters).\n" + table { $0.effect == .ofNode }
     }
 
     /// For `docs/reference/parameters.md`: all others.

@@ -100,6 +100,7 @@ extension LoopCore {
             services.connections.pause.cancel()
             result = .done
         case .clusterPause(let notice): result = .pause(apply(notice, now: now))
+        case .tlsPolicy(let policy): return adopt(policy, for: number)
         case .slowLog(let count, _):
             result = .slowEntries(SlowLogExcerpt(services.executor.slowLog, count: count))
         case .slowLogCount: result = .count(services.executor.slowLog.entries.count)
@@ -224,15 +225,19 @@ extension LoopCore {
 
     // MARK: Cluster-wide pauses
 
+    /// Whether all nodes, and the linked proxies, take part in cluster-wide controls.
+    var allPeersKnowControls: Bool {
+        let level = ApplyLevel.clusterWideControls
+        return services.cluster.allKnow(level)
+            && services.outbox.bulkLinks.keys.allSatisfy { services.cluster.knows(level, $0) }
+    }
+
     /// Runs a standalone client's `CLIENT PAUSE`.
     mutating func pauseCluster(
         _ kind: PauseKind, milliseconds: Int, for index: SessionIndex, now: Moment
     ) -> Disposition {
         guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-        let level = ApplyLevel.clusterWideControls
-        guard services.cluster.allKnow(level),
-            services.outbox.bulkLinks.keys.allSatisfy({ services.cluster.knows(level, $0) })
-        else {
+        guard allPeersKnowControls else {
             return services.refuse(
                 Requester(index),
                 CommandError(

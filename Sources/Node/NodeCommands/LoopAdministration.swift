@@ -20,6 +20,8 @@ struct LoopAdministration: Sendable {
     var lastTime: Int64 = 0
     /// `CONFIG SET` and changes of users on their way, by ticket.
     var changes = SortedMap<UInt64, ParameterChangeWait>()
+    /// The queries of peers whose ``TLSPolicy`` the shell is applying, by ticket.
+    var policyQueries = SortedMap<UInt64, UInt64>()
     /// The counts of `INFO` at the last `CONFIG RESETSTAT`.
     var baseline = LoopStatistics()
     var errorBaseline = 0
@@ -45,5 +47,7 @@ struct LoopAdministration: Sendable {
         var epoch: UInt64?
         /// The reply; `nil`: `OK`.
         var count: Int?
+        /// What the peers get once this process has accepted it.
+        var policy: TLSPolicy?
     }
 }

@@ -4,6 +4,7 @@ package import NodeProtocol
 package import Primitives
 import RESP
 import Replication
+import ScatterGather
 import Sessions
 import ShardState
 import Topology
@@ -161,7 +162,11 @@ extension LoopCore {
         }
         // The client's password may have been removed.
         guard administration.userKnowledge != .none else { throw .loadingUsers }
-        services.outbox.add(.changeTLS(ticket: awaitChange(for: index), own))
+        let ticket = awaitChange(for: index)
+        if services.connections[index].isStandaloneClient {
+            administration.changes[ticket]?.policy = TLSPolicy(own)
+        }
+        services.outbox.add(.changeTLS(ticket: ticket, own))
         return .executedThenWait
     }
 
@@ -182,10 +187,35 @@ extension LoopCore {
     package mutating func adopt(_ tls: TLSSettings) { administration.tls = tls }
 
     /// Completes a ``LoopEffect/changeTLS(ticket:_:)``; `failure` says why nothing was changed.
-    package mutating func tlsChanged(ticket: UInt64, _ name: String, failure reason: String?) {
-        guard let reason else { return parametersChanged(ticket: ticket, epoch: 0, count: nil) }
-        parametersRefused(
-            ticket: ticket, failure(name, "Unable to update TLS configuration: \(reason)").text)
+    package mutating func tlsChanged(
+        ticket: UInt64, _ name: String, failure reason: String?, now: Moment
+    ) {
+        if let number = administration.policyQueries[ticket] {
+            administration.policyQueries[ticket] = nil
+            if let reason { services.outbox.log(.warning, "CONFIG SET \(name) failed: \(reason)") }
+            finishPart(number, .count(reason == nil ? 0 : 1))
+        } else if let reason {
+            parametersRefused(
+                ticket: ticket, failure(name, "Unable to update TLS configuration: \(reason)").text)
+        } else if let change = administration.changes[ticket], let policy = change.policy {
+            administration.changes[ticket] = nil
+            let number = gathers.begin(
+                .tlsPolicy(policy), for: .client(change.ticket), asksOtherLoops: false,
+                using: &services)
+            askPeers(.tlsPolicy(policy), number, now: now)
+            let asksAll = allPeersKnowControls && PeerQueries.skippedNode(services) == nil
+            finishPart(number, .count(asksAll && replicas.journal.isOpen ? 0 : 1))
+        } else {
+            parametersChanged(ticket: ticket, epoch: 0, count: nil)
+        }
+    }
+
+    /// Does this event loop's part of a peer's query. The first loop acts for the whole process.
+    mutating func adopt(_ policy: TLSPolicy, for number: UInt64) {
+        guard services.settings.loopIndex == 0 else { return finishPart(number) }
+        administration.lastTicket += 1
+        administration.policyQueries[administration.lastTicket] = number
+        services.outbox.add(.changeTLS(ticket: administration.lastTicket, policy.values))
     }
 
     /// The values that a `CONFIG SET` asks for, without those of parameters that can't change.

@@ -94,6 +94,12 @@ extension LoopCore {
             } else {
                 services.connections.writer.error("ERR No such client")
             }
+        case (.tlsPolicy, .count(0)): services.connections.writer.ok()
+        case (.tlsPolicy, _):
+            services.connections.writer.error(
+                "ERR the TLS parameters apply here, but not everywhere: a node or proxy is unreachable, runs a release before "
+                    + "0.4.0, or has logged why it refuses them. Repeat the command later, or use the cluster port for one node"
+            )
         case (.slowLogCount, .count(let count)):
             services.connections.writer.integer(min(count, administration.parameters.slowLogCount))
         case (.report(let wish), .report(let report)):
@@ -353,6 +359,8 @@ extension LoopCore {
                 CommandError("ERR client \(id) was not found, but a node or proxy did not answer"))
         } else if outcome.result == nil, case .killClients = outcome.query {
             finishPart(outcome.gather, failure: incompleteKill("a node or proxy did not answer"))
+        } else if case .tlsPolicy = outcome.query {
+            finishPart(outcome.gather, outcome.result ?? .count(1))
         } else {
             if outcome.role == .fallback { gathers.addParts(1, to: outcome.gather) }
             finishPart(outcome.gather, outcome.result ?? .done)

@@ -28,7 +28,7 @@ package enum LoopEffect: Sendable {
     indirect case post(CoreMessage, to: CoreID)
     /// For another event loop, in order with ``post(_:to:)``.
     indirect case relay(RelayedWork, to: Int)
-    /// Use these `tls-…` parameters, then call ``LoopCore/tlsChanged(ticket:_:failure:)``.
+    /// Use these `tls-…` parameters, then call ``LoopCore/tlsChanged(ticket:_:failure:now:)``.
     case changeTLS(ticket: UInt64, [ParameterValue])
     /// The client has sent `SYNC`: call ``LoopCore/beginExport(_:)``, and send it an RDB file.
     case exportRDB(ConnectionID)

@@ -37,6 +37,8 @@ package enum NodeQuery: Sendable {
     case pause(PauseKind, until: Instant)
     case unpause
     case clusterPause(PauseNotice)
+    /// Adopt the policy. The result counts the processes that have not.
+    case tlsPolicy(TLSPolicy)
     case slowLog(count: Int, isClusterWide: Bool)
     case slowLogCount
     case resetSlowLog
