@@ -143,6 +143,7 @@ package enum Simulation {
         world.settledAt = world.now
         let before = world.workload.counts
         world.workload.resetLongestAction()
+        world.workload.excusesBlocking = true
         world.withWorkload { workload, now, effects in
             workload.pace = .steady(meanPause: .milliseconds(100))
             workload.start(now: now, into: &effects)

@@ -38,6 +38,17 @@ private func set(_ value: String) -> Operation { .set(key: 0, value: .ascii(valu
 private let get = Operation.get(key: 0)
 
 @Suite struct RegisterHistoryTests {
+    @Test("another client's unanswered DEL explains a miss, but one later in the pipeline doesn't")
+    func equalUnknowns() {
+        let delete = Operation.delete(keys: [0])
+        let pipeline = [
+            entry(0, 1, 5, set("a"), ok), entry(0, 1, 9, get, .null, after: 0),
+            entry(0, 1, nil, delete, nil, after: 1),
+        ]
+        #expect(isImpossible(pipeline))
+        #expect(judge(pipeline + [entry(1, 2, nil, delete, nil)]) == .linearizable)
+    }
+
     @Test("an empty history and one of unknown outcomes are linearizable")
     func trivial() {
         #expect(judge([]) == .linearizable)

@@ -171,6 +171,8 @@ extension World {
 
     /// Whether all that may have been damaged is sound or was copied again.
     func isMended(_ damaged: DamagedNode) -> Bool {
+        // A removed node never runs again.
+        if nodes[damaged.machine].isGone { return true }
         guard nodes[damaged.machine].life > damaged.life,
             let process = nodes[damaged.machine].process,
             process.loops.allSatisfy({ $0.core.isJournalOpen })

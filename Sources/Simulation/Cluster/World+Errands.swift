@@ -37,6 +37,12 @@ extension World {
         let members = random.shuffle(directory.nodes.values.map(\.directoryMember))
         guard members.count >= 3 else { return }
         let count = random.number(in: members.count / 2 + 1...members.count)
+        // Learners with entries that the voters have lost in a power cut are about to be quarantined. Nodes add one voter at a
+        // time, which survives that.
+        let commitIndexes = nodes.indices.map { directoryReplica(on: $0)?.commitIndex ?? .zero }
+        if plan.durability == .periodic, commitIndexes.max() != commitIndexes[leader.node] {
+            return
+        }
         post(
             .changeDirectoryMembers(
                 voters: Array(members[..<count]), learners: Array(members[count...])),

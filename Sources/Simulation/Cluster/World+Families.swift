@@ -29,10 +29,10 @@ extension World {
             }
     }
 
-    func wait(until isReached: () -> Bool, _ complaint: String) -> Bool {
+    func wait(until isReached: () -> Bool, _ complaint: @autoclosure () -> String) -> Bool {
         let limit = now + Simulation.movingBound
         while !isReached(), violations.isEmpty {
-            if now > limit { violate("after a long calm, \(complaint)") }
+            if now > limit { violate("after a long calm, \(complaint())") }
             run(until: now + .milliseconds(100))
         }
         return violations.isEmpty

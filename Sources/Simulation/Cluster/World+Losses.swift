@@ -29,8 +29,16 @@ extension World {
             nodes.allSatisfy({ $0.forgotSince == nil }),
             let voters = leaderStatuses[.directory], voters.isSettled
         else { return false }
+        // The status may predate a change that leaves no voter to spare.
+        let newest = nodes.indices.compactMap(directoryReplica)
+            .max { $0.configurationIndex < $1.configurationIndex }
         return voters.configuration.voters.count >= 3
+            && newest?.configuration == voters.configuration
             && directory.shards.values.allSatisfy { !$0.isMoving && $0.replicas.count >= 3 }
+    }
+
+    func directoryReplica(on node: Int) -> GroupInspection? {
+        nodes[node].process?.loops.first?.core.inspect().first { $0.group == .directory }
     }
 
     /// Makes random replicas unusable: of each group no more than the others can replace.

@@ -10,7 +10,11 @@ extension World {
 
     /// Runs from the founding to the end, and judges.
     func live(with messages: MessageWorkload) {
-        guard wait(until: { isWhole }, "not all nodes have joined"),
+        // A registered node refuses CONFIG SET until it has received the metadata.
+        func haveAllJoined() -> Bool {
+            isWhole && nodes.allSatisfy { $0.process?.home.core.directory.isCreated != false }
+        }
+        guard wait(until: haveAllJoined, "not all nodes have joined"),
             inspect([["CONFIG", "SET", "notify-keyspace-events", "KEA"]], messages) != nil
         else { return }
         run(until: now + .seconds(1))
@@ -24,7 +28,9 @@ extension World {
         run(until: now + SimulationPlan.messageTroubleDuration)
         heal()
         run(until: now + Simulation.healingBound)
-        guard wait(until: { isWhole }, "replicas are still on their way") else { return }
+        guard wait(until: { isWhole }, "replicas are still on their way: \(movesText)") else {
+            return
+        }
         // Who has waited for a node that just left has given it up by then.
         run(until: now + deliveryBound.inTrouble)
 
@@ -72,8 +78,10 @@ extension World {
         for _ in 0..<count {
             run(until: now + .milliseconds(200))
             let group = random.choice(of: directory.shards.keys)
-            // A slow node would pass the leadership on before subscribers could follow it there.
+            // Subscribers must have followed one transfer before the next. A slow node would pass the leadership on at once.
+            let changedAt = leaderChanges.last { $0.group == group }?.time ?? 0
             if let leader = leaders[group], let target = otherMember(of: group, than: leader.node),
+                now >= changedAt + .milliseconds(100),
                 nodes[target].process?.home.core.isSlow == false
             {
                 transfer(group, from: leader.node, to: target)

@@ -454,7 +454,7 @@ final class World {
             if let segment, result == .done {
                 // A real journal has a thread of its own, which can overtake the read.
                 if nodes[life.node].disks[disk].isAboutToVanish(segment) { outcome = .bytes(nil) }
-                if now < settledAt { outcome = logReadFaults.apply(to: outcome) }
+                if !isHealed { outcome = logReadFaults.apply(to: outcome) }
             }
             if process(life)?.stalledReads[disk] != nil {
                 process(life)?.stalledReads[disk]?.later.append(outcome)

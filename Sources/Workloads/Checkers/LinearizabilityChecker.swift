@@ -84,8 +84,8 @@ private struct Search {
     /// The place in the caller's history of each of `entries`.
     private let places: [Int]
     private let predecessors: [Int?]
-    /// For an entry of unknown outcome, an earlier one that asks for the same. That one can go wherever the
-    /// later one can, so it may as well be placed first.
+    /// For an entry of unknown outcome, an earlier one that asks for the same. Once its predecessor is placed, that one can go
+    /// wherever the later one can, so it may as well be placed first.
     private let twins: [Int?]
     private let model: SequentialModel
     private let settledAt: UInt64
@@ -239,6 +239,7 @@ private struct Search {
                 if lastPlaced > revoked.returned { continue }
                 attempt.reply = revoked.reply
             } else if let twin = twins[place], !placed[twin],
+                predecessors[twin].map({ placed[$0] }) ?? true,
                 !goesByRevoked || entries[twin].revoked == nil
             {
                 continue

@@ -57,6 +57,8 @@ package struct Workload: Sendable {
     /// The longest that an action took from its first attempt to its last reply, of those begun
     /// since the last ``resetLongestAction()``.
     package private(set) var longestAction: UInt64 = 0
+    /// Whether the time for which a client asks to block adds to its patience. Otherwise a pipeline of blocking reads can use it up.
+    package var excusesBlocking = false
     /// Replies that no server may give.
     package private(set) var faults: [String] = []
     /// How long a client tries before it gives an action up.
@@ -240,11 +242,18 @@ package struct Workload: Sendable {
         for _ in 0..<length {
             if generator.chance(percent: 15) { place = self.place(for: client) }
             let partition = active[place]
-            let operation =
+            var operation =
                 pace.isReading
                 ? partitions[partition].nextRead(generator: &generator)
                 : partitions[partition].nextOperation(
                     generator: &generator, serial: &serial, client: client)
+            // With a period of a millisecond, it would fill a small node with entries that can't be evicted.
+            while memory != nil, case .any(let words) = operation,
+                words.contains(.ascii("stream.every"))
+            {
+                operation = partitions[partition].nextOperation(
+                    generator: &generator, serial: &serial, client: client)
+            }
             attempts.append(Attempt(partition: partition, operation: operation))
             // Readers stay with the keys that were written before they began.
             if !pace.isReading { partitions[partition].remainingCount -= 1 }
@@ -253,7 +262,8 @@ package struct Workload: Sendable {
             }
         }
         clients[client].waiting = attempts
-        clients[client].deadline = now + patience
+        let blocking = attempts.reduce(0) { $0 + ($1.operation?.waitMilliseconds ?? 0) }
+        clients[client].deadline = now + patience + (excusesBlocking ? .milliseconds(blocking) : 0)
         clients[client].target = nil
     }
 
