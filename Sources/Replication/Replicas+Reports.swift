@@ -9,11 +9,7 @@ import Telemetry
 extension Replicas {
     /// Tells the home which replicas must not be used, when that changes and once a second.
     mutating func reportQuarantines(isFull: Bool, using services: inout LoopServices) {
-        let replicas = retired.compactMap { group, dead in
-            dead.quarantine.map {
-                QuarantinedReplica(group: group, replica: dead.replica, reason: $0)
-            }
-        }
+        let replicas = retired.compactMap { $1.report(of: $0, by: services.cluster) }
         guard haveQuarantinesChanged || isFull && !replicas.isEmpty else { return }
         haveQuarantinesChanged = false
         services.outbox.post(.quarantines(replicas), to: .home)

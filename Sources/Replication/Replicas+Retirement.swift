@@ -1,5 +1,6 @@
 import Consensus
 import Journal
+import NodeProtocol
 import Primitives
 import Sessions
 import ShardState
@@ -11,6 +12,20 @@ struct RetiredReplica: Sendable {
     var replica: ReplicaID
     /// What is wrong with it; `nil` for one that has moved away.
     var quarantine: String?
+
+    /// The replica of the group that this node needs rebuilt, if any.
+    func report(of group: GroupID, by cluster: borrowing ClusterView) -> QuarantinedReplica? {
+        // Cancelling a move restores the last confirmed replica, even if an unfinished rebuild has replaced it.
+        let node = cluster.nodeID
+        if replica != .unknown, replica.rawValue < cluster.directory.nextReplica,
+            let planned = cluster.directory.shards[group]?.target.first(where: { $0.node == node }),
+            planned.replica < replica
+        {
+            return QuarantinedReplica(
+                group: group, replica: planned.replica, reason: "its rebuild was abandoned")
+        }
+        return quarantine.map { QuarantinedReplica(group: group, replica: replica, reason: $0) }
+    }
 }
 
 extension Quarantine {

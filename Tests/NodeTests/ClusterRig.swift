@@ -43,6 +43,7 @@ final class ClusterRig {
         /// Whether disk requests are left undone.
         var isDiskHung = false
         var log: [String] = []
+        var quarantines: [ReplicaID] = []
     }
 
     private var machines: [Machine] = []
@@ -300,6 +301,9 @@ final class ClusterRig {
         settle()
     }
 
+    /// The replicas that a node has last asked to have rebuilt.
+    func quarantines(_ node: Int) -> [ReplicaID] { machines[node].quarantines }
+
     /// What a node has said in its log.
     func log(_ node: Int) -> [String] { machines[node].log }
 
@@ -522,6 +526,8 @@ final class ClusterRig {
             core(node, loop: target).core.received(relayed: work, from: loop, now: now)
         case .post(.groupStatus(let reports), .home):
             for report in reports { machines[node].statuses[report.group] = report }
+        case .post(.quarantines(let reports), .home):
+            machines[node].quarantines = reports.map(\.replica)
         case .frame(let target, let frame, _):
             largestFrameByteCount = max(largestFrameByteCount, frame.body.count)
             frames.append((node, Int(target.rawValue) - 1, loop, frame))

@@ -117,6 +117,26 @@ import Topology
         check(second)
     }
 
+    @Test("a cancelled move that had superseded a rebuild has the replica rebuilt again")
+    func abandonedRebuild() throws {
+        let rig = try ClusterRig(count: 4, spareCount: 1)
+        rig.link()
+        let shard = GroupID(1)
+        let original = try #require(rig.inspect(2)?.replica)
+        rig.delivers = { _, to, message in to < 2 || message.group != shard }
+        rig.propose(.moveReplica(shard, leaving: original, to: ClusterRig.nodeID(2)))
+        rig.advance(milliseconds: 300)
+        let rebuilt = try #require(rig.inspect(2)?.replica)
+        rig.propose(.moveReplica(shard, leaving: rebuilt, to: ClusterRig.nodeID(3)))
+        rig.advance(milliseconds: 2000)
+        rig.tell(2, .dropReplica(shard, rebuilt))
+        rig.advance(milliseconds: 1500)
+        #expect(rebuilt != original && rig.inspect(2) == nil && rig.quarantines(2).isEmpty)
+        rig.propose(.cancelMove(shard, coming: try #require(rig.inspect(3)?.replica)))
+        rig.advance(milliseconds: 1500)
+        #expect(rig.quarantines(2) == [original])
+    }
+
     @Test("a replica that a leader talks to is not dropped")
     func heardReplica() throws {
         let rig = try ClusterRig()
