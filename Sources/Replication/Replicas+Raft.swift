@@ -396,7 +396,11 @@ extension Replicas {
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
         mayHaveToApply = true
-        guard !raftEffects.isEmpty else { return }
+        guard !raftEffects.isEmpty else {
+            // A transfer to a follower that can't be sent anything yet starts without an effect.
+            if shards[index].raft.isTransferring { shards[index].viewTurn = 0 }
+            return
+        }
         shards[index].viewTurn = 0
         var batch: [RaftEffect] = []
         swap(&batch, &raftEffects)
