@@ -27,7 +27,8 @@ extension HomeCore {
         over nodes: SortedMap<NodeID, NodeLabels>, _ status: GroupStatus, now: Instant,
         into effects: inout [HomeEffect]
     ) -> Bool {
-        let current = status.configuration.voters.map(\.node)
+        // A seed that has stopped before it registered has no known zone, and helps no quorum.
+        let current = status.configuration.voters.map(\.node).filter { directory.nodes[$0] != nil }
         guard let chosen = ZoneSpread(nodes).replacement(of: current, keeping: nodeID) else {
             return true
         }
