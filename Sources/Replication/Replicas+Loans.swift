@@ -145,7 +145,7 @@ extension Replicas {
         endReservations(now: now, using: &services)
         var isAnyWaiting = false
         for index in shards.indices where shards[index].loan != nil {
-            resumeIfGranted(index, using: &services)
+            resumeIfGranted(index, now: now.boot, using: &services)
             let waiting = shards[index].loan?.waiting
             if waiting != nil { isAnyWaiting = true }
             guard shards[index].isLeader, shards[index].raft.hasCommittedOwnTerm else { continue }
@@ -168,7 +168,9 @@ extension Replicas {
     }
 
     /// The first grant for the entry counts: two leaders may have logged one.
-    private func resumeIfGranted(_ index: ShardIndex, using services: inout LoopServices) {
+    private func resumeIfGranted(
+        _ index: ShardIndex, now: Instant, using services: inout LoopServices
+    ) {
         guard let loan = shards[index].loan else { return }
         while let waiting = loan.waiting, waiting.cursor <= shards[index].raft.commitIndex,
             !shards[index].raft.unloadedIndexes.contains(waiting.cursor),
@@ -177,7 +179,7 @@ extension Replicas {
             loan.waiting?.cursor = waiting.cursor.next
             guard let grant = EntryPayload.grant(by: entry), grant.index == waiting.job.entry.index
             else { continue }
-            loan.waiting = nil
+            loan.endWaiting(now: now)
             waiting.job.resume(under: grant)
             services.outbox.add(.work(waiting.job))
         }
@@ -197,11 +199,12 @@ extension Replicas {
     }
 
     private mutating func makeOffers(now: Moment, using services: inout LoopServices) {
+        // A pause stops eviction, and itself waits for the script.
+        let isMemoryComing = memory.left == 0 && memory.obtainable > 0 && !writeGate.isPaused
         for group in scriptAdmission.reservedGroups {
             guard
                 let request = scriptAdmission.takeRequest(
-                    of: group, isMemoryComing: memory.left == 0 && memory.obtainable > 0,
-                    now: now.boot)
+                    of: group, isMemoryComing: isMemoryComing, now: now.boot)
             else { continue }
             scriptHeadroom.invalidate()
             shareScriptHeadroom(now: now, using: &services)

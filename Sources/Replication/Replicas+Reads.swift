@@ -26,6 +26,10 @@ extension Replicas {
             return .wait(.longRequest(group))
         }
         if isBehindOwnWrite(requester.session, shard, services) {
+            // That may be a postponed read. The reads that still wait for their round must take their places in the log first.
+            if services.connections[requester.session].roundReadCount > 0 {
+                return .wait(.round(group))
+            }
             guard
                 hasRoom(shard, for: request.bytes.count, limit: services.settings.proposalByteCount)
             else {
@@ -149,8 +153,9 @@ extension Replicas {
         for requester: Requester, hasLease: Bool, using services: inout LoopServices
     ) {
         services.statistics.boundReads += 1
-        let operation = PendingOperation(
+        var operation = PendingOperation(
             ticket: services.connections.reserveReply(for: requester), location: location)
+        operation.readFloor = shards[shard].machine?.scriptClock.lastRead ?? 0
         let last = services.connections[requester.session].lastWrite(to: shard)
         if hasLease, last > shards[shard].resolvedOperation {
             if let part = partlyApplied.firstIndex(where: { $0.holds(last, of: shard) }) {
@@ -249,6 +254,7 @@ extension Replicas {
         var context = context
         services.executor.prepare(&context, forReadAt: read.location, isLast: isLast)
         context.present = max(context.now, present)
+        if read.readFloor != 0 { shards[shard].ownedMachine.scriptClock.readFloor = read.readFloor }
         _ = answer(
             kept: bytes.span.extracting(read.read), at: read.location, on: shard, &context,
             for: read.ticket, isBound: true, isFollowed: isFollowed, now: now, using: &services)
@@ -356,8 +362,9 @@ extension Replicas {
     private mutating func postpone(
         _ read: RoundRead, on index: ShardIndex, using services: inout LoopServices
     ) {
-        let number = shards[index].appendRead(
-            read.request.span, PendingOperation(ticket: read.ticket, location: read.location))
+        var operation = PendingOperation(ticket: read.ticket, location: read.location)
+        operation.readFloor = shards[index].machine?.scriptClock.lastRead ?? 0
+        let number = shards[index].appendRead(read.request.span, operation)
         if let session = services.connections.session(read.ticket.session) {
             services.connections[session].noteWrite(number, to: index)
         }

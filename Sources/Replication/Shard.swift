@@ -17,6 +17,8 @@ package struct PendingOperation: Sendable {
     package var row: Int16 = -1
     /// The gather that this is a part of; 0 for a session's own request.
     package var gather: UInt64 = 0
+    /// For a read: see ``ScriptClock/readFloor``.
+    var readFloor: Int64 = 0
 
     package init(ticket: ReplyTicket, location: KeyLocation, row: Int16 = -1, gather: UInt64 = 0) {
         self.ticket = ticket

@@ -88,6 +88,43 @@ import Testing
         expectEqualStates(rig)
     }
 
+    @Test(
+        "a transaction runs whole or not at all when its grant finds memory full",
+        arguments: [false, true])
+    func wholeTransaction(beginsWithScript: Bool) throws {
+        let rig = try makeRig { $1.limits.memoryByteCount = 4 << 20 }
+        let client = connect(rig, node: 0, database: 0)
+        let filler = connect(rig, node: 0, database: 8)
+        let (count, load) = (["INCR", "runs"], ["EVAL", Self.load, "0", "50"])
+        #expect(ask(rig, ["EVAL", Self.load, "0", "0"], on: client) == ":1\r\n")
+        let fill = ["EVAL", "return redis.call('SETRANGE', 'k', ARGV[1], 'x')", "0"]
+        #expect(ask(rig, fill + ["0"], on: filler) == ":1\r\n")
+        rig.deliversBulk = { _, _ in false }
+        _ = ask(rig, fill + ["5000000"], on: filler)
+        _ = ask(rig, ["MULTI"], beginsWithScript ? load : count, load, count, ["EXEC"], on: client)
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 2000)
+        #expect(rig.take(filler) == ":5000001\r\n")
+        let reply = rig.take(client)
+        #expect(reply.hasPrefix(beginsWithScript ? "-EXECABORT" : "*3\r\n:2\r\n:3\r\n:4\r\n"))
+        #expect(ask(rig, ["GET", "runs"], on: client) == "$1\r\n\(beginsWithScript ? 1 : 4)\r\n")
+        expectEqualStates(rig)
+    }
+
+    @Test("the wait for a grant doesn't count toward BUSY") func notBusy() throws {
+        let rig = try makeRig()
+        let reader = connect(rig, node: 0, database: 0)
+        _ = startWaitingLoad(rig)
+        rig.advance(milliseconds: 5500)
+        #expect(ask(rig, ["GET", "runs"], on: reader) == "")
+        (rig.holdsJobs, rig.deliversBulk) = (true, { _, _ in true })
+        rig.advance(milliseconds: 500)
+        rig.holdsJobs = false
+        rig.finishJobs()
+        rig.advance(milliseconds: 300)
+        #expect(rig.take(reader) == "$1\r\n1\r\n")
+    }
+
     @Test("a transaction that waits in its middle shows nothing meanwhile") func isolation() throws
     {
         let rig = try makeRig()

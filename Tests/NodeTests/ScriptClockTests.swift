@@ -34,6 +34,15 @@ import Testing
         #expect(Set((0..<3).map { rig.stateHash($0) }).count == 1)
     }
 
+    @Test("a read behind a write sees no earlier time than the reads before it") func boundRead()
+        throws
+    {
+        let (write, read) = (["EVAL", Self.time, "0"], ["EVAL_RO", Self.time, "0"])
+        let times = integers(
+            try makeRig(), [read, read, read, ["SET", "k", "v"], read, write], node: 0)
+        #expect(times.count == 5 && times == times.sorted())
+    }
+
     @Test("the clock keeps its lead through a leader change, and loses it when the shard is idle")
     func leaderChange() throws {
         let rig = try makeRig()

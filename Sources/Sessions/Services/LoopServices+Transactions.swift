@@ -54,6 +54,16 @@ extension LoopServices {
             refusal = executor.memoryError(row, request)
             context.scriptTerms.isMemoryFull = true
         }
+        if machine.grant?.terms.index.rawValue == context.index,
+            executor.table.rows[row].mayRunScript,
+            !adoptGrant(of: machine, for: request, grownBefore: grownBefore, &context)
+        {
+            refusal = executor.memoryError(row, request)
+            context.scriptTerms.isMemoryFull = true
+            if refusal != nil {
+                (executor.continuation.transaction, context.madeBeforeTransaction) = (nil, nil)
+            }
+        }
         defer {
             context.scriptTerms = terms
             // A worker thread leaves that to the event loop.
@@ -75,6 +85,25 @@ extension LoopServices {
         if executor.isForReceiptOnly { return }
         statistics.keyspaceHits += context.report.hits
         statistics.keyspaceMisses += context.report.misses
+    }
+
+    /// Applies the entry's ``ScriptGrant`` to a request, at whose start the entry had added `grownBefore` bytes.
+    ///
+    /// - Returns: Whether the request may use memory. A transaction that has run a command before the grant always may.
+    @inline(never)
+    private mutating func adoptGrant(
+        of machine: StateMachine, for request: borrowing Request, grownBefore: Int,
+        _ context: inout ExecutionContext
+    ) -> Bool {
+        guard let grant = machine.grant else { return true }
+        context.scriptTerms = grant.terms.terms(replacing: context.scriptTerms)
+        if exchange(&executor.continuation.isGranted, with: false),
+            let position = executor.continuation.transaction?.progress.position,
+            position != TransactionRequest.queued(in: request)?.lowerBound
+        {
+            return true
+        }
+        return max(0, grownBefore - grant.grownBefore) < grant.terms.freeByteCount
     }
 
     /// Whether a request of the session counts as a use of its keys. One without a session does.

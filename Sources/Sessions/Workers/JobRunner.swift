@@ -36,6 +36,8 @@ package final class JobRunner {
         defer { applyMark.end() }
         let (start, garbageBefore) = (stopwatch?() ?? 0, machine.garbageByteCount)
         begin(suspended)
+        // A transaction may have completed commands before it waited for a grant.
+        if let earlier = job.outcome.take() { services.executor.add(earlier.records) }
         services.executor.lua.supervisor = supervisor
         var context = suspended.context
         (context.inlineWork, context.report.isSuspended) = (.max, false)

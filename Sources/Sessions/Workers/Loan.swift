@@ -18,7 +18,7 @@ package final class Loan {
     package let summary: StateSummary
     package let kind: Kind
     private let database: DatabaseID
-    private let since: Instant
+    private var since: Instant
     private var hasWarned = false
     /// While no worker has the job.
     package var waiting: WaitingScript?
@@ -35,19 +35,30 @@ package final class Loan {
         self.since = since
     }
 
-    /// Whether new requests get `-BUSY` instead of waiting. As in Redis only a script causes that, and 0 turns it off.
+    /// The script has its grant, and starts again.
+    package func endWaiting(now: Instant) { (waiting, since, hasWarned) = (nil, now, false) }
+
+    /// Whether new requests get `-BUSY` instead of waiting. As in Redis only a running script causes that, and 0 turns it off.
     package func refusesRequests(afterMilliseconds threshold: Int, now: Instant) -> Bool {
-        kind != .command && threshold > 0 && now.milliseconds(since: since) >= threshold
+        waiting == nil && isOverdue(afterMilliseconds: threshold, now: now)
     }
 
     /// For the log, once.
     package func takeBusyWarning(afterMilliseconds threshold: Int, now: Instant) -> String? {
-        guard refusesRequests(afterMilliseconds: threshold, now: now),
+        guard isOverdue(afterMilliseconds: threshold, now: now),
             !exchange(&hasWarned, with: true)
         else { return nil }
+        guard waiting == nil else {
+            return
+                "a script in \(database.prose) is waiting for other large scripts, and its shard's clients with it"
+        }
         return
             "a script in \(database.prose) has been running for \(Double(threshold) / 1000) s: clients of its shard get BUSY"
             + (kind == .readOnlyScript ? " (SCRIPT KILL stops it)" : "")
+    }
+
+    private func isOverdue(afterMilliseconds threshold: Int, now: Instant) -> Bool {
+        kind != .command && threshold > 0 && now.milliseconds(since: since) >= threshold
     }
 }
 

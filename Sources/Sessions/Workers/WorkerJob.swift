@@ -45,7 +45,7 @@ package final class WorkerJob: @unchecked Sendable {
             awaitsGrant && grant.index == entry.index,
             "job \(number) of entry \(entry.index) gets the grant for \(grant.index)")
         machine?.grant = (grant, request.context.grownByteCount)
-        (request.continuation.awaitsGrant, outcome) = (false, nil)
+        (request.continuation.awaitsGrant, request.continuation.isGranted) = (false, true)
     }
 }
 

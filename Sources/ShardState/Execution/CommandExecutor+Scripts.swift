@@ -35,14 +35,6 @@ extension CommandExecutor {
             } else if form == .text, let script = call.evaluated {
                 machine.scripts.noteRead(of: script, present: context.present)
             }
-            let logged = context.scriptTerms
-            defer { context.scriptTerms = logged }
-            if !isRead, let grant = machine.grant, grant.terms.index.rawValue == context.index {
-                let grown = continuation.script.map { $0.run.before.made + $0.run.before.stored }
-                context.scriptTerms = grant.terms.terms(
-                    replacing: logged,
-                    grownByteCount: (grown ?? context.grownByteCount) - grant.grownBefore)
-            }
             try run(call, program, request, isRead: isRead, on: machine, &context, into: &reply)
         }
     }
@@ -173,7 +165,10 @@ extension CommandExecutor {
             return context.present &* 1000
         }
         if !isRead { return machine.scriptClock.nextLogged(stamp: context.now) }
-        if context.isOfEntry { return machine.scriptClock.current(stamp: context.now) }
+        if context.isOfEntry {
+            return machine.scriptClock.current(
+                stamp: context.now, isReplicated: context.isReplyKept)
+        }
         return machine.scriptClock.nextRead(
             present: ScriptClock.microseconds(stamp: context.present, now: present))
     }
@@ -182,7 +177,7 @@ extension CommandExecutor {
     @inline(never)
     private mutating func awaitGrant(_ context: inout ExecutionContext) {
         lua.messages.removeAll()
-        (scriptFlush, continuation.awaitsGrant, context.report.isSuspended) = (nil, true, true)
+        (continuation.awaitsGrant, context.report.isSuspended) = (true, true)
     }
 
     /// Ends a read-only script that takes too long for a mere receipt.
@@ -310,7 +305,8 @@ extension CommandExecutor {
         context.begin(
             in: context.database, slot: context.slot ?? SlotID(0),
             seed: SplitMix64.mix(script.seed &+ script.callCount))
-        let (madeBefore, memoryBefore) = (context.madeByteCount, context.scriptMemoryLeft)
+        let madeBefore = context.madeByteCount
+        let memoryBefore = context.scriptMemoryLeft &+ script.withheldByteCount
         var workOfRights = 0
         var frame = RequestFrame()
         let row = parseKept(bytes, into: &frame).flatMap {
@@ -346,7 +342,8 @@ extension CommandExecutor {
             context.scriptMemoryLeft &-= context.madeByteCount &- madeBefore
             lua.charge(
                 byteCount: context.scriptMemoryLeft < 0
-                    ? LuaEngine.beyondLimits : memoryBefore &- context.scriptMemoryLeft)
+                    ? LuaEngine.beyondLimits
+                    : memoryBefore &- context.scriptMemoryLeft &- script.withheldByteCount)
             // Other replicas may take another path from here, so none may wait for a grant.
             if script.hasDiverged, context.scriptMemoryLeft >= 0 {
                 context.scriptMemoryLeft &+= script.withheldByteCount
@@ -454,8 +451,11 @@ extension CommandExecutor {
                 byteCount &+= request.bytes.count &+ (request.count &- 1) &* memoryOfArgument
             }
             if script.canRollBack {
-                context.scriptMemoryLeft &-=
-                    byteCount &+ machine.takeUndoGrowth(of: &script, in: context.database)
+                // The undo log ends with the script, so it counts toward the limit but not toward the allowance.
+                let undone = machine.takeUndoGrowth(of: &script, in: context.database)
+                let exempt = min(max(0, undone), script.withheldByteCount)
+                script.withheldByteCount &-= exempt
+                context.scriptMemoryLeft &-= byteCount &+ undone &- exempt
             }
         case .read:
             if let walk = table.bodies[row].scriptWalk {

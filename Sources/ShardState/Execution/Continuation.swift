@@ -9,6 +9,8 @@ package struct Continuation {
     package var grownBefore: Int?
     /// Whether a script was rolled back at its allowance. It starts again under a ``ScriptGrant``.
     package var awaitsGrant = false
+    /// Whether it continues because that grant has arrived.
+    package var isGranted = false
 }
 
 /// The state of a transaction between two of its commands.

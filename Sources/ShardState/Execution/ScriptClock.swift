@@ -9,6 +9,8 @@ package struct ScriptClock {
     package private(set) var lastLogged: Int64 = 0
     /// The time of the last script that this replica has run as a read.
     package private(set) var lastRead: Int64 = 0
+    /// ``lastRead`` when the latest read within an entry was queued. Scripts that were logged behind that read get later times.
+    package var readFloor: Int64 = 0
 
     package init(lastLogged: Int64 = 0) { self.lastLogged = lastLogged }
 
@@ -41,7 +43,10 @@ package struct ScriptClock {
     }
 
     /// For a read between the commands of an entry. Only some replicas run it, so it can't advance the clock.
-    func current(stamp: Int64) -> Int64 { max(lastLogged, stamp &* 1000) }
+    /// `isReplicated`: whether its reply becomes part of the state.
+    func current(stamp: Int64, isReplicated: Bool) -> Int64 {
+        max(lastLogged, stamp &* 1000, isReplicated ? 0 : readFloor)
+    }
 
     /// For a read outside the log.
     mutating func nextRead(present: Int64) -> Int64 {

@@ -38,13 +38,10 @@ package struct ScriptGrant: Equatable, Sendable {
             freeByteCount: min(freeByteCount, other.freeByteCount))
     }
 
-    /// The terms of a script that starts when the entry has added `grownByteCount` bytes under this grant.
-    func terms(replacing logged: ScriptTerms, grownByteCount: Int) -> ScriptTerms {
-        var terms = ScriptTerms(
-            workLimit: logged.workLimit,
-            isMemoryFull: logged.isMemoryFull || grownByteCount >= freeByteCount)
-        terms.memoryLimit = memoryLimit
-        terms.lacksReplicas = logged.lacksReplicas
+    /// The terms of the scripts that run under this grant.
+    package func terms(replacing logged: ScriptTerms) -> ScriptTerms {
+        var terms = logged
+        (terms.memoryLimit, terms.allowance) = (memoryLimit, nil)
         return terms
     }
 }
