@@ -16,6 +16,15 @@ package enum Restorer {
         package var users: UserRestorer.Outcome
         /// How many keys the cluster has evicted meanwhile, by rules that the backup doesn't replace.
         package var evictedKeyCount: Int
+
+        /// The backup's `min-replicas-to-write`, which a smaller cluster may never meet.
+        package var minReplicaCount: Int {
+            let texts = summary.header.parameters
+            let position = stride(from: 0, to: texts.count - 1, by: 2).first {
+                texts[$0] == ParameterTable.minReplicasKey
+            }
+            return position.flatMap { Int(texts[$0 + 1]) } ?? 0
+        }
     }
 
     /// Restores a backup. All of the file is checked before anything is written.
@@ -115,8 +124,8 @@ package enum Restorer {
                 )
             }
             throw .unavailable(
-                "no key was restored: the backup has scripts or functions, which need feature version "
-                    + "\(ApplyLevel.scripts) and free memory for them: \(error)")
+                "no key was restored: the cluster refuses the backup's scripts or functions: \(error)"
+            )
         }
     }
 

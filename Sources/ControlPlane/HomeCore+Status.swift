@@ -1,3 +1,4 @@
+import Commands
 import NodeProtocol
 package import Primitives
 import Telemetry
@@ -51,6 +52,7 @@ extension HomeCore {
         if let foundingWarning { all.append(.init(.noFaultTolerance, foundingWarning)) }
         if let databaseZeroWarning { all.append(.init(.databaseZeroIgnored, databaseZeroWarning)) }
         if let directoryWarning { all.append(.init(.noMetadataLeader, directoryWarning)) }
+        if let minReplicasWarning { all.append(.init(.tooFewReplicas, minReplicasWarning)) }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
         all += laggingNodes.copies.map { node in
@@ -77,6 +79,21 @@ extension HomeCore {
         directory.isFormed && directoryLeader == nil
             ? "the metadata group has no known leader: membership and parameter changes are unavailable"
             : nil
+    }
+
+    private var minReplicasWarning: String? {
+        guard let wanted = directory.parameters[ParameterTable.minReplicasKey].flatMap({ Int($0) }),
+            wanted > 0,
+            directory.number(ofParameter: "min-replicas-max-lag") != 0
+        else { return nil }
+        let count = directory.shards.values.count { shard in
+            shard.replicas.count { $0.node == nodeID || healthByGossip(of: $0.node) == .alive }
+                <= wanted
+        }
+        guard count > 0 else { return nil }
+        return
+            "writes get -NOREPLICAS: \(count) of \(directory.shards.count) shards have fewer reachable followers than "
+            + "min-replicas-to-write (\(wanted))"
     }
 
     private func credentialWarnings(now: Moment) -> [ClusterWarning] {

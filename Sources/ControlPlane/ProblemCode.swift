@@ -20,6 +20,8 @@ package enum ProblemCode: String, Sendable {
     case noMetadataLeader = "no-metadata-leader"
     case nodeDown = "node-down"
     case nodeSlow = "node-slow"
+    case clientsPaused = "clients-paused"
+    case tooFewReplicas = "too-few-replicas"
 
     // Replication
     case underReplicated = "under-replicated"

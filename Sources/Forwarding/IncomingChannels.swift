@@ -412,10 +412,12 @@ package struct IncomingChannels: ~Copyable {
         }
     }
 
-    /// Closes a channel whose client is gone, once its requests are done. One that waits to be served never will be.
+    /// Closes a channel whose client is gone, once its requests are done. One that waits to be served never will be, and
+    /// neither will those that a pause holds: the client may have been killed.
     private mutating func abandon(_ session: SessionIndex, using services: inout LoopServices) {
         if channels[session]?.requests.isEmpty ?? true
             || services.connections[session].waitingPlace != nil
+            || services.connections.clusterPause.isActive
         {
             close(session, using: &services)
         } else {

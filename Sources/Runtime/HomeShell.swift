@@ -193,6 +193,11 @@ final class HomeShell {
             ClusterWarning(.unresolvedHost, "\($0.subject): \($0.reason)")
         }
         if let warning = copyWatch?.warning { status.warnings.append(warning) }
+        if let pause = shell.core.clusterPause(now: now) {
+            let text =
+                "CLIENT PAUSE holds all \(pause.holdsReads ? "requests" : "writes"): \(pause.milliseconds / 1000) s remain"
+            status.warnings.append(ClusterWarning(.clientsPaused, text))
+        }
         reply(status)
     }
 

@@ -200,6 +200,11 @@ struct RestoreCommand: ParsableCommand {
             }
             Console.print(text(of: outcome.summary))
             if sharded { Console.print("database 0 was restored into the sharded keyspace") }
+            if outcome.minReplicaCount > 0 {
+                Console.error(
+                    "martlet: the backup sets min-replicas-to-write to \(outcome.minReplicaCount): shards with fewer followers "
+                        + "refuse writes until you lower it with CONFIG SET")
+            }
             tell(of: outcome.users)
             guard outcome.evictedKeyCount == 0 else {
                 throw CommandFailure(

@@ -224,15 +224,16 @@ import Testing
         #expect(!rig.isPaused(client))
     }
 
-    @Test("the end of a client whose requests wait otherwise is seen after they are done")
+    @Test("a client whose requests wait otherwise is closed after they are done")
     func endComesLast() {
         let (other, client) = (rig.connect(0), rig.connect(0))
         #expect(rig.run([["CLIENT", "PAUSE", "1000", "WRITE"]], on: other) == "+OK\r\n")
         #expect(rig.run([["SET", "b", "1"]], on: client) == "")
-        #expect(rig.isPaused(client))
-        rig.advance(milliseconds: 1200)
-        #expect(rig.take(client) == "+OK\r\n")
-        #expect(!rig.isPaused(client))
+        rig.end(client)
+        rig.advance(milliseconds: 900)
+        #expect(!rig.isClosed(client))
+        rig.advance(milliseconds: 300)
+        #expect(rig.take(client) == "+OK\r\n" && rig.isClosed(client))
     }
 
     @Test("a client of another node may wait for long, and gets its entry") func forwarded() {

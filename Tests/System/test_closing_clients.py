@@ -76,3 +76,15 @@ def test_input_that_arrives_during_a_wait_runs(ports, server):
         client.send_raw(encode([f"INCR {key}"] * 3))
         reset(client)
     wait_for_count(ports[server], key, 103)
+
+
+@pytest.mark.parametrize("wait", ["WAIT 9 0", "WAITAOF 0 9 0"])
+@pytest.mark.parametrize("server", ["leader", "follower", "proxy"])
+def test_an_endless_wait_ends_with_its_client(ports, server, wait):
+    key = next(KEYS)
+    for leave in (harness.RawClient.close, reset):
+        client = harness.RawClient("127.0.0.1", ports[server], 60)
+        client.send_raw(encode(["CLIENT SETNAME leaving", f"INCR {key}", wait]))
+        assert [client.reply()[:1], client.reply()[:1]] == [b"+", b":"]
+        leave(client)
+    wait_for_count(ports[server], key, 2)

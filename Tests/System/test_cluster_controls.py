@@ -1,9 +1,11 @@
 """CLIENT PAUSE, CLIENT KILL, min-replicas-to-write, MONITOR and ACL LOG act on all nodes and proxies."""
 import contextlib
+import json
 import re
 import time
 
 import pytest
+import redis
 
 import harness
 import proxies
@@ -62,6 +64,10 @@ def pause(client, *arguments):
     wait_until(is_paused, 30, "the cluster is paused")
 
 
+def problems(node):
+    return [problem["code"] for problem in json.loads(harness.admin(node, "/topology")[1]).get("problems", [])]
+
+
 def assert_unanswered(clients):
     time.sleep(0.5)
     assert [waiting_replies(client) for client in clients] == [[]] * len(clients)
@@ -103,6 +109,58 @@ def test_pause_holds_every_kind_of_write_and_ends_by_itself(members, ports, conn
     assert [client.next() for client in clients[:4]] == [0, "paused", "OK", 1]
     pause(admin, 100)
     clients[0].ok("SET", "k", "v")
+
+
+def test_a_paused_write_is_killed_with_its_client(ports, connect):
+    admin = connect(ports[FOLLOWER])
+    script = admin.ask("SCRIPT", "LOAD", "return redis.call('INCR', 'n')")
+    writers = [connect(port) for port in ports * 2]
+    ids = [writer.ask("CLIENT", "ID") for writer in writers]
+    pause(admin, 600_000, "WRITE")
+    for number, writer in enumerate(writers):
+        writer.send(*[("INCR", "n"), ("EVALSHA", script, 0)][number % 2])
+    assert_unanswered(writers)
+    assert [admin.ask("CLIENT", "KILL", "ID", number) for number in ids] == [1] * len(ids)
+    # These follow the news of the closed clients to the leader.
+    assert [connect(port).ask("EVAL_RO", "return 1", 0) for port in ports] == [1] * len(ports)
+    admin.ok("CLIENT", "UNPAUSE")
+    assert [connect(port).ask("INCR", "n") for port in ports] == [1, 2, 3, 4, 5]
+
+
+def test_clients_that_leave_a_pause_do_not_lock_others_out():
+    with harness.cluster(1, ["cluster.shards=1", "node.loops=1", "limits.max-clients=20"]) as single:
+        single.wait_ready()
+        port = single.nodes[0]["plain_port"]
+        with Client(port) as admin:
+            pause(admin, 600_000, "WRITE")
+            for _ in range(30):
+                with Client(port) as writer:
+                    writer.ok("CLIENT", "SETNAME", "leaving")
+                    writer.send("INCR", "n")
+                wait_until(lambda: admin.ask("CLIENT", "LIST").count("name=leaving") <= 5, 5, "a quarter of maxclients stay")
+            admin.ok("CLIENT", "UNPAUSE")
+            wait_until(lambda: admin.ask("GET", "n") == "5", 5, "their writes run")
+
+
+@pytest.mark.parametrize("port, database", [("plain_port", 1), ("cluster_port", 0)])
+def test_a_library_can_cancel_a_pause_of_everything(members, ports, connect, port, database):
+    pause(connect(ports[PROXY]), 600_000)
+    with redis.Redis("127.0.0.1", members[1][port], database, client_name="rescue", socket_timeout=20, retry=None) as client:
+        assert client.client_unpause()
+    assert [connect(port).ask("INCR", "n") for port in ports] == [1, 2, 3, 4, 5]
+
+
+def test_the_status_says_why_writes_stop(members, ports, connect):
+    def wait_for(*codes):
+        wait_until(lambda: all({"clients-paused", "too-few-replicas"} & {*problems(node)} == {*codes} for node in members), 5, codes)
+
+    admin = connect(ports[PROXY])
+    admin.ok("CONFIG", "SET", "min-replicas-to-write", 3)
+    pause(admin, 600_000, "WRITE")
+    wait_for("clients-paused", "too-few-replicas")
+    admin.ok("CLIENT", "UNPAUSE")
+    admin.ok("CONFIG", "SET", "min-replicas-to-write", 2)
+    wait_for()
 
 
 def test_pause_on_the_cluster_port_stays_local(members, ports, connect):

@@ -326,13 +326,18 @@ extension StatusReport {
     }
 
     private func problem(for warning: ClusterWarning) -> Problem {
-        let critical: [ProblemCode] = [.memoryFull, .certificateExpired, .logConflict]
+        let critical: [ProblemCode] = [
+            .memoryFull, .certificateExpired, .logConflict, .clientsPaused, .tooFewReplicas,
+        ]
         let advice: String? =
             switch warning.code {
             case .memoryLow, .memoryFull: memoryAdvice
             case .nodeCatchingUp: "Wait for it before you stop another node."
             case .certificateExpiring, .certificateExpired:
                 "Replace its tls.cert-file and tls.key-file; they are reloaded within seconds."
+            case .clientsPaused: "To end the pause early, send CLIENT UNPAUSE to any node."
+            case .tooFewReplicas:
+                "Start the missing nodes, or lower it with CONFIG SET min-replicas-to-write."
             case .nodeSlow:
                 "Other nodes have taken over. Check it for CPU, disk and network contention."
             default: nil

@@ -45,7 +45,7 @@ package struct ExportSummary: Sendable {
                 let words = [UInt8](hexadecimalDigits: texts[position + 1].utf8)?.sizedWords
                 users.append(UserName(words?.first ?? []))
             } else if texts[position] != DatabaseID.kindSetting {
-                parameters.append(texts[position])
+                parameters.append(ParameterTable.nameToRestore(texts[position]) ?? texts[position])
             }
         }
     }

@@ -1,6 +1,6 @@
 import Commands
 import Keyspace
-import Primitives
+package import Primitives
 import RESP
 import Replication
 import ScatterGather
@@ -23,7 +23,9 @@ extension LoopCore {
         let number = gathers.begin(
             query, for: .client(ticket), asksOtherLoops: asksOthers, using: &services)
         if case .replicas = query { services.connections[index].waitNumber = number }
-        if services.connections[index].isStandaloneClient { askPeers(query, number, now: now) }
+        if services.connections[index].isStandaloneClient || query.isClusterPause {
+            askPeers(query, number, now: now)
+        }
         if asksOthers {
             askAllLoops(query, number, now: now)
         } else {
@@ -224,6 +226,15 @@ extension LoopCore {
     }
 
     // MARK: Cluster-wide pauses
+
+    /// The cluster-wide pause in force, for the status.
+    package func clusterPause(now: Moment) -> (holdsReads: Bool, milliseconds: Int)? {
+        guard
+            case .begin(_, _, let kind, let milliseconds)? = services.connections.clusterPause
+                .announcement(now: now.boot)
+        else { return nil }
+        return (kind == .all, milliseconds)
+    }
 
     /// Whether all nodes, and the linked proxies, take part in cluster-wide controls.
     var allPeersKnowControls: Bool {

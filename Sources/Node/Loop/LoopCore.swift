@@ -166,8 +166,12 @@ package struct LoopCore: ~Copyable {
         let hasExchanged = exchangeMessages(now: now)
         while let index = services.connections.takeDoomed() { drop(index, now: now) }
         if !halfClosed.isEmpty {
+            let pausedLimit =
+                services.connections.mayBePaused
+                ? clientLimit / (4 * services.settings.loopCount) : .max
             let finished = halfClosed.closeAnswered(
-                now: now.boot, in: &services.connections, into: &services.outbox)
+                pausedLimit: pausedLimit, now: now.boot, in: &services.connections,
+                into: &services.outbox)
             for index in finished { drop(index, now: now) }
         }
         if !followerReads.isIdle { followerReads.sendRequests(now: now, replicas, &services) }

@@ -53,7 +53,9 @@ extension LoopCore {
         case "KILL": try killQuery(request, index, now: now)
         case "UNBLOCK": try unblockQuery(request)
         case "PAUSE": try pauseQuery(request, now: now)
-        case "UNPAUSE" where services.connections[index].isStandaloneClient:
+        case "UNPAUSE"
+        where services.connections[index].isStandaloneClient
+            || services.connections.clusterPause.isActive:
             .clusterPause(
                 .unpause(
                     version: ClusterPause.version(
@@ -452,8 +454,12 @@ extension LoopCore {
     {
         guard services.connections[index].hasSocket else { return nil }
         let command = services.executor.table.commands[row]
-        // Restarting a node doesn't end a cluster-wide pause, so a mistaken one must be cancellable.
-        if ["auth", "hello", "client|unpause"].contains(command.fullName) {
+        // Restarting a node doesn't end a cluster-wide pause, so a mistaken one must be cancellable, after a library's handshake.
+        let exempt = [
+            "auth", "hello", "select", "client|setinfo", "client|setname", "command|docs",
+            "client|unpause",
+        ]
+        if exempt.contains(command.fullName) {
             return services.connections.pause.holdsBack(.all, now: now.boot) ? .all : nil
         }
         let least: PauseKind =

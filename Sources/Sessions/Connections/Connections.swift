@@ -210,6 +210,9 @@ package struct Connections: ~Copyable {
     private func mustSeeEnd(of index: SessionIndex) -> Bool {
         let byteCount = sessions[index].input.count
         if sessions[index].waitsToBeServed { return byteCount < heldInputByteCount }
+        if sessions[index].waitNumber != nil || mayBePaused {
+            return byteCount < pausedInputByteCount
+        }
         return !sessions[index].blocking.request.isEmpty && byteCount < blockingInputByteCount
     }
 
@@ -546,5 +549,7 @@ package struct Connections: ~Copyable {
 private let longInputByteCount = 1 << 20
 /// How much is read behind a blocking request that is not known to block yet.
 private let blockingInputByteCount = 16 << 10
+/// How much is read from a client in a `WAIT` or a pause, in order to see it leave.
+private let pausedInputByteCount = 1 << 20
 /// How much is taken of what a client sends while it is blocked or reads nothing.
 private let heldInputByteCount = 64 << 20

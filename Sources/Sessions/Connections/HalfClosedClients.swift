@@ -20,6 +20,7 @@ package struct HalfClosedClients: Sendable {
 
     /// A client that half-closes and then disconnects is listed twice.
     private var clients: [Client] = []
+    private var warnedAt: Instant?
 
     package init() {}
 
@@ -44,11 +45,12 @@ package struct HalfClosedClients: Sendable {
         return session.input.isEmpty && (session.blocking.isStarted || session.waitNumber != nil)
     }
 
-    /// Closes the clients to which no further reply will come.
+    /// Closes the clients to which no further reply will come. A pause keeps only the first `pausedLimit`: clients that time out
+    /// and reconnect would otherwise reach `maxclients`, and lock out `CLIENT UNPAUSE`.
     ///
-    /// - Returns: The disconnected ones among them, whose sessions the caller must end.
+    /// - Returns: Those among them whose sessions the caller must end.
     package mutating func closeAnswered(
-        now: Instant, in connections: inout Connections, into outbox: inout Outbox
+        pausedLimit: Int, now: Instant, in connections: inout Connections, into outbox: inout Outbox
     ) -> [SessionIndex] {
         var finished: [SessionIndex] = []
         var keptCount = 0
@@ -62,6 +64,19 @@ package struct HalfClosedClients: Sendable {
                 now.milliseconds(since: client.since) >= Self.graceMilliseconds
                 && connections[index].pendingReplyCount == 1
                 && (connections[index].waitsToBeServed || connections[index].waitNumber != nil)
+            if keptCount >= pausedLimit, Self.isPaused(index, now: now, in: connections) {
+                if !finished.contains(index) { finished.append(index) }
+                if warnedAt.map({ now.milliseconds(since: $0) >= Self.disconnectedMilliseconds })
+                    ?? true
+                {
+                    warnedAt = now
+                    outbox.log(
+                        .warning,
+                        "too many clients have left during CLIENT PAUSE: the requests of further ones are dropped"
+                    )
+                }
+                continue
+            }
             if let disconnectedAt = client.disconnectedAt {
                 _ = connections.sendOutput(of: index) { $0.count }
                 if isOverdue || Self.isFinished(connections[index]) {
@@ -87,5 +102,14 @@ package struct HalfClosedClients: Sendable {
         }
         clients.removeLast(clients.count - keptCount)
         return finished
+    }
+
+    private static func isPaused(
+        _ index: SessionIndex, now: Instant, in connections: borrowing Connections
+    ) -> Bool {
+        if case .pause? = connections[index].waitReason { return true }
+        // A forwarded script may wait at its paused leader.
+        return connections[index].pendingReplyCount > 0
+            && connections.clusterPause.holdsBack(.writes, now: now)
     }
 }

@@ -72,6 +72,8 @@ package enum NodeQuery: Sendable {
         }
     }
 
+    package var isClusterPause: Bool { if case .clusterPause = self { true } else { false } }
+
     /// Whether clients of a cluster ask each primary, and take the answers for parts of a whole.
     package var isOfEachPrimary: Bool {
         switch self {
