@@ -81,6 +81,10 @@ package enum ApplyLevel {
     package static let appliedIndexes: UInt16 = 15
     /// `XSETID` refuses an ID below a deleted entry's.
     package static let deletedStreamIDs: UInt16 = 15
+    /// Messages are logged, every replica retains them, and a feed resumes at its position in the log.
+    package static let loggedMessages: UInt16 = 15
+    /// Followers are listed as replicas, and serve the reads of Sentinel and cluster clients.
+    package static let listedReplicas: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }
