@@ -83,6 +83,14 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case channelsWithoutHub
     /// A new leader sends its first messages twice to the loops that come from the last one.
     case messagesReplayedTwice
+    /// Followers retain no messages, but resume feeds once they lead.
+    case followerRetainsNothing
+    /// A channel's owner publishes a relayed message again when it is retried.
+    case relayNotDeduplicated
+    /// A new leader does not relay the messages that its predecessor left in the outbox.
+    case outboxNotResumed
+    /// An interrupted feed disconnects its subscribers instead of resuming.
+    case feedNotResumed
     /// Tracked clients are told nothing when a shard has another leader.
     case trackedKeysSurviveLeader
     /// The keyspace event `del` is not told.

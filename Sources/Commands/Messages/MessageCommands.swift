@@ -64,6 +64,10 @@ package enum MessageCommands {
         row("PUBLISH-DOUBT key", "", keys: "not_key", .message(.doubt)),
         row("SPUBLISH-DOUBT key", "", keys: "not_key", .message(.doubtSharded)),
         row("PUBLISH-SENT term:integer", "", .message(.termSent)),
+        Command(
+            "PUBLISH-RELAY messages", "", since: "2.0.0", group: .pubsub, complexity: "O(N)",
+            flags: [.pubsub, .loading, .stale], level: ApplyLevel.loggedMessages,
+            body: .message(.relay)),
         row(
             "\(Census.requestName) subcommand [argument [argument ...]]", "", flags: .readonly,
             .message(.count)),
@@ -84,6 +88,11 @@ package enum MessageCommands {
     /// The request that tells a shard that all messages of a term's entries are sent.
     package static func request(ending term: Term) -> [[UInt8]] {
         [Array("PUBLISH-SENT".utf8), Array("\(term)".utf8)]
+    }
+
+    /// The request that passes encoded messages of other shards to their channels' owner.
+    package static func request(relaying messages: [UInt8]) -> [[UInt8]] {
+        [Array("PUBLISH-RELAY".utf8), messages]
     }
 
     private static let inTransactions = """

@@ -18,6 +18,8 @@ package enum MessageCommand: Sendable {
     case doubtSharded
     /// Tells the replicas of a shard that all messages of a term's entries are sent.
     case termSent
+    /// Publishes the messages of other shards' transactions and scripts, except those that it has published before.
+    case relay
     /// A shard's part of `PUBSUB`; see ``Census``.
     case count
 
