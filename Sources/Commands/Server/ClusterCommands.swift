@@ -10,8 +10,8 @@ enum ClusterCommands {
                 tips: "nondeterministic_output", deprecatedSince: "7.0.0",
                 replacedBy: "`CLUSTER SHARDS`",
                 differs: """
-                    Lists each range's leader (the last known one during an election) and no \
-                    replicas. Ranges of different shards are never merged.
+                    Waits up to 1 s for an election, then names the last known leader. For \
+                    replicas, see `READONLY`. Ranges of different shards are never merged.
                     """,
                 body: .session(.cluster)),
             Command(
@@ -19,7 +19,7 @@ enum ClusterCommands {
                 since: "7.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output",
                 differs: """
-                    Lists one node per shard: its current or last known leader. \
+                    Lists each shard's current or last known leader. For replicas, see `READONLY`. \
                     `replication-offset` is 0.
                     """,
                 body: .session(.cluster)),
@@ -28,7 +28,8 @@ enum ClusterCommands {
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output",
                 differs: """
-                    Every node is a `master`. The port after `@` is the peer port, and the epoch \
+                    Every node is a `master`, except after `READONLY` in a single-shard cluster. \
+                    The port after `@` is the peer port, and the epoch \
                     is the cluster metadata epoch.
                     """,
                 body: .session(.cluster)),
@@ -73,23 +74,23 @@ enum ClusterCommands {
                 differs: "Lists only some of the connections between nodes. Buffer sizes are 0.",
                 body: .session(.cluster)),
             Command(
-                "CLUSTER REPLICAS node-id", "Answers no replicas: every node shows as a master.",
+                "CLUSTER REPLICAS node-id", "Lists the replicas of a master.",
                 since: "5.0.0", group: .cluster, complexity: "O(N) for N nodes.",
                 flags: [.admin, .stale], tips: "nondeterministic_output",
-                differs: "Always empty.",
+                differs: "Empty, except after `READONLY` in a single-shard cluster.",
                 body: .session(.cluster)),
             Command(
-                "CLUSTER SLAVES node-id", "Answers no replicas: every node shows as a master.",
+                "CLUSTER SLAVES node-id", "Lists the replicas of a master.",
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N nodes.",
                 flags: [.admin, .stale], tips: "nondeterministic_output", deprecatedSince: "5.0.0",
                 replacedBy: "`CLUSTER REPLICAS`",
-                differs: "Always empty.",
+                differs: "Empty, except after `READONLY` in a single-shard cluster.",
                 body: .session(.cluster)),
             Command(
                 "CLUSTER MYSHARDID",
-                "Answers this node's id: it shows as a master without replicas.",
+                "Answers the ID of this node's shard.",
                 since: "7.2.0", group: .cluster, complexity: "O(1)", flags: [.stale],
-                differs: "Returns the node ID.",
+                differs: "Returns the node ID, or that of its master in `CLUSTER NODES`.",
                 body: .session(.cluster)),
             .help(of: "CLUSTER", .cluster, body: .cluster),
         ])

@@ -192,13 +192,15 @@ enum SessionCommands {
             "READONLY", "Lets the connection read from replicas.",
             since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.loading, .stale, .fast],
             categories: [.connection],
-            differs: "Has no effect: leaders serve reads, and other nodes return `MOVED`.",
+            differs: """
+                Listed followers forward reads to the leader, so none is stale. Which are listed \
+                depends on the client and the number of shards.
+                """,
             body: .session(.readonly)),
         Command(
             "READWRITE", "Undoes `READONLY`.",
             since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.loading, .stale, .fast],
             categories: [.connection],
-            differs: "Has no effect, like `READONLY`.",
             body: .session(.readwrite)),
         Command(
             "ASKING", "Lets the next command use a slot that is on its way to this node.",
