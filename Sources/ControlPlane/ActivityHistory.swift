@@ -47,6 +47,8 @@ package struct ActivityHistory: Sendable {
 
     /// By node, the oldest first; there is none for a period in which nothing was heard of the node.
     private var sums = SortedMap<NodeID, [Sum]>()
+    /// The same for all proxies together.
+    private var proxySums: [Sum] = []
     /// That of the last message.
     private var lastPeriod = 0
     private var slow: [(node: NodeID, at: Instant, command: SlowCommand)] = []
@@ -82,16 +84,33 @@ package struct ActivityHistory: Sendable {
         }
     }
 
+    mutating func add(ofProxies total: ProxyActivity, now: Instant) {
+        let period = Self.period(at: now)
+        proxySums.removeAll { $0.period < period - Self.sampleCount }
+        if proxySums.last?.period != period { proxySums.append(Sum(period: period)) }
+        var activity = NodeActivity()
+        (activity.requestRate, activity.failureRate) = (total.requestRate, total.failureRate)
+        proxySums[proxySums.count - 1].add(activity)
+    }
+
     /// The samples of each node, the oldest first; the last one is of the last whole period.
     package func samples(now: Instant) -> [(node: NodeID, samples: [Sample?])] {
+        sums.map { node, sums in (node, Self.samples(of: sums, now: now)) }
+    }
+
+    /// The same for all proxies together; `nil` if there was none.
+    package func proxySamples(now: Instant) -> [Sample?]? {
+        let samples = Self.samples(of: proxySums, now: now)
+        return samples.contains { $0 != nil } ? samples : nil
+    }
+
+    private static func samples(of sums: [Sum], now: Instant) -> [Sample?] {
         let first = Self.period(at: now) - Self.sampleCount
-        return sums.map { node, sums in
-            var samples = [Sample?](repeating: nil, count: Self.sampleCount)
-            for sum in sums where samples.indices.contains(sum.period - first) {
-                samples[sum.period - first] = sum.sample
-            }
-            return (node, samples)
+        var samples = [Sample?](repeating: nil, count: Self.sampleCount)
+        for sum in sums where samples.indices.contains(sum.period - first) {
+            samples[sum.period - first] = sum.sample
         }
+        return samples
     }
 
     /// The slowest commands, the slowest first.

@@ -51,6 +51,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var busyKeys: BusyKeys
     /// Whether this node hands over what it leads, to stop then.
     package var isStopping: Bool
+    /// Those that have reported to this node lately.
+    package var proxies: [ProxyTraffic.Proxy] = []
 
     package struct QuarantineStatus: Equatable, Sendable {
         package var node: NodeID

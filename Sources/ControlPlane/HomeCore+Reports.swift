@@ -121,6 +121,9 @@ extension HomeCore {
         activity.credentials = credentials
         for index in loopActivities.indices { loopActivities[index].slowCommands = [] }
         note(activity, of: nodeID, now: now)
+        if !proxyTraffic.proxies(now: now).isEmpty {
+            history.add(ofProxies: proxyTraffic.total(now: now), now: now)
+        }
         for link in links { send(.activity(activity), to: link.node, into: &effects) }
     }
 

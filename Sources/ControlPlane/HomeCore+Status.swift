@@ -44,7 +44,7 @@ extension HomeCore {
                     healthByGossip(of: $0) == .alive
                         ? activity(of: $0, now: now.boot)?.busyKeys : nil
                 }),
-            isStopping: drain != nil)
+            isStopping: drain != nil, proxies: proxyTraffic.proxies(now: now.boot))
     }
 
     private func warnings(now: Moment) -> [ClusterWarning] {

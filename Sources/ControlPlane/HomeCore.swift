@@ -65,6 +65,7 @@ package struct HomeCore: ~Copyable {
     /// What the nodes said last, and when.
     var activities = SortedMap<NodeID, (activity: NodeActivity, at: Instant)>()
     package internal(set) var history = ActivityHistory()
+    package internal(set) var proxyTraffic = ProxyTraffic()
     /// This node's data folder, once the shell has measured it.
     package var folder: FolderMeasures?
     /// Set by the shell while it warns that the data directory is a copy which has not caught up.

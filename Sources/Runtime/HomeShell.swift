@@ -102,10 +102,13 @@ final class HomeShell {
         proxies.publish(from: core, now: now.boot, into: &effects)
     }
 
-    func proxyLinkLost(_ proxy: NodeID) { proxies.linkLost(to: proxy) }
+    func proxyLinkLost(_ proxy: NodeID) { proxies.linkLost(to: proxy, home: &core) }
 
-    func received(frame body: [UInt8], fromProxy proxy: NodeID, now: Moment) {
-        proxies.receive(body, from: proxy, home: &core, now: now.boot, into: &effects)
+    func proxyTraffic(now: Instant) -> ProxyActivity { core.proxyTraffic.total(now: now) }
+
+    func received(frame body: [UInt8], fromProxy route: ProxyRoute, now: Moment) {
+        proxies.receive(
+            body, from: route.proxy, at: route.host, home: &core, now: now.boot, into: &effects)
     }
 
     func received(frame body: [UInt8], from node: NodeID, now: Moment) {

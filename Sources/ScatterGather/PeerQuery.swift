@@ -10,7 +10,10 @@ package enum PeerQuery: Sendable {
     case clientList(ClientFilter)
     case killClients(ClientFilter)
     case unblock(id: UInt64, isError: Bool)
+    /// Replaced by ``counterSamples(withCalls:)`` from feature version 15 on.
     case executionCounts(withCalls: Bool)
+    case counterSamples(withCalls: Bool)
+    case nodeMemory
     case resetStatistics
     case slowLog(count: Int)
     case slowLogCount
@@ -24,14 +27,12 @@ package enum PeerQuery: Sendable {
     case resetDenials
     case tlsPolicy(TLSPolicy)
 
-    /// What a client of the standalone port needs from peers; empty if its own node suffices.
-    package static func parts(of query: NodeQuery) -> [PeerQuery] {
+    /// What a client of the standalone port needs from peers; empty if its own node suffices. ``PeerCounters`` asks for counters.
+    package static func parts(of query: NodeQuery, isProxy: Bool = false) -> [PeerQuery] {
         switch query {
         case .report(let wish):
             var parts: [PeerQuery] = wish.countsAllShards ? [.keyspace] : []
-            if wish.takesExecutionCounts {
-                parts.append(.executionCounts(withCalls: wish.takesCalls))
-            }
+            if isProxy, wish.takes("memory") { parts.append(.nodeMemory) }
             return parts
         case .clientList(let filter): return [.clientList(filter)]
         case .killClients(let filter, _) where !filter.isTypeOnly: return [.killClients(filter)]
@@ -39,7 +40,6 @@ package enum PeerQuery: Sendable {
         case .unblock(let id, let isError): return [.unblock(id: id, isError: isError)]
         case .redirect(let options):
             return [.invalidate(RedirectNotice(target: options.redirect ?? 0))]
-        case .histograms: return [.executionCounts(withCalls: true)]
         case .resetStatistics: return [.resetStatistics]
         case .slowLog(let count, _): return [.slowLog(count: count)]
         case .slowLogCount: return [.slowLogCount]
@@ -57,19 +57,29 @@ package enum PeerQuery: Sendable {
     var isAboutStatistics: Bool {
         switch self {
         case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate, .pause,
-            .monitorLines, .denials, .resetDenials, .tlsPolicy:
+            .monitorLines, .denials, .resetDenials, .tlsPolicy, .resetStatistics:
             false
-        case .executionCounts, .resetStatistics, .slowLog, .slowLogCount, .resetSlowLog,
+        case .executionCounts, .counterSamples, .nodeMemory, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
             true
+        }
+    }
+
+    /// Whether its answer is for ``PeerCounters``.
+    package var isAboutCounters: Bool {
+        switch self {
+        case .executionCounts, .counterSamples: true
+        default: false
         }
     }
 
     /// The feature version that a peer needs to decode it.
     var level: UInt16 {
         switch self {
-        case .pause, .monitorLines, .denials, .resetDenials, .tlsPolicy:
+        case .pause, .monitorLines, .denials, .resetDenials, .tlsPolicy, .counterSamples,
+            .nodeMemory:
             ApplyLevel.clusterWideControls
+        case .executionCounts, .resetStatistics: ApplyLevel.statisticsQueries
         default: ApplyLevel.peerQueries
         }
     }
@@ -87,6 +97,8 @@ package enum PeerQuery: Sendable {
         case .killClients(let filter): .killClients(filter, isOldForm: false)
         case .unblock(let id, let isError): .unblock(id: id, isError: isError)
         case .executionCounts(let withCalls): .executionCounts(withCalls: withCalls)
+        case .counterSamples(let withCalls): .counterSamples(withCalls: withCalls)
+        case .nodeMemory: .nodeMemory
         case .resetStatistics: .resetStatistics
         case .slowLog(let count): .slowLog(count: count, isClusterWide: true)
         case .slowLogCount: .slowLogCount
@@ -120,7 +132,7 @@ package enum PeerQuery: Sendable {
     var timeoutMilliseconds: Int {
         switch self {
         // Health checks call INFO, commonly with a timeout of one second.
-        case .keyspace, .executionCounts: 400
+        case .keyspace, .executionCounts, .counterSamples, .nodeMemory: 400
         case .killClients, .unblock, .tlsPolicy: 3000
         default: 1000
         }
@@ -154,6 +166,8 @@ package enum PeerQuery: Sendable {
         case .resetSlowLog: bytes.append(20)
         case .scriptDenials: bytes.append(21)
         case .resetScriptDenials: bytes.append(22)
+        case .counterSamples(let withCalls): bytes += [23, withCalls ? 1 : 0]
+        case .nodeMemory: bytes.append(24)
         case .pause(let notice):
             bytes.append(48)
             notice.encode(into: &bytes)
@@ -186,6 +200,8 @@ package enum PeerQuery: Sendable {
         case 20: self = .resetSlowLog
         case 21: self = .scriptDenials
         case 22: self = .resetScriptDenials
+        case 23: self = .counterSamples(withCalls: try reader.read(UInt8.self, "sections") != 0)
+        case 24: self = .nodeMemory
         case 48: self = .pause(try PauseNotice(reading: &reader))
         case 49: self = .monitorLines(poller: try reader.read(UInt64.self, "poller"))
         case 50: self = .denials
@@ -206,6 +222,8 @@ package enum PeerQuery: Sendable {
                 bytes.append(sized: line.text)
             }
         case .report(let report): ExecutionCounts(report).encode(into: &bytes)
+        case .counterSamples(let samples): for sample in samples { sample.encode(into: &bytes) }
+        case .nodeMemory(let memory): memory.encode(into: &bytes)
         case .slowEntries(let excerpt): excerpt.encode(into: &bytes)
         case .encoded(let records): if records.count < QueryResult.byteLimit { bytes += records }
         case .pause(let report): report.encode(into: &bytes)
@@ -228,6 +246,11 @@ package enum PeerQuery: Sendable {
             _ = try AccessLog(reading: &copy, now: now)
             return .encoded(try reader.readBytes(reader.remainingByteCount, "denials"))
         case .executionCounts: return .executionCounts(try ExecutionCounts(reading: &reader))
+        case .counterSamples:
+            var samples: [CounterSample] = []
+            while !reader.isAtEnd { samples.append(try CounterSample(reading: &reader)) }
+            return .counterSamples(samples)
+        case .nodeMemory: return .nodeMemory(try NodeMemory(reading: &reader))
         case .pause: return .pause(try PauseReport(reading: &reader))
         case .slowLog: return .slowEntries(try SlowLogExcerpt(reading: &reader))
         case .tlsPolicy: return .count(try reader.readQuantity("failure count"))

@@ -1,5 +1,6 @@
 import Commands
 import Sessions
+import Telemetry
 
 /// A ``NodeQuery`` and the merged results of its parts so far.
 package struct PendingQuery {
@@ -32,6 +33,9 @@ package struct PendingQuery {
         }
         switch origin {
         case .peer(let peer):
+            if case .nodeMemory = query, case .report(let report) = result {
+                result = .nodeMemory(NodeMemory(report))
+            }
             // After a failure, the peer times out too.
             if failure == nil { peer.answer(result, using: &services) }
         case .loop(let loop, let number):

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// What the page may do in a browser.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-NZTV7qgKN/xHlQXVj97UNB65H6So6adMwbjnZZQW4Zs='; style-src 'sha256-42QRhi4SxYRskvl6WXDk+rhIdkAz5NvmOKSh2riPS7M='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-ZLg+H31PrshMQcY8KBcRgqGLaMnaFxqCp4wScrndJtw='; style-src 'sha256-42QRhi4SxYRskvl6WXDk+rhIdkAz5NvmOKSh2riPS7M='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -89,6 +89,7 @@ progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--
   <section id="requests"></section>
   <section id="writes"></section>
   <section id="nodes" class="full"></section>
+  <section id="proxies" class="full" hidden></section>
   <section id="progress" class="full" hidden></section>
   <section id="moves" class="full" hidden></section>
   <section id="shards"></section>
@@ -270,6 +271,21 @@ function showNodes() {
   ]);
 }
 
+// The ten busiest, and one row for the rest.
+function showProxies() {
+  const proxies = topology.proxies ?? [], rest = proxies.slice(10);
+  const row = (name, host, group) => [name, host, ...["clients", "requests", "failures"].map(
+    field => format(group.reduce((total, proxy) => total + proxy[field], 0)))];
+  const rows = proxies.slice(0, 10).map(proxy => row(proxy.id, proxy.host, [proxy]));
+  if (rest.length) rows.push(row(`${format(rest.length)} more`, "–", rest));
+  document.getElementById("proxies").hidden = !rows.length;
+  show("proxies", rows, () => [
+    make("h2", "", "Proxies"),
+    table([["Proxy", "name"], ["Host", ""], ["Clients", "number wide"], ["Requests/s", "number"],
+           ["Failures/s", "number wide"]], rows),
+  ]);
+}
+
 function memory({ memory }) {
   if (!memory) return "–";
   if (!memory.limit) return size(memory.used);
@@ -411,9 +427,9 @@ function chart(title, now, lines, top) {
   ];
 }
 
-// One list of all nodes' lists; null where nothing was heard of any.
+// One list of the nodes' and the proxies' lists; null where nothing was heard of any.
 function join(name, combine) {
-  const lists = recent.nodes.map(node => node[name]);
+  const lists = [...recent.nodes, recent.proxies].map(source => source?.[name]).filter(Boolean);
   return (lists[0] ?? [null]).map((_, index) => {
     const known = lists.map(list => list[index]).filter(value => value !== null);
     return known.length ? combine(known) : null;
@@ -480,6 +496,7 @@ async function refresh() {
     document.getElementById("main").hidden = true;
   } else if (topology && recent) {
     showNodes();
+    showProxies();
     showProgress();
     showMoves();
     showShards();

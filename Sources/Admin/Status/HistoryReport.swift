@@ -14,6 +14,12 @@ package struct HistoryReport: Codable, Equatable, Sendable {
         package var long: [Int?]
     }
 
+    /// The same for all proxies together.
+    package struct Proxies: Codable, Equatable, Sendable {
+        package var requests: [Int?]
+        package var failures: [Int?]
+    }
+
     package struct SlowCommand: Codable, Equatable, Sendable {
         package var node: String
         /// When it ended: seconds since 1970.
@@ -33,6 +39,8 @@ package struct HistoryReport: Codable, Equatable, Sendable {
     package var slow: [SlowCommand]
     /// The latest last.
     package var problems: [ProblemHistory.Entry]
+    /// Absent if no proxy has reported in that time.
+    package var proxies: Proxies?
 }
 
 extension HistoryReport {
@@ -53,6 +61,11 @@ extension HistoryReport {
                     key: command.key.isEmpty
                         ? nil : String(decoding: command.key, as: UTF8.self),
                     client: command.client == "?:0" ? nil : command.client)
-            }, problems: problems)
+            }, problems: problems,
+            proxies: history.proxySamples(now: now).map { samples in
+                Proxies(
+                    requests: samples.map { $0?.requestRate },
+                    failures: samples.map { $0?.failureRate })
+            })
     }
 }

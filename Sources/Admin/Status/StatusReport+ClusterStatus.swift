@@ -74,8 +74,19 @@ extension StatusReport {
             locks: status.busyKeys.locks.isEmpty ? nil : status.busyKeys.locks.map(Lock.init),
             stopping: status.isStopping ? true : nil)
         for index in shards.indices { shards[index].databases = databases(of: shards[index]) }
+        if !status.proxies.isEmpty {
+            proxies = status.proxies.map(Proxy.init).sorted { $0.requests > $1.requests }
+        }
         let found = findProblems(warnings: status.warnings)
         problems = found.isEmpty ? nil : found
+    }
+}
+
+extension StatusReport.Proxy {
+    init(_ proxy: ProxyTraffic.Proxy) {
+        self.init(
+            id: proxy.id.description, host: proxy.host, clients: proxy.activity.clientCount,
+            requests: proxy.activity.requestRate, failures: proxy.activity.failureRate)
     }
 }
 

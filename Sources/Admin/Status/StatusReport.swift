@@ -103,6 +103,15 @@ package struct StatusReport: Codable, Equatable, Sendable {
         var evictions: Int?
     }
 
+    package struct Proxy: Codable, Equatable, Sendable {
+        package var id: String
+        package var host: String
+        package var clients: Int
+        /// As in ``Activity``. No node counts these requests.
+        package var requests: Int
+        package var failures: Int
+    }
+
     package struct Replica: Codable, Equatable, Sendable {
         package var node: String
         package var replica: UInt64
@@ -258,6 +267,8 @@ package struct StatusReport: Codable, Equatable, Sendable {
     package var stopping: Bool?
     /// True while the node that answers reads its WAL, and knows only itself; else absent.
     package var starting: Bool?
+    /// Those that report to the node that answers, the busiest first; absent when there are none.
+    package var proxies: [Proxy]?
 
     package var ownProgress: Progress? { nodes.first { $0.id == node }?.progress }
 

@@ -22,8 +22,24 @@ package struct StatusTable {
         let summary: [String] =
             [header] + (report.problems ?? []).flatMap(lines) + passed
             + report.missing.map { "NOT READY: \($0)" }
-        let tables: [String] = [["", nodes], catchUp, moves, ["", shards], busyKeys].flatMap { $0 }
+        let tables: [String] = [["", nodes], proxies, catchUp, moves, ["", shards], busyKeys]
+            .flatMap { $0 }
         return (summary.map(\.escapedForTerminal) + tables).joined(separator: "\n")
+    }
+
+    private static let proxyLimit = 10
+
+    private var proxies: [String] {
+        guard let all = report.proxies else { return [] }
+        var table = TextTable(["PROXY", "HOST", "CLIENTS", "REQUESTS/S", "FAILURES/S"])
+        func add(_ name: String, _ host: String, _ group: ArraySlice<StatusReport.Proxy>) {
+            let columns = [group.map(\.clients), group.map(\.requests), group.map(\.failures)]
+            table.add([name, host] + columns.map { "\($0.reduce(0, &+))" })
+        }
+        for proxy in all.prefix(Self.proxyLimit) { add(proxy.id, proxy.host, [proxy]) }
+        let rest = all.dropFirst(Self.proxyLimit)
+        if !rest.isEmpty { add("\(rest.count) more", "-", rest) }
+        return ["", table.text]
     }
 
     private var catchUp: [String] {

@@ -16,6 +16,8 @@ package struct ProxyCore: Sendable {
         /// For the proxy's event loop.
         case deliver(CoreMessage)
         case inherit(InheritedSettings)
+        /// The members that don't answer, and those that do but are cut off from their peers.
+        case nodesFailed(absent: [NodeID], isolated: [NodeID])
         /// The metadata has become stale, so the clients' permissions may have been revoked.
         case disconnectClients
         case log(LogLevel, String)
@@ -30,7 +32,10 @@ package struct ProxyCore: Sendable {
     private let seeds: [PeerLink]
     private let timeoutMilliseconds: Int
     private var directory = DirectoryState()
-    private var connected: [NodeID] = []
+    private var liveness = NodeLiveness()
+    /// What the event loop has been told.
+    private var failed: (absent: [NodeID], isolated: [NodeID]) = ([], [])
+    private var activity = ProxyActivity()
     /// The last status of each connected member.
     private var statuses = SortedMap<NodeID, ProxyUpdate.Status>()
     /// Kept while a member is down, so that its failure changes no setting.
@@ -99,7 +104,9 @@ package struct ProxyCore: Sendable {
             mayExcuseStall = false
             freshUntil = max(freshUntil, now.advanced(milliseconds: Self.silenceMilliseconds))
         }
-        for node in connected { send(.poll(sentAt: now), to: node, into: &effects) }
+        liveness.notePoll()
+        reportFailures(into: &effects)
+        for node in liveness.connected { poll(node, now: now, into: &effects) }
         if isServing, now >= freshUntil {
             isServing = false
             effects.append(.log(.warning, "disconnecting all clients: \(obstacle ?? "")"))
@@ -119,14 +126,14 @@ package struct ProxyCore: Sendable {
     package mutating func linkChanged(
         _ node: NodeID, isUp: Bool, now: Instant, into effects: inout [Effect]
     ) {
-        connected.removeAll { $0 == node }
+        liveness.linkChanged(node, isUp: isUp)
+        reportFailures(into: &effects)
         statuses[node] = nil
         refusals[node] = nil
         passwordWarnings[node] = nil
         for (ticket, change) in changes where change.node == node { giveUp(ticket, into: &effects) }
         guard isUp else { return }
-        connected.append(node)
-        send(.poll(sentAt: now), to: node, into: &effects)
+        poll(node, now: now, into: &effects)
     }
 
     /// Returns whether `refusal` is a new one. It is `nil` if the node did not answer.
@@ -135,10 +142,11 @@ package struct ProxyCore: Sendable {
         return refusal != nil && refusal != refusals[node]
     }
 
-    /// Handles a message that the event loop has addressed to its home. Its periodic reports have no reader.
+    /// Handles a message that the event loop has addressed to its home.
     package mutating func received(
         _ message: CoreMessage, now: Instant, into effects: inout [Effect]
     ) {
+        if case .activity(let report) = message, let own = report.proxy { activity = own }
         guard case .changeDirectory(let ticket, let wish) = message else { return }
         let frame = ProxyRequest.change(ticket: ticket, wish).frame
         guard frame.body.count <= changeByteLimit else {
@@ -163,7 +171,7 @@ package struct ProxyCore: Sendable {
             follow(try DirectoryState(decoding: bytes), into: &effects)
             // Confirms this epoch, or announces one that appeared during the fetch.
             nextFetchAt = now
-            send(.poll(sentAt: now), to: node, into: &effects)
+            poll(node, now: now, into: &effects)
         case .settings(let inherited):
             guard directory.nodes[node] != nil else { return }
             settings[node] = inherited
@@ -189,6 +197,8 @@ package struct ProxyCore: Sendable {
         }
         guard directory.nodes[node] != nil else { return }
         statuses[node] = status
+        liveness.noteAnswer(from: node, isCurrent: status.isCurrent)
+        reportFailures(into: &effects)
         for hint in status.leaders where hint.term >= leaders[hint.group]?.term ?? .zero {
             leaders[hint.group] = hint
         }
@@ -218,6 +228,20 @@ package struct ProxyCore: Sendable {
             inheritSettings(into: &effects)
         }
         updateLinks(into: &effects)
+    }
+
+    private mutating func reportFailures(into effects: inout [Effect]) {
+        let members = directory.nodes.keys
+        let found = (liveness.absent(of: members), liveness.isolated(of: members))
+        guard found != failed else { return }
+        failed = found
+        effects.append(.nodesFailed(absent: failed.absent, isolated: failed.isolated))
+    }
+
+    /// A seed knows the proxy under another ID, and would count its activity twice.
+    private func poll(_ node: NodeID, now: Instant, into effects: inout [Effect]) {
+        let isMember = directory.nodes[node] != nil
+        send(.poll(sentAt: now, isMember ? activity : nil), to: node, into: &effects)
     }
 
     private func inheritSettings(into effects: inout [Effect]) {

@@ -27,14 +27,17 @@ package struct ProxyHost: Sendable {
 
     /// Handles the body of a proxy's control frame.
     package mutating func receive(
-        _ body: [UInt8], from proxy: NodeID, home: inout HomeCore, now: Instant,
+        _ body: [UInt8], from proxy: NodeID, at host: String, home: inout HomeCore, now: Instant,
         into effects: inout [HomeEffect]
     ) {
         guard let request = try? ProxyRequest(decoding: body, password: password) else {
             return home.noteUnreadable()
         }
         switch request {
-        case .poll(let sentAt):
+        case .poll(let sentAt, let activity):
+            if let activity {
+                home.proxyTraffic.record(.init(id: proxy, host: host, activity: activity), now: now)
+            }
             let isNew = subscribers[proxy] == nil
             if isNew {
                 refresh(from: home, now: now, into: &effects)
@@ -69,7 +72,10 @@ package struct ProxyHost: Sendable {
         if !subscribers.isEmpty { refresh(from: home, now: now, into: &effects) }
     }
 
-    package mutating func linkLost(to proxy: NodeID) { subscribers[proxy] = nil }
+    package mutating func linkLost(to proxy: NodeID, home: inout HomeCore) {
+        subscribers[proxy] = nil
+        home.proxyTraffic.forget(proxy)
+    }
 
     private mutating func finish(
         _ ticket: UInt64, into effects: inout [HomeEffect], with update: (UInt64) -> ProxyUpdate

@@ -2,12 +2,14 @@ import Commands
 import Gossip
 import NodeProtocol
 import Primitives
+import Telemetry
 import Topology
 
 /// A proxy's control message to a node: the body of a ``FrameType/home`` frame on a proxy link.
 enum ProxyRequest: Sendable {
     /// Asks for a ``ProxyUpdate/status(_:)``. The first one on a link also subscribes to changes.
-    case poll(sentAt: Instant)
+    /// Releases before 0.4.0 neither send nor read the activity.
+    case poll(sentAt: Instant, ProxyActivity?)
     case fetchDirectory
     /// `CONFIG SET` or an ACL change, which the node proposes as its own.
     case change(ticket: UInt64, DirectoryWish)
@@ -32,7 +34,8 @@ enum ProxyRequest: Sendable {
 
     private var fields: (Kind, UInt64, [[UInt8]]) {
         switch self {
-        case .poll(let sentAt): return (.poll, sentAt.nanoseconds, [])
+        case .poll(let sentAt, let activity):
+            return (.poll, sentAt.nanoseconds, activity.map { [$0.encoded] } ?? [])
         case .fetchDirectory: return (.fetchDirectory, 0, [])
         case .change(let ticket, .parameters(let values)):
             let texts: [String] = values.flatMap { [$0.name, $0.value] }
@@ -55,7 +58,9 @@ enum ProxyRequest: Sendable {
             words.append(try reader.readSized("argument"))
         }
         switch kind {
-        case .poll: self = .poll(sentAt: Instant.zero.advanced(nanoseconds: number))
+        case .poll:
+            let activity = words.isEmpty ? nil : try ProxyActivity(decoding: words[0])
+            self = .poll(sentAt: Instant.zero.advanced(nanoseconds: number), activity)
         case .fetchDirectory: self = .fetchDirectory
         case .setParameters where words.count % 2 == 0:
             let texts = words.map { String(decoding: $0, as: UTF8.self) }

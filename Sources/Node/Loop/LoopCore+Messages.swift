@@ -413,6 +413,7 @@ extension LoopCore {
             settler.republish()
         }
         if kind == .bulk, isUp { announcePause(to: [node], now: now) }
+        if kind == .bulk, isUp { requestBaselines(now: now.boot) }
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)
             incoming.linkLost(to: node, now: now, using: &services)

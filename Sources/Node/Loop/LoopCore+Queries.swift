@@ -6,6 +6,7 @@ import Replication
 import ScatterGather
 import Sessions
 import ShardState
+import Telemetry
 
 /// Begins fan-outs, performs the effects of ``ScatterGather``, and does this event loop's part of each query.
 extension LoopCore {
@@ -81,13 +82,22 @@ extension LoopCore {
             var own = countersReport(withCalls: withCalls)
             own.add(services.executor.calls.caughtErrors)
             result = .report(own)
+        case .counterSamples(let withCalls):
+            var own = countersReport(withCalls: withCalls)
+            own.add(services.executor.calls.caughtErrors)
+            let run = services.outbox.ownAddress.incarnation &+ administration.resetCount
+            result = .counterSamples([
+                CounterSample(
+                    loop: services.settings.loopIndex, run: run, counts: ExecutionCounts(own))
+            ])
         case .scriptDenials:
             let log = services.executor.accessLog
             result = .encoded(log.encoded(onlyScripts: true, firstID: firstClientID, now: now.boot))
         case .resetScriptDenials:
             services.executor.accessLog.removeScriptDenials()
             result = .done
-        case .memoryStatistics, .memoryFindings: result = .report(report(withCalls: false))
+        case .memoryStatistics, .memoryFindings, .nodeMemory:
+            result = .report(report(withCalls: false))
         case .resetStatistics:
             resetStatistics()
             result = .done
@@ -133,7 +143,15 @@ extension LoopCore {
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }
+        guard query.usesPeerCounters, services.settings.loopIndex == 0, replicas.journal.isOpen
+        else {
+            return finishPart(number, result)
+        }
+        gathers.addParts(1, to: number)
         finishPart(number, result)
+        let counts = administration.peerCounters.begin(
+            query, for: number, through: &peerQueries, now: now.boot, using: &services)
+        if let counts { finishPart(number, counts) }
     }
 
     /// Records a part's result, and answers the client if that completes its query.

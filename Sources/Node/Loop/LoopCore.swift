@@ -120,7 +120,7 @@ package struct LoopCore: ~Copyable {
             busy: busy + announcements.delayedGroups + replicas.pausedShards(areDrained: false),
             now: now, using: &services)
         resumeSuspended(now: now)
-        if administration.rates.measure(services.statistics, now: now.boot) { reportActivity() }
+        if administration.rates.measure(counters, now: now.boot) { reportActivity() }
         replicas.reportStatus(now: now, using: &services)
     }
 

@@ -1,6 +1,7 @@
 import NodeProtocol
 import Primitives
 import Replication
+import ScatterGather
 import Sessions
 import ShardState
 import Telemetry
@@ -25,6 +26,10 @@ struct LoopAdministration: Sendable {
     /// The counts of `INFO` at the last `CONFIG RESETSTAT`.
     var baseline = LoopStatistics()
     var errorBaseline = 0
+    var resetCount: UInt64 = 0
+    var peerCounters = PeerCounters()
+    /// On a proxy: what `INFO memory` last showed, and shows again if no node answers.
+    var fullestNode: NodeMemory?
     var rates = ServiceRates()
     /// What the home core has been told of.
     var reportedLatency = LatencyHistogram()

@@ -71,22 +71,46 @@ extension LoopCore {
         return section
     }
 
-    private func memorySection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
+    /// A proxy takes all figures from one node, so that their ratios are true.
+    private func memorySection(_ own: LoopReport, _ wish: InfoWish) -> InfoSection {
+        guard let fullest = administration.fullestNode else {
+            var report = own
+            report.peakByteCount = administration.peakByteCount
+            return memorySection(report, on: services.settings.host, wish)
+        }
+        var (report, host) = (fullest.report, services.settings.host)
+        host?.memoryByteCount = report.systemByteCount
+        host?.startupByteCount = report.startupByteCount
+        report.peakByteCount = max(report.peakByteCount, report.memoryByteCount)
+        // The node may not have applied this client's `CONFIG SET` yet.
+        if services.cluster.directory.number(ofParameter: "maxmemory") != nil {
+            report.memoryLimit = own.memoryLimit
+        }
+        var section = memorySection(report, on: host, wish)
+        let name = services.cluster.directory.nodes[fullest.node]?.addresses.name ?? ""
+        section.add("martlet_memory_node", name.isEmpty ? fullest.node.description : name)
+        if let usage = own.usage { section.add("martlet_proxy_rss", usage.residentByteCount) }
+        return section
+    }
+
+    private func memorySection(_ report: LoopReport, on host: HostFacts?, _ wish: InfoWish)
+        -> InfoSection
+    {
         var section = InfoSection(name: "Memory")
         section.add("used_memory", report.memoryByteCount)
         section.add("used_memory_human", Self.human(report.memoryByteCount))
-        if let usage = administration.processUsage {
+        if let usage = report.usage {
             section.add("used_memory_rss", usage.residentByteCount)
             section.add("used_memory_rss_human", Self.human(usage.residentByteCount))
         }
-        let (used, peak) = (report.memoryByteCount, administration.peakByteCount)
+        let (used, peak) = (report.memoryByteCount, report.peakByteCount)
         section.add("used_memory_peak", peak)
         section.add("used_memory_peak_human", Self.human(peak))
         section.add("used_memory_peak_perc", Self.percent(used, of: peak))
         section.add("used_memory_overhead", used - report.keyspaceByteCount)
         section.add("used_memory_dataset", report.keyspaceByteCount)
         section.add("used_memory_dataset_perc", Self.percent(report.keyspaceByteCount, of: used))
-        if let host = services.settings.host {
+        if let host {
             section.add("total_system_memory", host.memoryByteCount)
             section.add("total_system_memory_human", Self.human(host.memoryByteCount))
         }
@@ -100,7 +124,7 @@ extension LoopCore {
         section.add(
             "martlet_database_memory", report.databaseByteCounts[Int(wish.database.rawValue)])
         section.add("mem_not_counted_for_evict", report.garbageByteCount)
-        if let fragmentation = MemoryReport(report, host: services.settings.host).fragmentation {
+        if let fragmentation = MemoryReport(report, host: host).fragmentation {
             section.add("mem_fragmentation_ratio", fragmentation.ratio)
             section.add("mem_fragmentation_bytes", fragmentation.byteCount)
         }

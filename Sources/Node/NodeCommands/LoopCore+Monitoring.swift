@@ -1,6 +1,6 @@
 import Commands
 import NodeProtocol
-import Primitives
+package import Primitives
 import RESP
 import ScatterGather
 import Sessions
@@ -50,7 +50,9 @@ extension LoopCore {
             return run(.latency(.graph(words[0], seconds: seconds)), for: index, now: now)
         case "DOCTOR": return run(.latency(.doctor(seconds: seconds)), for: index, now: now)
         case "RESET": return run(.resetLatency(words), for: index, now: now)
-        case "HISTOGRAM": return run(.histograms(words), for: index, now: now)
+        case "HISTOGRAM":
+            let isClusterWide = services.connections[index].isStandaloneClient
+            return run(.histograms(words, isClusterWide: isClusterWide), for: index, now: now)
         default:
             return services.refuse(
                 Requester(index),
@@ -78,6 +80,7 @@ extension LoopCore {
     /// Sets the counts of `INFO` to 0.
     mutating func resetStatistics() {
         administration.baseline = counters
+        administration.resetCount += 1
         administration.errorBaseline = services.connections.writer.errorCount
         services.connections.writer.resetErrorCounts()
         services.executor.calls.reset()
@@ -105,6 +108,7 @@ extension LoopCore {
         case (.report(let wish), .report(let report)):
             administration.peakByteCount = max(
                 administration.peakByteCount, report.peakByteCount, report.memoryByteCount)
+            if let fullest = report.fullestNode { administration.fullestNode = fullest }
             services.connections.writer.verbatim(info(wish, report))
         case (.backgroundSave(_, isQueued: false), _):
             services.connections.writer.simple("Background saving started")
@@ -133,7 +137,7 @@ extension LoopCore {
             if let all = try? AccessLog(reading: &reader, now: now) { log.add(all) }
             log.write(newest: count, now: now, into: &services.connections.writer)
         case (.latency(let question), .latency(let monitor)): write(monitor, as: question)
-        case (.histograms(let names), .report(let report)):
+        case (.histograms(let names, _), .report(let report)):
             writeHistograms(report.calls?.rows ?? [], of: names)
         case (.census(let census), .subscriptions(let counts)):
             services.connections.writer.write(census.reply(to: counts))
@@ -283,7 +287,7 @@ extension LoopCore {
         }
         guard replicas.journal.isOpen else { return }
         if case .monitor = query { pollForMonitors(for: number, now: now) }
-        for part in PeerQuery.parts(of: query) {
+        for part in PeerQuery.parts(of: query, isProxy: services.settings.proxyListener != nil) {
             if let id = part.targetClientID, isLocal(clientID: id) { continue }
             if case .invalidate = part,
                 services.cluster.directory.level < ApplyLevel.remoteRedirects
@@ -330,7 +334,21 @@ extension LoopCore {
         }
     }
 
+    mutating func requestBaselines(now: Instant) {
+        guard services.settings.loopIndex == 0, replicas.journal.isOpen else { return }
+        administration.peerCounters.requestBaselines(
+            through: &peerQueries, now: now, using: &services)
+    }
+
+    /// Tells a proxy's event loop which nodes have failed; see ``ClusterView/isolatedNodes``.
+    package mutating func nodesFailed(absent: [NodeID], isolated: [NodeID], now: Moment) {
+        services.cluster.absentNodes = absent
+        services.cluster.isolatedNodes = isolated
+        requestBaselines(now: now.boot)
+    }
+
     mutating func tickQueries(now: Instant) {
+        requestBaselines(now: now)
         administration.peakByteCount = max(administration.peakByteCount, replicas.memory.node.used)
         if peerQueries.isIdle, fsyncWaits.isEmpty { return }
         for outcome in peerQueries.takeExpired(now: now, services) { conclude(outcome) }
@@ -341,6 +359,12 @@ extension LoopCore {
     private mutating func conclude(_ outcome: PeerQueries.Outcome) {
         if case .logSyncs = outcome.query {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
+        } else if outcome.query.isAboutCounters {
+            guard let counts = administration.peerCounters.receive(outcome) else { return }
+            finishPart(outcome.gather, counts)
+        } else if case .nodeMemory(var memory)? = outcome.result {
+            memory.node = outcome.peer
+            finishPart(outcome.gather, .nodeMemory(memory))
         } else if case .monitorLines = outcome.query, outcome.role != .relayed {
             if case .encoded(let lines)? = outcome.result {
                 subscribers.show(ofPeer: lines, using: &services)
@@ -425,6 +449,8 @@ extension LoopCore {
         report.denialCounts = services.executor.denialCounts
         report.peakByteCount = administration.peakByteCount
         report.usage = administration.processUsage
+        report.systemByteCount = services.settings.host?.memoryByteCount ?? 0
+        report.startupByteCount = services.settings.host?.startupByteCount ?? 0
         for index in services.connections.indices where services.connections[index].isOpen {
             if let reason = services.connections[index].waitReason, reason != .readIndex {
                 report.queues.waitingClientCount += 1
@@ -456,6 +482,12 @@ extension LoopCore {
             activity.slowCommands.keepSlowest(limit)
         }
         activity.busyKeys = replicas.busyKeySearch.found
+        if services.settings.proxyListener != nil {
+            let clientCount = services.connections.indices.count {
+                services.connections[$0].isOpen && services.connections[$0].hasSocket
+            }
+            activity.proxy = ProxyActivity(counters, administration.rates, clientCount: clientCount)
+        }
         services.outbox.post(.activity(activity), to: .home)
     }
 

@@ -52,7 +52,9 @@ final class ProxyRouter {
     }
 
     var counts: ProxyCounts {
-        ProxyCounts(connected: routes.values.count { !$0.isDiscovery }, departed: departures.count)
+        ProxyCounts(
+            connected: routes.values.count { !$0.isDiscovery }, departed: departures.count,
+            traffic: shell.home?.proxyTraffic(now: SystemClock.now().boot) ?? ProxyActivity())
     }
 
     /// Takes over a connection whose other end has proven `proxy.secret`.
@@ -93,7 +95,7 @@ final class ProxyRouter {
         case .changed(let isUp): if isUp { connect(route) } else { disconnect(route) }
         case .control(let body):
             guard routes[route.proxy] == route else { return }
-            shell.home?.received(frame: body, fromProxy: route.proxy, now: shell.eventTime())
+            shell.home?.received(frame: body, fromProxy: route, now: shell.eventTime())
         case .send(let frame): linkToFlush(route)?.send(frame)
         case .tellWhenSent(let loop): linkToFlush(route)?.tellWhenSent(loop)
         case .drained: shell.core.linkIsFree(to: route.proxy, now: shell.eventTime())

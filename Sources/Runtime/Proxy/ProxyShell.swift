@@ -105,6 +105,9 @@ final class ProxyShell {
             case .inherit(let settings):
                 shell.needsEndOfTurn = true
                 shell.core.inherit(settings, now: now)
+            case .nodesFailed(let absent, let isolated):
+                shell.needsEndOfTurn = true
+                shell.core.nodesFailed(absent: absent, isolated: isolated, now: now)
             case .disconnectClients: disconnectClients(now: now)
             case .log(let level, let text): shell.context.log(level, text)
             }

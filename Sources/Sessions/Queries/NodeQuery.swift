@@ -21,8 +21,11 @@ package enum NodeQuery: Sendable {
     case keyspace
     /// For a peer: what this node has recorded as it executed commands.
     case executionCounts(withCalls: Bool)
+    case counterSamples(withCalls: Bool)
     case scriptDenials
     case resetScriptDenials
+    /// For a proxy: the figures of `INFO memory`.
+    case nodeMemory
     /// What `INFO` tells.
     case report(InfoWish)
     /// The same figures, for `MEMORY STATS` and `MEMORY DOCTOR`.
@@ -50,7 +53,7 @@ package enum NodeQuery: Sendable {
     case latency(LatencyQuestion)
     case resetLatency([String])
     /// The latency histograms of these commands; without any names, of all.
-    case histograms([String])
+    case histograms([String], isClusterWide: Bool)
     case keyCountInSlot(SlotID)
     case keysInSlot(SlotID, count: Int)
     /// `PUBSUB` on the cluster listener.
@@ -68,6 +71,16 @@ package enum NodeQuery: Sendable {
     package var isWait: Bool {
         switch self {
         case .replicas, .fsyncs: true
+        default: false
+        }
+    }
+
+    /// Whether it reads or resets the counters that this process has collected from other nodes.
+    package var usesPeerCounters: Bool {
+        switch self {
+        case .report(let wish): wish.isStandaloneClient && wish.takesExecutionCounts
+        case .histograms(_, let isClusterWide): isClusterWide
+        case .resetStatistics: true
         default: false
         }
     }
@@ -99,6 +112,8 @@ package enum QueryResult: Sendable {
     case latency(LatencyMonitor)
     case names([String])
     case executionCounts(ExecutionCounts)
+    case counterSamples([CounterSample])
+    case nodeMemory(NodeMemory)
     /// Records in the wire format, for a peer.
     case encoded([UInt8])
     case keys([[UInt8]])
@@ -142,6 +157,11 @@ package enum QueryResult: Sendable {
             self = .names(left + right.filter { !left.contains($0) })
         case (.report(var sum), .executionCounts(let part)):
             part.add(to: &sum)
+            self = .report(sum)
+        case (.counterSamples(let left), .counterSamples(let right)):
+            self = .counterSamples(left + right)
+        case (.report(var sum), .nodeMemory(let part)):
+            sum.fullestNode = part.fuller(sum.fullestNode)
             self = .report(sum)
         case (.encoded(let left), .encoded(let right)): self = .encoded(left + right)
         case (.keys(let left), .keys(let right)): self = .keys(left + right)

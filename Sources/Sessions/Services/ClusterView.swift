@@ -22,6 +22,8 @@ package struct ClusterView: Sendable {
     package var standing = Standing.serves
     /// Those that don't answer.
     package var absentNodes: [NodeID] = []
+    /// On a proxy: those that answer it, but are cut off from their peers.
+    package var isolatedNodes: [NodeID] = []
     /// Of the nodes whose loops are known to have ports of their own.
     package var loopPorts = SortedMap<NodeID, [UInt16]>()
     /// What database 0 of standalone clients is: by the settings until the directory says it.
@@ -152,7 +154,9 @@ package struct ClusterView: Sendable {
     /// The reachable replicas besides the leader, of the shard that has the fewest.
     package var connectedFollowerCount: Int {
         let counts = directory.shards.values.map { shard in
-            shard.replicas.count { !absentNodes.contains($0.node) }
+            shard.replicas.count {
+                !absentNodes.contains($0.node) && !isolatedNodes.contains($0.node)
+            }
         }
         return max((counts.min() ?? 0) - 1, 0)
     }

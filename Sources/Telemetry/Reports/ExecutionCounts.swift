@@ -15,6 +15,8 @@ package struct ExecutionCounts: Sendable {
     /// By name, because releases number their commands differently.
     private var calls = SortedMap<String, CommandCalls.Row>()
 
+    package init() { totals = Self.fields.map { _ in 0 } }
+
     package init(_ report: LoopReport) {
         totals = Self.fields.map { report[keyPath: $0] }
         errors = report.errors
@@ -27,6 +29,47 @@ package struct ExecutionCounts: Sendable {
         for (field, total) in zip(Self.fields, totals) { report[keyPath: field] += total }
         for (code, count) in errors { report.errors[code, default: 0] += count }
         for row in calls.values { report.calls?.add(row) }
+    }
+
+    /// Whether any counter is lower than in `other`.
+    func isBelow(_ other: Self, withCalls: Bool) -> Bool {
+        if zip(totals, other.totals).contains(where: { $0 < $1 }) { return true }
+        if other.errors.contains(where: { errors[$0.0] ?? 0 < $0.1 }) { return true }
+        return withCalls
+            && other.calls.values.contains { (calls[$0.name]?.count.calls ?? 0) < $0.count.calls }
+    }
+
+    /// Raises each counter that is higher in `newer`, and adds the difference to `sum`.
+    mutating func raise(to newer: Self, addingRiseTo sum: inout Self) {
+        func raise<Count: FixedWidthInteger>(
+            _ seen: inout Count, _ new: Count, _ sum: inout Count, limit: Int = largestQuantity
+        ) {
+            guard new > seen else { return }
+            sum += min(new - seen, Count(limit) - sum)
+            seen = new
+        }
+        for index in totals.indices {
+            raise(&totals[index], newer.totals[index], &sum.totals[index])
+        }
+        for (code, count) in newer.errors {
+            raise(&errors[code, default: 0], count, &sum.errors[code, default: 0])
+        }
+        sum.errors.removeAll { $1 == 0 }
+        for (name, row) in newer.calls {
+            var seen = calls[name] ?? CommandCalls.Row(name: name)
+            var total = sum.calls[name] ?? CommandCalls.Row(name: name)
+            raise(&seen.count.calls, row.count.calls, &total.count.calls)
+            raise(&seen.count.rejected, row.count.rejected, &total.count.rejected)
+            raise(&seen.count.failed, row.count.failed, &total.count.failed)
+            raise(
+                &seen.count.nanoseconds, row.count.nanoseconds, &total.count.nanoseconds,
+                limit: .max)
+            for (bucket, count) in row.buckets.enumerated() where count > 0 {
+                raise(&seen.buckets[bucket], count, &total.buckets[bucket])
+            }
+            calls[name] = seen
+            sum.calls[name] = total
+        }
     }
 
     // MARK: Wire format

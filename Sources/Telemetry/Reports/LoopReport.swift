@@ -75,6 +75,10 @@ package struct LoopReport: Sendable {
     package var changeCount = 0
     /// Of the process.
     package var usage: ProcessUsage?
+    /// See ``HostFacts``; 0 where there is no process to measure.
+    package var (systemByteCount, startupByteCount) = (0, 0)
+    /// On a proxy: the fullest of the nodes that have answered.
+    package var fullestNode: NodeMemory?
 
     package init() {}
 
@@ -193,6 +197,8 @@ package struct LoopReport: Sendable {
         saves.add(other.saves)
         isSnapshotRefused = isSnapshotRefused || other.isSnapshotRefused
         usage = usage ?? other.usage
+        systemByteCount = max(systemByteCount, other.systemByteCount)
+        startupByteCount = max(startupByteCount, other.startupByteCount)
     }
 }
 

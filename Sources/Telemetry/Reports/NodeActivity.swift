@@ -59,6 +59,8 @@ package struct LoopActivity: Sendable {
     package var commitLatency = LatencyHistogram()
     package var slowCommands: [SlowCommand] = []
     package var busyKeys = BusyKeys()
+    /// Only on a proxy.
+    package var proxy: ProxyActivity?
 
     package init() {}
 }
