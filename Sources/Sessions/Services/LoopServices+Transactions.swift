@@ -159,9 +159,9 @@ extension LoopServices {
         }
         connections.writer.version = once.version
         let start = connections.writer.buffer.count
-        context.isReplyKept = true
+        (context.isReplyKept, executor.isForOnceOnly) = (true, isDiscarding)
         run(queued, of: request, on: machine, &context, for: session)
-        context.isReplyKept = false
+        (context.isReplyKept, executor.isForOnceOnly) = (false, false)
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
             once.keep(reply.buffer.span.extracting(start...), to: request, in: &keyspace, &context)
         }
@@ -171,6 +171,7 @@ extension LoopServices {
         }
         connections.writer.version = version
         if isDiscarding {
+            (context.report.hits, context.report.misses) = (0, 0)
             connections.writer.dropReply()
             connections.writer.begin(version: version, isDiscarding: true)
         }

@@ -60,6 +60,7 @@ extension CommandExecutor {
             mayWrite: !isRead && !call.flags.contains(.noWrites),
             lacksMemory: try call.admit(asRead: isRead, context),
             counts: !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept),
+            isMeasured: !reply.isDiscarding && !isForReceiptOnly && !isForOnceOnly,
             rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
             before: (context.madeByteCount, context.storedByteCount))
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
@@ -131,7 +132,7 @@ extension CommandExecutor {
             scriptForecast.record(byteCount, of: request[1], now: present.boot)
         }
         if script.hasSeenError, reply.errorCount != errorCount { calls.caughtErrors.notePassedOn() }
-        if !isRead, script.counts {
+        if !isRead, script.isMeasured {
             calls.scriptLookups.hits &+= script.hits
             calls.scriptLookups.misses &+= script.misses
         }
@@ -321,7 +322,7 @@ extension CommandExecutor {
             }
             try check(request, row, from: &script, context, work: &workOfRights)
             try call(request, row, from: &script, on: machine, &context, into: &reply)
-            if script.counts, !context.report.isSuspended {
+            if script.isMeasured, !context.report.isSuspended {
                 calls.count(row, failed: reply.isError)
             }
             if scriptTrace.isOn, !context.report.isSuspended {
@@ -329,9 +330,9 @@ extension CommandExecutor {
             }
         } catch {
             reply.error(error.text)
-            if script.counts, !context.report.isSuspended, let row { calls.rejected(row) }
+            if script.isMeasured, !context.report.isSuspended, let row { calls.rejected(row) }
         }
-        if script.counts, reply.isError, !context.report.isSuspended {
+        if script.isMeasured, reply.isError, !context.report.isSuspended {
             calls.caughtErrors.note(reply.errorBeginning)
             script.hasSeenError = true
         }
@@ -367,7 +368,7 @@ extension CommandExecutor {
         if let rights = script.rights,
             let denial = rights.denial(of: request, row: index, work: &work)
         {
-            if script.counts {
+            if script.isMeasured {
                 deny(
                     AccessLog.Event(
                         reason: AccessLog.Reason(denial), context: .lua,

@@ -48,6 +48,8 @@ package struct CommandExecutor: ~Copyable {
     package var continuation = Continuation()
     /// Whether the reply is written only for a receipt. The call is then counted and logged elsewhere.
     package var isForReceiptOnly = false
+    /// The same for a reply that is written only for `ONCE` to keep.
+    package var isForOnceOnly = false
     /// For the log. Scripts are aborted only on workers.
     package var abortWarning: String?
     /// For the log, if the running script has flushed its database.

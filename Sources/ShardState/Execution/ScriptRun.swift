@@ -14,8 +14,10 @@ package struct ScriptRun {
     var hasDiverged = false
     /// Until it has written: then it may go on, so that it doesn't stay half done.
     var lacksMemory: Bool
-    /// Whether this node has the client.
+    /// Whether its reply is needed: this node has the client, or `ONCE` keeps it.
     package let counts: Bool
+    /// Whether its commands enter the statistics.
+    let isMeasured: Bool
     /// Of its user; `nil`: all.
     package let rights: Rights?
     /// From ``ApplyLevel/longCommands`` on, where its commands also count against its memory limit.
