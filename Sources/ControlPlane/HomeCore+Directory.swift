@@ -19,6 +19,7 @@ struct DirectoryProposals: Sendable {
     var levelsAt: Instant?
     var plannedAt: Instant?
     var sentinelAt: Instant?
+    var replicaPortAt: Instant?
     var masterAt: Instant?
 }
 

@@ -13,7 +13,19 @@ extension HomeCore {
                 master == nodeID
                 ? canServeAsMaster(now: now) : hasCaughtUpDirectory && verdict(on: master) == .up
             view.master = SentinelView.Instance(node: master, address: address, isDown: !isUp)
+            view.hasMasterFailed = !isUp && verdict(on: master) == .down
         }
+        for node in directory.nodes.keys where node != master {
+            let port = roster.replicaPorts[node]
+            guard port != nil || roster.addresses[node] != nil,
+                let address = port ?? standaloneAddress(of: node)
+            else { continue }
+            let instance = SentinelView.Instance(
+                node: node, address: address, isDown: !canServeClients(node, now: now))
+            view.standbys.append(instance)
+            if port != nil { view.replicas.append(instance) }
+        }
+        view.hasSuccessor = roster.master != nil && nextMaster(now: now) != nil
         for (node, address) in roster.addresses where node != nodeID {
             view.peers.append(
                 SentinelView.Instance(
@@ -27,6 +39,36 @@ extension HomeCore {
         view.quorum = (ownReports[.directory]?.status.configuration.voters.count ?? 0) / 2 + 1
         view.hasQuorum = hasReportingLeader(.directory, now: now)
         return view
+    }
+
+    /// `SENTINEL FAILOVER`: proposes a successor for the master of `epoch`. Called repeatedly until the epoch has passed.
+    package mutating func failOver(
+        after epoch: UInt64, now: Instant, into effects: inout [HomeEffect]
+    ) {
+        guard directory.sentinels.epoch == epoch, isDue(proposals.masterAt, now: now),
+            let successor = nextMaster(now: now)
+        else { return }
+        proposals.masterAt = now
+        effects.append(
+            .log(.info, "SENTINEL FAILOVER proposes node \(label(successor)) as the master"))
+        _ = submit(.switchMaster(to: successor, after: epoch), into: &effects)
+    }
+
+    package var isCutOff: Bool { isolationWatch.isolation != nil }
+
+    mutating func watchIsolation(now: Instant, into effects: inout [HomeEffect]) {
+        let wasCutOff = isCutOff
+        guard
+            isolationWatch.update(
+                directory.isFormed ? directory : formerDirectory, leaderReports, now: now)
+        else { return }
+        post(toEachLoop: .isolation(isolationWatch.isolation), into: &effects)
+        guard isCutOff != wasCutOff else { return }
+        effects.append(
+            isCutOff
+                ? .log(
+                    .warning, "this node is cut off from the cluster, and sends its clients away")
+                : .log(.info, "this node reaches the cluster again"))
     }
 
     /// Called when the directory has changed.
@@ -46,6 +88,13 @@ extension HomeCore {
         {
             proposals.sentinelAt = now
             _ = submit(.setSentinel(nodeID, settings.sentinelAddress), into: &effects)
+        }
+        if directory.level >= ApplyLevel.listedReplicas,
+            directory.sentinels.replicaPorts[nodeID] != settings.replicaAddress,
+            directory.nodes[nodeID] != nil, isDue(proposals.replicaPortAt, now: now)
+        {
+            proposals.replicaPortAt = now
+            _ = submit(.setReplicaPort(nodeID, settings.replicaAddress), into: &effects)
         }
         guard !directory.sentinels.addresses.isEmpty else { return }
         masterWatch.tick(now: now)
@@ -91,6 +140,12 @@ extension HomeCore {
             || hasReportingLeader(directory.databaseZeroShard ?? .directory, now: now)
     }
 
+    private func canServeClients(_ node: NodeID, now: Instant) -> Bool {
+        if node == nodeID { return canServeAsMaster(now: now) }
+        return linkBook.open[node] != nil && gossip.member(node)?.status == .alive
+            && node != masterWatch.failedMaster
+    }
+
     private func hasReportingLeader(_ group: GroupID, now: Instant) -> Bool {
         leaderReports[group].map { isFresh($0, now) } ?? false
     }
@@ -115,8 +170,7 @@ extension HomeCore {
             guard node != directory.sentinels.master, directory.departures[node] == nil,
                 standaloneAddress(of: node) != nil
             else { return false }
-            if node == nodeID { return canServeAsMaster(now: now) }
-            return linkBook.open[node] != nil && gossip.member(node)?.status == .alive
+            return canServeClients(node, now: now)
         }.max { rank($0) < rank($1) }
     }
 }

@@ -52,6 +52,7 @@ package struct HomeCore: ~Copyable {
     var slowNodes = SlowNodes()
     var slowLead = SlowLead()
     var masterWatch: MasterWatch
+    var isolationWatch: IsolationWatch
     /// How long the disk takes, by loop, in milliseconds.
     var diskDelays = SortedMap<Int, Int>()
     /// What the data takes in memory: of each loop of this node, and of each node, with the time when it said so.
@@ -172,6 +173,8 @@ package struct HomeCore: ~Copyable {
         nextComparisonAt = now.boot
         growth = GrowthWatch(now: now.boot)
         masterWatch = MasterWatch(downAfterMilliseconds: settings.masterDownMilliseconds)
+        isolationWatch = IsolationWatch(
+            node: known.node, limitMilliseconds: settings.cutOffMilliseconds)
         nextRegistrationAt = now.boot
         quarantines = Array(repeating: [], count: settings.loopCount)
         loopActivities = Array(repeating: LoopActivity(), count: settings.loopCount)
@@ -217,6 +220,7 @@ package struct HomeCore: ~Copyable {
         continueDraining(now: now.boot, into: &effects)
         continueLeaving(now: now.boot, into: &effects)
         tellAbsences(now: now.boot, into: &effects)
+        watchIsolation(now: now.boot, into: &effects)
         watchMaster(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
@@ -277,6 +281,8 @@ package struct HomeCore: ~Copyable {
             unreadableCount += 1
             return
         }
+        isolationWatch.heard(from: node, now: now.boot)
+        masterWatch.noteAlive(node)
         switch message {
         case .gossip(let packet):
             var news: [GossipEffect] = []
@@ -290,6 +296,7 @@ package struct HomeCore: ~Copyable {
             moveLeader(of: group, to: successor, into: &effects)
         case .reports(let reports):
             receiveReports(reports, from: node, now: now.boot, into: &effects)
+            if isCutOff { watchIsolation(now: now.boot, into: &effects) }
         case .quarantined(let replicas):
             take(replicas, from: node, now: now.boot, into: &effects)
         case .currentReplica(let group, let replica, let configuration):
@@ -366,6 +373,7 @@ package struct HomeCore: ~Copyable {
         case .groupStatus(let reports):
             guard case .loop(let loop) = core else { return }
             take(reports, loop: loop, now: now.boot, into: &effects)
+            if isCutOff { watchIsolation(now: now.boot, into: &effects) }
             announceCurrentUsers(into: &effects)
         case .quarantines(let replicas):
             guard case .loop(let loop) = core else { return }
@@ -385,7 +393,7 @@ package struct HomeCore: ~Copyable {
             .transferLeadership, .goOn,
             .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
             .continueInBackground,
-            .parametersChanged, .parametersRefused, .usersAreCurrent:
+            .parametersChanged, .parametersRefused, .isolation, .usersAreCurrent:
             preconditionFailure("a loop posted \(message) to the home")
         }
         leadDirectory(now: now.boot, into: &effects)

@@ -33,6 +33,10 @@ package struct HomeSettings: Sendable {
     package var sentinelAddress: Address?
     /// How long the Sentinel master may be silent before it is replaced.
     package var masterDownMilliseconds = 600
+    /// Where clients reach the replica port, if there is one.
+    package var replicaAddress: Address?
+    /// How long a node hears no leader before it sends its clients away. Less than their requests wait for one.
+    package var cutOffMilliseconds = 3_000
     package var gossip = GossipSettings()
     package var labels = NodeLabels()
     package var growth = GrowthSettings()

@@ -4,6 +4,10 @@ package enum ListenerKind: UInt8, Sendable {
     case plain = 2
     /// The cluster listener of one loop, which clients take for a node that leads only its shards (docs/decisions/0058).
     case loop = 3
+    /// The standalone port without writes, which Sentinel clients take for a replica.
+    case replica = 4
+
+    package var isStandalone: Bool { self == .plain || self == .replica }
 }
 
 /// A client's connection, as a loop core names it. Never reused while the process lives.

@@ -40,6 +40,8 @@ package enum CoreMessage: Sendable {
     case cluster(ClusterID)
     /// Whether clients may be served; until it is told, they may.
     case standing(Standing)
+    /// The node is cut off from its cluster; `nil` once it no longer is.
+    case isolation(Isolation?)
     /// The directory has caught up with its leader, for the first time since the start.
     case usersAreCurrent(DirectoryState)
     /// The change that the loop asked for is made: the directory has it from this epoch on. `count` is the reply, if not `OK`.

@@ -210,6 +210,12 @@ final class HomeShell {
 
     func measured(_ folder: FolderMeasures) { core.folder = folder }
 
+    var isCutOff: Bool { core.isCutOff }
+
+    func failOver(after epoch: UInt64, now: Instant) {
+        core.failOver(after: epoch, now: now, into: &effects)
+    }
+
     func sentinelView(now: Instant) -> SentinelView { core.sentinelView(now: now) }
 
     /// - Returns: Why the request is refused; `nil` when it was sent on.

@@ -12,6 +12,8 @@ final class Listeners {
     let sentinel = SentinelServer()
     /// `nil` without a Sentinel port.
     let advertisedSentinel: Address?
+    /// `nil` without a replica port.
+    let advertisedReplica: Address?
 
     /// Connections are handed to `accept`, with the number of the loop whose port they came by, and packets to `receive`. `fail` is called when nothing can be
     /// accepted for the moment.
@@ -42,12 +44,20 @@ final class Listeners {
         }
         var all = [peer, cluster] + (plain.map { [$0] } ?? [])
         if let address = configuration.sentinelListen {
-            let server = sentinel
-            let listener = try Self.open("sentinel", address, on: loop, fail) { server.accept($0) }
-            all.append(listener)
-            advertisedSentinel = configuration.sentinelAdvertise ?? listener.boundAddress
+            let bound = try sentinel.start(
+                on: address, loop, names: configuration.sentinel.masterNames)
+            advertisedSentinel = configuration.sentinelAdvertise ?? bound
         } else {
             advertisedSentinel = nil
+        }
+        if let address = configuration.replicaListen {
+            let listener = try Self.open("replica", address, on: loop, fail) {
+                accept($0, .replica, nil)
+            }
+            all.append(listener)
+            advertisedReplica = configuration.replicaAdvertise ?? listener.boundAddress
+        } else {
+            advertisedReplica = nil
         }
         let clusterAddress = cluster.boundAddress ?? configuration.clusterListen
         let (step, told) = (configuration.loopPortStep, configuration.advertised.cluster.port)

@@ -288,7 +288,7 @@ final class LoopShell {
             }
             mail = .peer(descriptor: socket.release(), context.unprovenLinks.take())
         }
-        let loop = kind == .plain ? core.loopOfDatabaseZero : loop
+        let loop = kind?.isStandalone == true ? core.loopOfDatabaseZero : loop
         let target = loop ?? nextLoop
         if loop == nil { nextLoop = (nextLoop + 1) % context.loopCount }
         if target == index { received([mail]) } else { mailboxes[target].post(mail) }

@@ -138,6 +138,11 @@ struct LoopThread: Sendable {
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
         settings.sentinelAddress = listeners.advertisedSentinel
+        settings.replicaAddress = listeners.advertisedReplica
+        // The last report's age, and two elections with the longest timeout.
+        settings.cutOffMilliseconds = max(
+            settings.cutOffMilliseconds,
+            settings.reportMilliseconds + 4 * configuration.raft.electionMilliseconds)
         settings.masterDownMilliseconds = max(
             settings.masterDownMilliseconds, 2 * configuration.raft.electionMilliseconds)
         do throws(IdentityError) {

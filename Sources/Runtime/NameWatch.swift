@@ -22,6 +22,9 @@ struct NameWatch {
         if let address = configuration.sentinelAdvertise {
             own.append(("advertise.sentinel", address))
         }
+        if let address = configuration.replicaAdvertise {
+            own.append(("advertise.replica", address))
+        }
         names = (configuration.seeds.map { ("cluster.seeds", $0) } + own).filter {
             SocketAddress($0.1) == nil
         }

@@ -18,6 +18,9 @@ package struct NodeConfiguration: Sendable {
     /// What clients are told instead of ``sentinelListen``.
     package var sentinelAdvertise: Address?
     package var sentinel = SentinelSettings()
+    package var replicaListen: Address?
+    /// What clients are told instead of ``replicaListen``.
+    package var replicaAdvertise: Address?
     /// How far the ports of the loops are from that of the cluster listener and from each other; 0: they have none.
     package var loopPortStep = 0
     /// What other nodes and clients are told. Port 0 stands for the port that was opened.

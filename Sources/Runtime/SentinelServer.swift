@@ -6,15 +6,17 @@ import Primitives
 final class SentinelServer {
     private final class Client {
         let connection: TCPConnection
+        let remote: Address
         let place: ConnectionPlaces.Place
         var session: SentinelSession
         var hasInputEnded = false
 
         init(
-            _ connection: TCPConnection, _ place: ConnectionPlaces.Place,
+            _ connection: TCPConnection, from remote: Address, _ place: ConnectionPlaces.Place,
             _ session: consuming SentinelSession
         ) {
             self.connection = connection
+            self.remote = remote
             self.place = place
             self.session = session
         }
@@ -25,10 +27,27 @@ final class SentinelServer {
     private var clients: [Int: Client] = [:]
     private var blocked: Set<Int> = []
     private var lastID = 0
-    /// The master that clients were last told about.
-    private var master: Address?
+    private var events: [SentinelEvents] = []
+    /// `nil` while the node is cut off: some clients try the next sentinel only if connecting fails.
+    private var listener: TCPListener?
+    /// `nil` without a Sentinel port, and once the node stops.
+    private var address: Address?
 
-    func accept(_ socket: consuming AcceptedSocket) {
+    /// Opens the port, and returns its address.
+    func start(on address: Address, _ loop: Loop, names: [String]) throws(StartError) -> Address? {
+        events = names.map { SentinelEvents(name: $0) }
+        try listen(on: address, loop)
+        self.address = listener?.boundAddress
+        return self.address
+    }
+
+    private func listen(on address: Address, _ loop: Loop) throws(StartError) {
+        listener = try Listeners.open(
+            "sentinel", address, on: loop, { self.owner?.shell?.acceptFailed($0) },
+            onSocket: { self.accept($0) })
+    }
+
+    private func accept(_ socket: consuming AcceptedSocket) {
         guard let shell = owner?.shell else { return }
         let context = shell.context
         if let refusal = shell.core.refusalOfClient(besides: context.clients.takenCount) {
@@ -42,7 +61,7 @@ final class SentinelServer {
         lastID += 1
         let id = lastID
         clients[id] = Client(
-            connection, context.clients.take(),
+            connection, from: remote, context.clients.take(),
             SentinelSession(id: id, settings: context.configuration.sentinel))
         connection.keepAlive(seconds: shell.core.keepAliveSeconds)
         connection.onReceive = { [unowned self] _, bytes in
@@ -68,13 +87,26 @@ final class SentinelServer {
         connection.resume()
     }
 
-    /// Announces a new master, and continues the requests that wait.
+    /// Closes or reopens the port, publishes events, and continues the requests that wait.
     func tick() {
+        guard let address, let shell = owner?.shell else { return }
+        if shell.home?.isCutOff == true { return refuseClients() }
+        do throws(StartError) {
+            if listener == nil { try listen(on: address, shell.loop) }
+        } catch {
+            shell.linkFailed("reopening the Sentinel port", "\(error)", now: shell.eventTime().boot)
+        }
         if !clients.isEmpty { serve(Array(blocked)) }
     }
 
     func close() {
         tick()
+        address = nil
+        refuseClients()
+    }
+
+    private func refuseClients() {
+        listener.take()?.close()
         for id in Array(clients.keys) { drop(id) }
     }
 
@@ -82,17 +114,19 @@ final class SentinelServer {
         guard let shell = owner?.shell, let home = shell.home else { return }
         let now = shell.eventTime().boot
         let view = home.sentinelView(now: now)
-        var ids = ids
-        // A starting node replays earlier masters, which count as down.
-        if let current = view.master, !current.isDown, current.address != master {
-            let old = master ?? current.address
-            for client in clients.values {
-                client.session.masterSwitched(from: old, to: current.address)
+        let news = events.indices.flatMap { events[$0].follow(view) }
+        for id in news.isEmpty ? ids : Array(clients.keys) {
+            guard let client = clients[id] else { continue }
+            client.session.follow(shell.core.knownUsers)
+            client.session.publish(news)
+            advance(id, view, now: now)
+            for denial in client.session.takeDenials() {
+                shell.core.noteDenial(denial, ofSentinelClient: client.remote)
             }
-            master = current.address
-            ids = Array(clients.keys)
+            if let epoch = client.session.failoverEpoch, !client.session.isClosing {
+                home.failOver(after: epoch, now: now)
+            }
         }
-        for id in ids { advance(id, view, now: now) }
     }
 
     private func advance(_ id: Int, _ view: SentinelView, now: Instant) {

@@ -57,6 +57,7 @@ extension NodeSettings {
         ]
         if let plainListen { listeners.append(("plain", plainListen, plainAdvertise)) }
         if let sentinelListen { listeners.append(("sentinel", sentinelListen, sentinelAdvertise)) }
+        if let replicaListen { listeners.append(("replica", replicaListen, replicaAdvertise)) }
         for (index, listener) in listeners.enumerated() {
             for other in listeners[..<index] where collide(listener.listen, other.listen) {
                 refuse(
@@ -80,7 +81,9 @@ extension NodeSettings {
         checkLoopPorts(
             beside: listeners.map { ($0.name, $0.listen) }
                 + (metricsListen.map { [("metrics", $0)] } ?? []), refuse)
-        for (name, address) in [("cluster", clusterListen), ("plain", plainListen)] {
+        for (name, address) in [
+            ("cluster", clusterListen), ("plain", plainListen), ("replica", replicaListen),
+        ] {
             guard let address, HostKind(address.host) != .loopback, password == nil, !isInsecure
             else { continue }
             refuse(

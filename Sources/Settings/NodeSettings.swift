@@ -32,6 +32,7 @@ package struct NodeSettings: Equatable, Sendable {
     package var adminListen = Address(host: "127.0.0.1", port: 7080)
     package var metricsListen: Address?
     package var sentinelListen: Address?
+    package var replicaListen: Address?
 
     /// For the listeners without an advertised address of their own.
     package var advertisedHost: String?
@@ -41,8 +42,9 @@ package struct NodeSettings: Equatable, Sendable {
     package var peerAdvertise: Address?
     package var adminAdvertise: Address?
     package var sentinelAdvertise: Address?
+    package var replicaAdvertise: Address?
 
-    package var sentinelMasterName = "mymaster"
+    package var sentinelMasterNames = ["mymaster"]
     package var sentinelPassword: String?
 
     package var clusterName = "martlet"
@@ -111,6 +113,11 @@ package struct NodeSettings: Equatable, Sendable {
     package var peerAddress: Address { peerAdvertise ?? advertised(peerListen) }
     /// Where the admin listener is reached.
     package var adminAddress: Address { adminAdvertise ?? advertised(adminListen) }
+    /// Where clients reach the replica port, if there is one.
+    package var replicaAddress: Address? {
+        replicaListen.map { replicaAdvertise ?? advertised($0) }
+    }
+
     /// Where clients reach the Sentinel port, if there is one.
     package var sentinelAddress: Address? {
         sentinelListen.map { sentinelAdvertise ?? advertised($0) }

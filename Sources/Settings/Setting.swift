@@ -9,6 +9,8 @@ package struct Setting: Sendable {
     /// What a setting holds and where it goes.
     package enum Kind: Sendable {
         case text(Path<String>, lengths: ClosedRange<Int>, characters: String)
+        /// One name, or a list of different ones.
+        case names(Path<[String]>, lengths: ClosedRange<Int>, countLimit: Int)
         /// A text of its own, or `file:` and the path of a file that holds it.
         case secret(Path<String?>, lengths: ClosedRange<Int>)
         case path(Path<String>)
@@ -86,6 +88,8 @@ package struct Setting: Sendable {
         switch kind {
         case .text(_, let lengths, let characters):
             "\(lengths.lowerBound) to \(lengths.upperBound) characters, of \(characters)"
+        case .names(_, let lengths, let limit):
+            "a name of \(lengths.lowerBound) to \(lengths.upperBound) letters, digits, '.', '_' and '-', or a list of up to \(limit) different names"
         case .secret(_, let lengths):
             "a text of \(lengths.lowerBound) to \(lengths.upperBound) bytes, or \"file:PATH\""
         case .path, .optionalPath:
@@ -130,6 +134,10 @@ package struct Setting: Sendable {
         case .secret(let path, _), .optionalPath(let path), .optionalText(let path),
             .optionalHost(let path):
             settings[keyPath: path].map(quoted)
+        case .names(let path, _, _):
+            settings[keyPath: path].count == 1
+                ? quoted(settings[keyPath: path][0])
+                : "[" + settings[keyPath: path].map(quoted).joined(separator: ", ") + "]"
         case .integer(let path, _): "\(settings[keyPath: path])"
         case .byteCount(let path, _): byteLiteral(settings[keyPath: path])
         case .optionalByteCount(let path, _):

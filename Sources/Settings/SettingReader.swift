@@ -25,6 +25,8 @@ extension Setting {
                 throw refused(found)
             }
             settings[keyPath: path] = text
+        case .names(let path, let lengths, let limit):
+            settings[keyPath: path] = try names(found, lengths: lengths, countLimit: limit)
         case .databaseRules(let path):
             let text = try text(found)
             do {
@@ -97,7 +99,7 @@ extension Setting {
         switch kind {
         case .integer: Int(text).map(FoundValue.integer) ?? .text(text)
         case .flag: Bool(text).map(FoundValue.flag) ?? .text(text)
-        case .addresses:
+        case .addresses, .names:
             // Only "[]" is an empty list: a variable that was never filled in would found a cluster of its own.
             .list(
                 text == "[]"
@@ -147,6 +149,22 @@ extension Setting {
     private func text(_ found: FoundValue) throws(RefusedValue) -> String {
         guard case .text(let text) = found else { throw refused(found) }
         return text
+    }
+
+    private func names(_ found: FoundValue, lengths: ClosedRange<Int>, countLimit: Int)
+        throws(RefusedValue) -> [String]
+    {
+        let values = if case .list(let values) = found { values } else { [found] }
+        guard 1...countLimit ~= values.count else { throw refused(found) }
+        var names: [String] = []
+        for value in values {
+            let name = try text(value)
+            guard lengths.contains(name.utf8.count), name.utf8.allSatisfy(isNameByte),
+                !names.contains(name)
+            else { throw refused(value) }
+            names.append(name)
+        }
+        return names
     }
 
     private func nonEmpty(_ found: FoundValue) throws(RefusedValue) -> String {

@@ -122,6 +122,10 @@ extension Setting {
             See docs/sentinel.md.
             """),
         Setting(
+            "listen.replica", .optionalListener(\.replicaListen),
+            "The replica port: a read-only standalone port, which Sentinel clients see as a replica."
+        ),
+        Setting(
             "listen.peer", .listener(\.peerListen),
             """
             Node-to-node traffic (TCP and UDP), encrypted with keys derived from cluster.secret.
@@ -152,17 +156,15 @@ extension Setting {
 
     private static let sentinel: [Setting] = [
         Setting(
-            "sentinel.master-name",
-            .text(
-                \.sentinelMasterName, lengths: 1...128,
-                characters: "letters, digits, '.', '_' and '-'"),
-            "The master name that Sentinel clients ask for."),
+            "sentinel.master-name", .names(\.sentinelMasterNames, lengths: 1...128, countLimit: 64),
+            "The names that Sentinel clients ask for. All lead to the same master and the same data."
+        ),
         Setting(
             "sentinel.password", .secret(\.sentinelPassword, lengths: 1...512),
             absence: "none: Sentinel clients need no password",
             example: "\"file:/etc/martlet/sentinel-password\"",
             """
-            Password of the Sentinel port, which is read-only and serves no data. Independent of \
+            Password of the Sentinel port. It grants only discovery. Independent of \
             security.password.
             """),
     ]
@@ -189,6 +191,11 @@ extension Setting {
             absence: "advertise.host and the port of listen.sentinel",
             example: "\"node1.example.org:26379\"",
             "Advertised address of the Sentinel port."),
+        Setting(
+            "advertise.replica", .optionalAddress(\.replicaAdvertise),
+            absence: "advertise.host and the port of listen.replica",
+            example: "\"node1.example.org:6380\"",
+            "Advertised address of the replica port."),
         Setting(
             "advertise.peer", .optionalAddress(\.peerAdvertise),
             absence: "advertise.host and the port of listen.peer",

@@ -55,6 +55,8 @@ package enum DirectoryCommand: Equatable, Sendable {
     case setSentinel(NodeID, Address?)
     /// Names a new Sentinel master, unless ``SentinelRoster/epoch`` has moved on.
     case switchMaster(to: NodeID, after: UInt64)
+    /// Records a node's replica port, or that it has none. Needs ``ApplyLevel/listedReplicas``.
+    case setReplicaPort(NodeID, Address?)
 
     /// The ``ApplyLevel`` that brought the command.
     package var level: UInt16 {
@@ -64,6 +66,7 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .splitShard, .confirmSplit: ApplyLevel.splits
         case .changeUsers: ApplyLevel.users
         case .setSentinel, .switchMaster: ApplyLevel.failover
+        case .setReplicaPort: ApplyLevel.listedReplicas
         default: ApplyLevel.first
         }
     }
@@ -103,6 +106,7 @@ package enum DirectoryCommand: Equatable, Sendable {
         case changeUsers = 22
         case setSentinel = 23
         case switchMaster = 24
+        case setReplicaPort = 25
     }
 
     package func encode() -> [UInt8] {
@@ -198,6 +202,11 @@ package enum DirectoryCommand: Equatable, Sendable {
             bytes.append(littleEndian: node.rawValue)
             bytes.append(address == nil ? 0 : 1)
             if let address { bytes.append(address) }
+        case .setReplicaPort(let node, let address):
+            bytes.append(Kind.setReplicaPort.rawValue)
+            bytes.append(littleEndian: node.rawValue)
+            bytes.append(address == nil ? 0 : 1)
+            if let address { bytes.append(address) }
         case .switchMaster(let node, let epoch):
             bytes.append(Kind.switchMaster.rawValue)
             bytes.append(littleEndian: node.rawValue)
@@ -283,16 +292,25 @@ package enum DirectoryCommand: Equatable, Sendable {
         case .changeUsers: self = .changeUsers(try UserChange(reading: &reader))
         case .setSentinel:
             let node = NodeID(try reader.read(UInt64.self, "node"))
-            switch try reader.read(UInt8.self, "Sentinel flag") {
-            case 0: self = .setSentinel(node, nil)
-            case 1: self = .setSentinel(node, try reader.readAddress("Sentinel address"))
-            default: throw DecodingFailure(what: "Sentinel flag", offset: reader.offset)
-            }
+            self = .setSentinel(node, try Self.readOptionalAddress(&reader))
+        case .setReplicaPort:
+            let node = NodeID(try reader.read(UInt64.self, "node"))
+            self = .setReplicaPort(node, try Self.readOptionalAddress(&reader))
         case .switchMaster:
             let node = NodeID(try reader.read(UInt64.self, "node"))
             self = .switchMaster(to: node, after: try reader.read(UInt64.self, "Sentinel epoch"))
         }
         try reader.expectEnd("end of directory command")
+    }
+
+    private static func readOptionalAddress(_ reader: inout ByteReader) throws(DecodingFailure)
+        -> Address?
+    {
+        switch try reader.read(UInt8.self, "address flag") {
+        case 0: return nil
+        case 1: return try reader.readAddress("address")
+        default: throw DecodingFailure(what: "address flag", offset: reader.offset)
+        }
     }
 }
 

@@ -138,6 +138,7 @@ extension DirectoryState {
         departures[node] = nil
         parameterChanges[node] = nil
         sentinels.setAddress(nil, of: node)
+        sentinels.replicaPorts[node] = nil
         removedNodes = (removedNodes + [node]).sorted()
         return changed()
     }

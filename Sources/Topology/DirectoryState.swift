@@ -44,6 +44,7 @@ package struct DirectoryState: Equatable, Sendable {
     package var foundingVoterCount: Int { founders.count }
     /// The ``ApplyLevel`` of a release that can read this state.
     package var formatLevel: UInt16 {
+        if !sentinels.replicaPorts.isEmpty { return max(level, ApplyLevel.listedReplicas) }
         if !sentinels.isUnused { return max(level, ApplyLevel.failover) }
         if !users.isEmpty { return max(level, ApplyLevel.users) }
         if !splits.isEmpty { return max(level, ApplyLevel.splits) }
@@ -107,6 +108,7 @@ package struct DirectoryState: Equatable, Sendable {
         case .splitShard(let shard, let slot): return split(shard, at: slot)
         case .confirmSplit(let child): return confirmSplit(into: child)
         case .changeUsers(let users): return change(users)
+        case .setReplicaPort(let node, let address): return setReplicaPort(address, of: node)
         case .setSentinel(let node, let address): return setSentinel(address, of: node)
         case .switchMaster(let node, let epoch): return switchMaster(to: node, after: epoch)
         }
@@ -250,10 +252,11 @@ package struct DirectoryState: Equatable, Sendable {
 
     // MARK: Snapshots
 
-    /// The version of ``encode()``'s bytes, and those before: of a directory without sentinels, of one without users either, of one without planned splits either, of one without labels and
+    /// The version of ``encode()``'s bytes, and those before: of a directory without replica ports, of one without sentinels either, of one without users either, of one without planned splits either, of one without labels and
     /// orderly departures either, of one without levels, and of one without parameters. Each directory has the oldest that can
     /// hold it.
-    private static let formatVersion: UInt8 = 8
+    private static let formatVersion: UInt8 = 9
+    private static let formatWithoutReplicaPorts: UInt8 = 8
     private static let formatWithoutSentinels: UInt8 = 7
     private static let formatWithoutUsers: UInt8 = 6
     private static let formatWithoutSplits: UInt8 = 5
@@ -264,8 +267,10 @@ package struct DirectoryState: Equatable, Sendable {
     /// The whole state, for a snapshot of group 0. Equal states have equal bytes.
     package func encode() -> [UInt8] {
         let version =
-            if !sentinels.isUnused {
+            if !sentinels.replicaPorts.isEmpty {
                 Self.formatVersion
+            } else if !sentinels.isUnused {
+                Self.formatWithoutReplicaPorts
             } else if !users.isEmpty {
                 Self.formatWithoutSentinels
             } else if !splits.isEmpty {
@@ -305,7 +310,7 @@ package struct DirectoryState: Equatable, Sendable {
         if version >= Self.formatWithoutSplits { encodeGrowth(into: &bytes) }
         if version >= Self.formatWithoutUsers { encodeSplits(into: &bytes) }
         if version >= Self.formatWithoutSentinels { encodeUsers(into: &bytes) }
-        if version == Self.formatVersion { sentinels.encode(into: &bytes) }
+        if version >= Self.formatWithoutReplicaPorts { sentinels.encode(into: &bytes) }
         return bytes
     }
 
@@ -350,7 +355,10 @@ package struct DirectoryState: Equatable, Sendable {
         if version >= Self.formatWithoutSplits { try decodeGrowth(&reader) }
         if version >= Self.formatWithoutUsers { try decodeSplits(&reader) }
         if version >= Self.formatWithoutSentinels { try decodeUsers(&reader) }
-        if version == Self.formatVersion { sentinels = try SentinelRoster(reading: &reader) }
+        if version >= Self.formatWithoutReplicaPorts {
+            sentinels = try SentinelRoster(
+                reading: &reader, hasReplicaPorts: version == Self.formatVersion)
+        }
         try reader.expectEnd("end of directory")
     }
 }

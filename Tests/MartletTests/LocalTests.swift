@@ -44,7 +44,7 @@ struct LocalTests {
             try jsonText(report)
                 == "{\"nodes\":[{\"admin_port\":7080,\"cluster_port\":7000,\"dir\":\"/d/node-1\","
                 + "\"id\":null,\"number\":1,\"peer_port\":17000,\"pid\":null,\"plain_port\":7040,"
-                + "\"sentinel_port\":null,\"state\":\"stopped\"}]}")
+                + "\"replica_port\":null,\"sentinel_port\":null,\"state\":\"stopped\"}]}")
     }
 
     @Test("a pid that another process has is never taken for a node")

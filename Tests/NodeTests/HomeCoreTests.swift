@@ -94,6 +94,7 @@ import Topology
         #expect(health?.count { $0 == .dead } == 1)
         let other = world.machines[(victim + 1) % 3]
         #expect(other.absentNodes == [dead])
+        #expect(other.isolations.isEmpty, "an election sends no client away")
         try world.start(victim)
         world.run(milliseconds: 20_000)
         #expect(world.machines.allSatisfy { $0.absentNodes.isEmpty })

@@ -78,6 +78,7 @@ final class HomeWorld {
         /// As its loops know it.
         var standing = Standing.serves
         var absentNodes: [NodeID] = []
+        var isolations: [Isolation?] = []
         /// Messages of Raft that came by datagrams.
         var raftDatagrams: [[UInt8]] = []
     }
@@ -360,6 +361,7 @@ final class HomeWorld {
         case .transferLeadership(let group, let node): transfer(group, from: sender, to: node)
         case .leaderHints(let hints):
             for hint in hints { machines[index].hints[hint.group] = hint }
+        case .isolation(let isolation): machines[index].isolations.append(isolation)
         case .absentNodes(let nodes): machines[index].absentNodes = nodes
         case .cluster(let cluster): machines[index].clusterSeen = cluster
         case .standing(let standing): machines[index].standing = standing

@@ -58,7 +58,7 @@ def can_bind(port):
 def free_base_port():
     """A port P such that what a local cluster of five nodes needs of P… is free."""
     for base in itertools.islice(_base_ports, len(_ports)):
-        needed = [base + offset + number for offset in (0, 40, 80, 10000, 10040) for number in range(5)]
+        needed = [base + offset + number for offset in (0, 40, 80, 10000, 10040, 10080) for number in range(5)]
         if all(can_bind(port) for port in needed):
             return base
     raise SystemExit(f"no free ports from {_first_port} on")

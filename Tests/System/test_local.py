@@ -10,7 +10,7 @@ from harness import MARTLET, LocalCluster, Suite, admin, cluster, folder, wait_u
 suite = Suite("local")
 UNAVAILABLE = 69
 KEYS = {"number", "id", "pid", "state", "peer_port", "cluster_port", "plain_port", "admin_port",
-        "sentinel_port", "dir"}
+        "sentinel_port", "replica_port", "dir"}
 
 
 def states(cluster_nodes):

@@ -35,6 +35,21 @@ import Topology
         #expect(directory.sentinels.master == nil && directory.sentinels.addresses.count == 3)
     }
 
+    @Test("replica ports need format 9 and level 15, and go with their node")
+    func replicaPorts() throws {
+        var directory = directory(master: 1)
+        _ = directory.apply(.registerNode(NodeID(4), Samples.addresses(4)))
+        let command = DirectoryCommand.setReplicaPort(NodeID(4), Self.address)
+        #expect(
+            command.level == 15
+                && hexadecimal(command.encode()) == "1904000000000000000101000000680b67")
+        #expect(directory.apply(command.encode()) == .applied)
+        #expect(directory.encode()[0] == 9 && directory.formatLevel == 15)
+        #expect(try DirectoryState(decoding: directory.encode()) == directory)
+        _ = directory.apply(.removeNode(NodeID(4)))
+        #expect(directory.encode()[0] == 8)
+    }
+
     @Test("only a directory with sentinels needs format 8 and level 12")
     func coding() throws {
         let directory = directory(master: 2)

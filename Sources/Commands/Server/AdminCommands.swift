@@ -132,7 +132,8 @@ enum AdminCommands {
             since: "2.8.12", group: .server, complexity: "O(1)",
             flags: [.noScript, .loading, .stale, .fast], categories: [.admin, .dangerous],
             level: ApplyLevel.failover,
-            differs: "Every node is a master with offset 0 and no replicas.",
+            differs:
+                "Every node is a master with offset 0 and no replicas, except on its replica port and while it is cut off.",
             body: .session(.role)),
         Command(
             "MODULE", "Commands about modules.",

@@ -74,7 +74,7 @@ package struct CommandTable: Sendable {
     }
 
     /// The row that `name` names: a word, or container and subcommand with a bar between them.
-    func row(named name: Span<UInt8>) -> Int? {
+    package func row(named name: Span<UInt8>) -> Int? {
         var bar = 0
         while bar < name.count, name[bar] != UInt8(ascii: "|") { bar += 1 }
         guard let index = find(name.extracting(0..<bar)) else { return nil }

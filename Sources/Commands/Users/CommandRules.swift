@@ -47,6 +47,14 @@ struct CommandRules: Sendable {
         return false
     }
 
+    /// `SENTINEL` has no row in the table. Its subcommands are in the categories that Redis gives them.
+    func allows(sentinelCommand name: String) -> Bool {
+        let names =
+            [name, "sentinel", "@slow"] + (name == "sentinel|help" ? [] : ["@admin", "@dangerous"])
+        let last = rules.last { rule in names.contains { $0.utf8.elementsEqual(rule.name) } }
+        return last?.isAllowing ?? beginsWithAll
+    }
+
     /// Takes a rule such as `+get` or `-@dangerous`. Earlier ones that it replaces are dropped.
     mutating func add(_ word: [UInt8], from source: RuleSource) throws(RuleFailure) {
         var rule = Rule(
@@ -110,7 +118,7 @@ struct CommandRules: Sendable {
         }
     }
 
-    /// Whether it is a command of Redis 7.0 that Martlet lacks: rules that come from there often deny these.
+    /// Whether it is a command of Redis 7.0 that the table lacks: rules that come from there often deny these.
     private static func isLeftOut(_ name: [UInt8]) -> Bool {
         leftOut.contains { $0.utf8.elementsEqual(name) }
     }
@@ -121,7 +129,11 @@ struct CommandRules: Sendable {
         cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots \
         cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|meet cluster|replicate \
         cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot \
-        memory|malloc-stats script|debug
+        memory|malloc-stats script|debug \
+        sentinel sentinel|ckquorum sentinel|config sentinel|debug sentinel|failover sentinel|flushconfig \
+        sentinel|get-master-addr-by-name sentinel|help sentinel|info-cache sentinel|is-master-down-by-addr \
+        sentinel|master sentinel|masters sentinel|monitor sentinel|myid sentinel|pending-scripts sentinel|remove \
+        sentinel|replicas sentinel|reset sentinel|sentinels sentinel|set sentinel|simulate-failure sentinel|slaves
         """.split(separator: " ")
 }
 

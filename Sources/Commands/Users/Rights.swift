@@ -45,6 +45,11 @@ package final class Rights: Sendable {
         return furthest
     }
 
+    /// Whether a subcommand such as `sentinel|masters` is allowed.
+    package func allows(sentinelCommand name: String) -> Bool {
+        selectors.contains { $0.commands.allows(sentinelCommand: name) }
+    }
+
     /// Whether a subscription may go on.
     package func allows(channel: [UInt8], isPattern: Bool) -> Bool {
         var work = 0

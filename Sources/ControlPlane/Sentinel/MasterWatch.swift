@@ -14,6 +14,8 @@ struct MasterWatch: Sendable {
 
     private let downAfterMilliseconds: Int
     private var master: NodeID?
+    /// The former master, if it fell silent and still is. Gossip may not suspect it yet.
+    private(set) var failedMaster: NodeID?
     private var silentMilliseconds = 0
     private var lastTickAt = Instant.zero
     private var nextHeartbeatAt = Instant.zero
@@ -23,6 +25,7 @@ struct MasterWatch: Sendable {
     /// - Returns: Whether `node` is a new master.
     mutating func follow(_ node: NodeID?) -> Bool {
         guard node != master else { return false }
+        failedMaster = verdict(isConnected: true) == .up ? nil : master
         master = node
         silentMilliseconds = 0
         return true
@@ -36,6 +39,10 @@ struct MasterWatch: Sendable {
 
     mutating func heard(from node: NodeID) {
         if node == master { silentMilliseconds = 0 }
+    }
+
+    mutating func noteAlive(_ node: NodeID) {
+        if node == failedMaster { failedMaster = nil }
     }
 
     /// On the master: whether to send a heartbeat now.

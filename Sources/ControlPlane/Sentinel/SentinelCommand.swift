@@ -16,6 +16,7 @@ enum SentinelCommand: String {
     case slaves = "sentinel|slaves"
     case sentinels = "sentinel|sentinels"
     case checkQuorum = "sentinel|ckquorum"
+    case failover = "sentinel|failover"
     case myID = "sentinel|myid"
     case help = "sentinel|help"
 
@@ -25,11 +26,6 @@ enum SentinelCommand: String {
         let found: SentinelCommand
         if name == "sentinel" || name == "client" {
             guard request.count > 1 else { throw .wrongArgumentCount(name) }
-            if name == "sentinel", request.keyword(1) == "failover" {
-                throw CommandError(
-                    "ERR SENTINEL FAILOVER is not supported: every node accepts writes, and a master that stops hands over by itself. To move the master, restart its node"
-                )
-            }
             guard let command = Self(rawValue: name + "|" + request.keyword(1)) else {
                 throw UnknownCommand.subcommandError(for: request, container: name)
             }
@@ -52,7 +48,7 @@ enum SentinelCommand: String {
     }
 
     var takesMasterName: Bool {
-        [.address, .master, .replicas, .slaves, .sentinels, .checkQuorum].contains(self)
+        [.address, .master, .replicas, .slaves, .sentinels, .checkQuorum, .failover].contains(self)
     }
 
     /// Whether a client connects to the master that the reply names.
@@ -65,7 +61,8 @@ enum SentinelCommand: String {
         case .hello, .info, .quit, .unsubscribe, .punsubscribe: 1...Int.max
         case .auth, .subscribe, .psubscribe: 2...Int.max
         case .clientID, .getName, .masters, .myID, .help: 2...2
-        case .setName, .address, .master, .replicas, .slaves, .sentinels, .checkQuorum: 3...3
+        case .setName, .address, .master, .replicas, .slaves, .sentinels, .checkQuorum, .failover:
+            3...3
         case .setInfo: 4...4
         }
     }

@@ -9,16 +9,31 @@ struct SentinelReplies {
     static let noSuchMaster = CommandError("ERR No such master with that name")
 
     let view: SentinelView
-    let name: String
+    let names: [String]
 
-    func master(_ master: SentinelView.Instance, into writer: inout ReplyWriter) {
+    func master(_ master: SentinelView.Instance, named name: String, into writer: inout ReplyWriter)
+    {
         let more: Fields = [
             ("info-refresh", "0"), ("role-reported", "master"), ("role-reported-time", "0"),
-            ("config-epoch", "\(view.epoch)"), ("num-slaves", "0"),
+            ("config-epoch", "\(view.epoch)"), ("num-slaves", "\(view.replicas.count)"),
             ("num-other-sentinels", "\(view.peers.count)"), ("quorum", "\(view.quorum)"),
             ("failover-timeout", "180000"), ("parallel-syncs", "1"),
         ]
         write(master, name: name, role: "master", more, into: &writer)
+    }
+
+    func replicas(into writer: inout ReplyWriter) {
+        let more: Fields = [
+            ("info-refresh", "0"), ("role-reported", "slave"), ("role-reported-time", "0"),
+            ("master-link-down-time", "0"), ("master-link-status", "ok"),
+            ("master-host", view.master?.address.host ?? "?"),
+            ("master-port", "\(view.master?.address.port ?? 0)"),
+            ("slave-priority", "100"), ("slave-repl-offset", "0"), ("replica-announced", "1"),
+        ]
+        writer.array(view.replicas.count)
+        for replica in view.replicas {
+            write(replica, name: replica.address.description, role: "slave", more, into: &writer)
+        }
     }
 
     func sentinels(into writer: inout ReplyWriter) {
@@ -53,15 +68,17 @@ struct SentinelReplies {
         }
         if isAll || sections.contains("sentinel") {
             var lines = [
-                "# Sentinel", "sentinel_masters:\(view.master == nil ? 0 : 1)", "sentinel_tilt:0",
+                "# Sentinel", "sentinel_masters:\(view.master == nil ? 0 : names.count)",
+                "sentinel_tilt:0",
                 "sentinel_tilt_since_seconds:-1", "sentinel_running_scripts:0",
                 "sentinel_scripts_queue_length:0", "sentinel_simulate_failure_flags:0",
             ]
-            if let master = view.master {
+            for (number, name) in names.enumerated() {
+                guard let master = view.master else { break }
                 lines.append(
-                    "master0:name=\(name),status=\(master.isDown ? "sdown" : "ok"),"
+                    "master\(number):name=\(name),status=\(master.isDown ? "sdown" : "ok"),"
                         + "address=\(master.address.host):\(master.address.port),"
-                        + "slaves=0,sentinels=\(view.peers.count + 1)")
+                        + "slaves=\(view.replicas.count),sentinels=\(view.peers.count + 1)")
             }
             texts.append(lines)
         }
@@ -72,7 +89,8 @@ struct SentinelReplies {
     static func help(into writer: inout ReplyWriter) {
         let lines = [
             "SENTINEL <subcommand> [<master-name>]. Subcommands are:", "CKQUORUM <master-name>",
-            "GET-MASTER-ADDR-BY-NAME <master-name>", "MASTER <master-name>", "MASTERS", "MYID",
+            "FAILOVER <master-name>", "GET-MASTER-ADDR-BY-NAME <master-name>",
+            "MASTER <master-name>", "MASTERS", "MYID",
             "REPLICAS <master-name>", "SENTINELS <master-name>",
             "Use `martlet cluster` to manage the cluster.",
         ]

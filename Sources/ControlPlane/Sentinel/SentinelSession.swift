@@ -1,11 +1,14 @@
 import Commands
+package import NodeProtocol
 package import Primitives
 import RESP
+package import Telemetry
 
 /// One connection to the Sentinel port: request bytes in, reply bytes out.
 package struct SentinelSession: ~Copyable {
     /// Below 1 s, the shortest default timeout of the common clients.
     private static let holdMilliseconds = 800
+    private static let failoverMilliseconds = 5_000
     private static let argumentLimit = 128
     private static let argumentByteLimit = 1024
     /// Requests wait while this much output is unsent.
@@ -16,12 +19,15 @@ package struct SentinelSession: ~Copyable {
     private let id: Int
     private let settings: SentinelSettings
     private var parser: RequestParser
+    private var access: SentinelAccess
     private var input: [UInt8] = []
     private var writer = ReplyWriter()
     private var subscriptions = SentinelSubscriptions()
     private var name: [UInt8] = []
-    /// When the first request in `input` began to wait for a live master.
+    /// When the first request in `input` began to wait for a live master, or a new one.
     private var heldSince: Instant?
+    /// While a `SENTINEL FAILOVER` waits: the epoch whose master the shell must have replaced.
+    package private(set) var failoverEpoch: UInt64?
     /// Whether requests are waiting: the shell stops reading, and calls ``advance(_:now:)`` again later.
     package private(set) var isBlocked = false
     /// Whether the connection closes once its output is sent.
@@ -30,6 +36,7 @@ package struct SentinelSession: ~Copyable {
     package init(id: Int, settings: SentinelSettings) {
         self.id = id
         self.settings = settings
+        access = SentinelAccess(password: settings.password)
         var limits = RequestLimits()
         limits.argumentCount = Self.argumentLimit
         limits.bulkByteCount = Self.argumentByteLimit
@@ -70,13 +77,23 @@ package struct SentinelSession: ~Copyable {
         if offset > 0 { input = Array(bytes[offset...]) }
     }
 
-    package mutating func masterSwitched(from old: Address, to new: Address) {
-        if writer.buffer.count >= Self.outputByteLimit { isClosing = true }
-        guard !isClosing else { return }
-        subscriptions.publish(
-            "\(settings.masterName) \(old.host) \(old.port) \(new.host) \(new.port)",
-            on: "+switch-master", into: &writer)
+    /// Applies the current ACLs. Called before requests are answered or events published.
+    package mutating func follow(_ users: UserTable?) {
+        if !access.follow(users) || !subscriptions.areAllowed(by: access.rights) {
+            isClosing = true
+        }
     }
+
+    package mutating func publish(_ events: [SentinelEvents.Event]) {
+        for event in events {
+            if writer.buffer.count >= Self.outputByteLimit { isClosing = true }
+            guard !isClosing else { return }
+            subscriptions.publish(event.message, on: event.channel, into: &writer)
+        }
+    }
+
+    /// New entries for `ACL LOG`.
+    package mutating func takeDenials() -> [AccessLog.Event] { access.takeDenials() }
 
     /// - Returns: The length of the first request; 0 if it is incomplete.
     private mutating func answerFirst(in bytes: Span<UInt8>, _ view: SentinelView, now: Instant)
@@ -97,6 +114,7 @@ package struct SentinelSession: ~Copyable {
             } catch {
                 writer.error(error.text)
             }
+            if !isBlocked { (heldSince, failoverEpoch) = (nil, nil) }
             return count
         }
     }
@@ -114,6 +132,7 @@ package struct SentinelSession: ~Copyable {
         guard parser.isAuthenticated || !command.needsAuthentication else {
             throw CommandError("NOAUTH Authentication required.")
         }
+        try access.check(command, request)
         guard !takesMessagesOnly || command.isAllowedWhileSubscribed else {
             throw CommandError(
                 "ERR Can't execute '\(command.rawValue)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
@@ -121,24 +140,44 @@ package struct SentinelSession: ~Copyable {
         }
         var arguments: [[UInt8]] = []
         for index in 1..<request.count { arguments.append(request.copy(index)) }
-        if command.takesMasterName, arguments[1] != Array(settings.masterName.utf8) {
+        if command.takesMasterName,
+            !settings.masterNames.contains(where: { $0.utf8.elementsEqual(arguments[1]) })
+        {
             guard command == .address else { throw SentinelReplies.noSuchMaster }
             return writer.nullArray()
         }
         if command.discoversMaster, !view.isMasterUp {
-            let since = heldSince ?? now
-            heldSince = since
-            isBlocked = now.milliseconds(since: since) < Self.holdMilliseconds
+            hold(forMilliseconds: Self.holdMilliseconds, now: now)
             if isBlocked { return }
         }
-        heldSince = nil
-        try run(command, arguments, view)
+        try run(command, arguments, view, now: now)
+    }
+
+    private mutating func hold(forMilliseconds limit: Int, now: Instant) {
+        let since = heldSince ?? now
+        heldSince = since
+        isBlocked = now.milliseconds(since: since) < limit
+    }
+
+    /// Replies once the new master is committed.
+    private mutating func failOver(_ view: SentinelView, now: Instant) throws(CommandError) {
+        guard failoverEpoch != nil || view.hasSuccessor else {
+            throw CommandError("NOGOODSLAVE No suitable replica to promote")
+        }
+        let epoch = failoverEpoch ?? view.epoch
+        guard view.epoch == epoch else { return writer.ok() }
+        failoverEpoch = epoch
+        hold(forMilliseconds: Self.failoverMilliseconds, now: now)
+        guard isBlocked else {
+            throw CommandError(
+                "UNCERTAIN the failover was not confirmed in time, and may still happen")
+        }
     }
 
     private mutating func run(
-        _ command: SentinelCommand, _ arguments: [[UInt8]], _ view: SentinelView
+        _ command: SentinelCommand, _ arguments: [[UInt8]], _ view: SentinelView, now: Instant
     ) throws(CommandError) {
-        let replies = SentinelReplies(view: view, name: settings.masterName)
+        let replies = SentinelReplies(view: view, names: settings.masterNames)
         switch command {
         case .auth: try auth(arguments)
         case .hello: try hello(arguments, view)
@@ -150,8 +189,8 @@ package struct SentinelSession: ~Copyable {
         case .role:
             writer.array(2)
             writer.bulk("sentinel")
-            writer.array(1)
-            writer.bulk(settings.masterName)
+            writer.array(settings.masterNames.count)
+            for name in settings.masterNames { writer.bulk(name) }
         case .subscribe, .psubscribe:
             try subscriptions.add(arguments, arePatterns: command == .psubscribe, into: &writer)
         case .unsubscribe, .punsubscribe:
@@ -173,11 +212,13 @@ package struct SentinelSession: ~Copyable {
             writer.bulk("\(master.address.port)")
         case .master:
             guard let master = view.master else { throw SentinelReplies.noSuchMaster }
-            replies.master(master, into: &writer)
+            replies.master(master, named: text(arguments[1]), into: &writer)
         case .masters:
-            writer.array(view.master == nil ? 0 : 1)
-            if let master = view.master { replies.master(master, into: &writer) }
-        case .replicas, .slaves: writer.array(0)
+            guard let master = view.master else { return writer.array(0) }
+            writer.array(settings.masterNames.count)
+            for name in settings.masterNames { replies.master(master, named: name, into: &writer) }
+        case .replicas, .slaves: replies.replicas(into: &writer)
+        case .failover: try failOver(view, now: now)
         case .sentinels: replies.sentinels(into: &writer)
         case .checkQuorum: replies.quorum(into: &writer)
         case .myID: writer.bulk(view.node.clusterName)
@@ -204,18 +245,12 @@ package struct SentinelSession: ~Copyable {
                 "ERR AUTH <password> called without any password configured for the default user. "
                     + "Are you sure your configuration is correct?")
         }
-        try logIn(as: arguments.count == 2 ? text(arguments[0]) : "default", password)
+        try logIn(as: arguments.count == 2 ? arguments[0] : UserName.standard.bytes, password)
         writer.ok()
     }
 
-    private mutating func logIn(as user: String, _ password: [UInt8]) throws(CommandError) {
-        // Digests are compared, so that the time taken reveals nothing about the password.
-        let isRight = settings.password.map {
-            PasswordDigest(of: $0) == PasswordDigest(of: password)
-        }
-        guard user == "default", isRight ?? true else {
-            throw CommandError("WRONGPASS invalid username-password pair or user is disabled.")
-        }
+    private mutating func logIn(as user: [UInt8], _ password: [UInt8]) throws(CommandError) {
+        try access.logIn(as: user, password)
         parser.isAuthenticated = true
     }
 
@@ -234,7 +269,7 @@ package struct SentinelSession: ~Copyable {
         while position < arguments.count {
             let option = text(arguments[position])
             if option.lowercased() == "auth", position + 2 < arguments.count {
-                try logIn(as: text(arguments[position + 1]), arguments[position + 2])
+                try logIn(as: arguments[position + 1], arguments[position + 2])
                 position += 3
             } else if option.lowercased() == "setname", position + 1 < arguments.count {
                 try setName(arguments[position + 1])

@@ -1,6 +1,7 @@
 /// What clients of the Sentinel port must know.
 package struct SentinelSettings: Sendable {
-    package var masterName = "mymaster"
+    /// Aliases of the one master.
+    package var masterNames = ["mymaster"]
     package var password: [UInt8]?
 
     package init() {}

@@ -3,7 +3,7 @@ package import Primitives
 
 /// What a node currently tells Sentinel clients.
 package struct SentinelView: Equatable, Sendable {
-    /// A master or a sentinel.
+    /// A master, a replica or a sentinel.
     package struct Instance: Equatable, Sendable {
         package var node: NodeID
         package var address: Address
@@ -13,6 +13,13 @@ package struct SentinelView: Equatable, Sendable {
     package var node: NodeID
     /// With its standalone port; `nil` if there is none to name.
     package var master: Instance?
+    /// Whether the master is due for replacement, and not merely late.
+    var hasMasterFailed = false
+    var hasSuccessor = false
+    /// The other nodes that have a replica port, with that port.
+    var replicas: [Instance] = []
+    /// The replicas that events name. These include nodes with only a standalone port, because node-redis needs `+slave` to notice a switch.
+    var standbys: [Instance] = []
     /// The other sentinels.
     package var peers: [Instance] = []
     package var epoch: UInt64 = 0

@@ -477,6 +477,8 @@ extension LoopCore {
             services.cluster.loopPorts[node] = ports.isEmpty ? nil : ports
         case .cluster(let id): services.cluster.learn(id)
         case .standing(let standing): services.cluster.standing = standing
+        case .isolation(let isolation):
+            StrandedClients.follow(isolation, replicas, subscribers, &services)
         case .directory(let state): follow(state, now: now)
         case .formerDirectory(let state):
             administration.formerUsers = (state.epoch, state.users)

@@ -503,6 +503,8 @@ extension LoopCore {
             .first
         return switch listener {
         case .plain: node.addresses.plain.description
+        case .replica:
+            services.cluster.directory.sentinels.replicaPorts[node.id]?.description ?? "?:0"
         case .cluster: node.addresses.cluster.description
         case .loop: own?.address.description ?? "?:0"
         }

@@ -87,7 +87,8 @@ extension LoopCore {
             CommandReplies.help(
                 request, from: CommandTable.standard, into: &services.connections.writer)
         case .lolwut: try lolwut(request)
-        case .role: role()
+        case .role:
+            ReportedRole.report(to: index, &services).write(into: &services.connections.writer)
         case .multi, .exec, .discard, .unwatch: try changeTransaction(command, index)
         case .client: try ownClient(request, index, now: now)
         case .wait: try answerWait(request, index)
@@ -171,7 +172,8 @@ extension LoopCore {
         services.connections.writer.bulk(
             services.connections[index].isStandaloneClient ? "standalone" : "cluster")
         services.connections.writer.bulk("role")
-        services.connections.writer.bulk("master")
+        let role = ReportedRole.report(to: index, &services)
+        services.connections.writer.bulk(role.nameInHello)
         services.connections.writer.bulk("modules")
         services.connections.writer.array(0)
     }
@@ -227,14 +229,6 @@ extension LoopCore {
     private mutating func setReadOnly(_ isReadOnly: Bool, _ index: SessionIndex) {
         services.connections[index].changeClient { $0.isReadOnly = isReadOnly }
         services.connections.writer.ok()
-    }
-
-    /// Every node accepts writes, so a Sentinel client may stay on a former master.
-    private mutating func role() {
-        services.connections.writer.array(3)
-        services.connections.writer.bulk("master")
-        services.connections.writer.integer(0)
-        services.connections.writer.array(0)
     }
 
     /// The requests of one iteration share a clock reading, and still get different times. A clock that is set back is followed.

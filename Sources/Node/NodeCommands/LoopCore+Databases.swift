@@ -36,10 +36,11 @@ extension LoopCore {
                 return run(try saveQuery(command, request, index, now: now), for: index, now: now)
             case .lastsave: return run(.lastSave, for: index, now: now)
             case .info:
-                let wish = InfoWish(
+                var wish = InfoWish(
                     request,
                     isStandaloneClient: services.connections[index].isStandaloneClient,
                     database: services.connections[index].database, now: now)
+                if wish.takes("replication") { wish.role = .report(to: index, &services) }
                 return run(.report(wish), for: index, now: now)
             case .scan:
                 let scan = try ScanRequest(parsing: request)

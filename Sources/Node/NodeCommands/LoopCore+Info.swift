@@ -258,11 +258,12 @@ extension LoopCore {
 
     private func replicationSection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
         var section = InfoSection(name: "Replication")
-        section.add("role", "master")
+        section.fields = wish.role.infoFields
+        let isMaster = if case .master = wish.role { true } else { false }
         // No `slave0` lines follow: Lettuce would take those nodes for read-only replicas.
         section.add(
             "connected_slaves",
-            wish.isStandaloneClient ? services.cluster.connectedFollowerCount : 0)
+            isMaster && wish.isStandaloneClient ? services.cluster.connectedFollowerCount : 0)
         section.add("martlet_groups_led", report.ledGroupCount)
         section.add("martlet_groups_hosted", report.hostedGroupCount)
         section.add("martlet_groups_halted", report.haltedGroupCount)

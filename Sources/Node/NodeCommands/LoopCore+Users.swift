@@ -1,10 +1,10 @@
 import Commands
-import NodeProtocol
-import Primitives
+package import NodeProtocol
+package import Primitives
 import RESP
 import Sessions
 import ShardState
-import Telemetry
+package import Telemetry
 
 /// Who a connection is, what it may do, and `ACL`. Rights are checked once, on the client's node (docs/decisions/0055).
 extension LoopCore {
@@ -26,11 +26,31 @@ extension LoopCore {
         {
             return services.refuse(requester, error)
         }
+        if services.connections.mayActAsReplica,
+            let disposition = ReplicaPort.refuseWrite(row: found, for: requester, &services)
+                ?? StrandedClients.sendAway(
+                    request, row: found, kind, for: requester, now: now.boot, replicas, &services)
+        {
+            return disposition
+        }
         if services.connections.mayBePaused,
             !services.connections[index].transaction.isExecuting,
             let pause = pause(holding: request, row: found, kind, from: index, now: now)
         {
             return .wait(.pause(pause))
+        }
+        if services.executor.table.rows[found].mayRunScript,
+            services.connections[index].isOnReplicaPort,
+            let bytes = ReplicaPort.readOnlyForm(of: request)
+        {
+            var frame = RequestFrame()
+            guard var readRow = services.executor.parseKept(bytes.span, into: &frame) else {
+                preconditionFailure("the read-only form of a script call can't be read")
+            }
+            return dispatchAmongListeners(
+                Request(bytes: bytes.span, frame: frame),
+                services.executor.table.rows[readRow].kind, for: requester, slot: hint,
+                row: &readRow, now: now)
         }
         return dispatchAmongListeners(
             request, kind, for: requester, slot: hint, row: &row, now: now)
@@ -80,6 +100,16 @@ extension LoopCore {
     mutating func enter(_ login: Login, _ index: SessionIndex) {
         services.connections[index].changeClient { $0.login = login }
         services.connections[index].isAuthenticated = true
+    }
+
+    /// The users, for the Sentinel port; `nil` while a starting node may still know revoked passwords.
+    package var knownUsers: UserTable? {
+        [.current, .old].contains(administration.userKnowledge) ? administration.users : nil
+    }
+
+    /// Adds a denial on the Sentinel port to `ACL LOG`.
+    package mutating func noteDenial(_ event: AccessLog.Event, ofSentinelClient address: Address) {
+        services.executor.deny(event, client: "addr=\(address)")
     }
 
     // MARK: Rights

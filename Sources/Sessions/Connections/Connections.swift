@@ -35,6 +35,9 @@ package struct Connections: ~Copyable {
     package var hasListeners = false { didSet { noteScreening() } }
     /// Whether a user may not do everything, or the users aren't known yet.
     package var hasRestrictions = false { didSet { noteScreening() } }
+    /// Set while the node is cut off from its cluster.
+    package var isolation: Isolation? { didSet { noteScreening() } }
+    private var replicaPortClientCount = 0 { didSet { noteScreening() } }
     /// Whether one of these concerns requests: looked at with each one.
     package private(set) var needsScreening = false
     /// Parameters that `CONFIG SET` changes.
@@ -58,8 +61,11 @@ package struct Connections: ~Copyable {
     }
 
     private mutating func noteScreening() {
-        needsScreening = hasListeners || hasRestrictions || mayBePaused
+        needsScreening = hasListeners || hasRestrictions || mayBePaused || mayActAsReplica
     }
+
+    /// Whether any client is told another role than `master`.
+    package var mayActAsReplica: Bool { replicaPortClientCount > 0 || isolation != nil }
 
     package var mayBePaused: Bool { pause.kind != nil || clusterPause.isActive }
 
@@ -79,6 +85,7 @@ package struct Connections: ~Copyable {
     }
 
     package mutating func open(_ origin: SessionOrigin, now: Moment) -> SessionIndex {
+        if case .client(.replica, _) = origin { replicaPortClientCount += 1 }
         lastClientID += 1
         let clientID = lastClientID * UInt64(settings.loopCount) + UInt64(settings.loopIndex)
         if let index = freeSessions.popLast() {
@@ -96,6 +103,7 @@ package struct Connections: ~Copyable {
 
     /// Forgets a session. What it asked for may still be done.
     package mutating func remove(_ index: SessionIndex) {
+        if sessions[index].isOpen, sessions[index].isOnReplicaPort { replicaPortClientCount -= 1 }
         sessions[index].isOpen = false
         sessions[index].input = []
         sessions[index].output = ByteBuffer()

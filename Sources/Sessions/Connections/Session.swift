@@ -161,7 +161,7 @@ package struct Session: ~Copyable, Sendable {
         switch origin {
         case .client(let listener, _):
             isRemote = false
-            isStandaloneClient = listener == .plain
+            isStandaloneClient = listener.isStandalone
             usesForwarding = isStandaloneClient || loopCount > 1
             client = ClientState(connectedAt: now, lastActiveAt: now, stalledSince: now)
         case .channel:
@@ -180,6 +180,10 @@ package struct Session: ~Copyable, Sendable {
         self.generation = generation
         self.clientID = clientID
         isAuthenticated = true
+    }
+
+    package var isOnReplicaPort: Bool {
+        if case .client(.replica, _) = origin { true } else { false }
     }
 
     package var takesRequests: Bool { isOpen && !isClosing }
@@ -339,6 +343,8 @@ package struct ClientState: Sendable {
     package var isEvictionExempt = false
     package var login = Login.initial
     package var speaksTLS = false
+    /// Whether the node has reported itself as a replica because it was cut off.
+    package var hasSeenDemotion = false
     package var syncOptions = SyncOptions()
     /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.
     package var isExporting = false

@@ -15,6 +15,7 @@ package struct InfoWish: Sendable {
     package var isStandaloneClient: Bool
     /// The one that the client has selected.
     package var database: DatabaseID
+    package var role = ReportedRole.master
 
     package init(
         _ request: borrowing Request, isStandaloneClient: Bool, database: DatabaseID, now: Moment

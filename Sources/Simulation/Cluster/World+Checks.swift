@@ -221,7 +221,7 @@ extension World {
             .changeDirectoryMembers, .transferLeadership,
             .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
             .continueInBackground,
-            .changeDirectory, .usersAreCurrent, .parametersChanged, .parametersRefused,
+            .changeDirectory, .usersAreCurrent, .isolation, .parametersChanged, .parametersRefused,
             .formerPeers,
             .formerDirectory, .condition,
             .activity:

@@ -85,7 +85,8 @@ struct LocalCluster {
                     clusterPort: state.clusterPort(node.number),
                     plainPort: state.plainPort(node.number),
                     adminPort: state.adminPort(node.number),
-                    sentinelPort: state.sentinelPort(node.number), dir: nodeFolder(node.number))
+                    sentinelPort: state.sentinelPort(node.number),
+                    replicaPort: state.replicaPort(node.number), dir: nodeFolder(node.number))
             })
     }
 
@@ -242,6 +243,9 @@ struct LocalCluster {
         // Not in node.toml, which older releases must still be able to read.
         if settings.sentinelListen == nil, let port = state.sentinelPort(number) {
             flags.append("--listen.sentinel=127.0.0.1:\(port)")
+        }
+        if settings.replicaListen == nil, let port = state.replicaPort(number) {
+            flags.append("--listen.replica=127.0.0.1:\(port)")
         }
         if settings.maxMemoryByteCount == nil {
             let limit = AvailableMemory.current().dataLimit(

@@ -8,7 +8,7 @@ struct LocalCommand: ParsableCommand {
         discussion: """
             Each node is a detached `martlet serve` process with its data directory and log under --dir. With \
             base port P, node i has standalone port P+39+i, cluster port P+i-1, admin port P+79+i, peer port \
-            P+9999+i and Sentinel port P+10039+i. \
+            P+9999+i, Sentinel port P+10039+i and replica port P+10079+i. \
             Unless limits.max-memory is set, nodes get equal shares of the host's memory.
             """,
         subcommands: [

@@ -46,7 +46,7 @@ extension LocalState {
     /// The ports of a node's listeners, without those of its loops.
     private func ports(of number: Int) -> [Int] {
         [clusterPort(number), plainPort(number), adminPort(number), peerPort(number)]
-            + (sentinelPort(number).map { [$0] } ?? [])
+            + [sentinelPort(number), replicaPort(number)].compactMap { $0 }
     }
 
     /// The first node's addresses as flags, but for those that ``flags`` has.

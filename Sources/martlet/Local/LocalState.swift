@@ -21,6 +21,7 @@ struct LocalState: Codable, Equatable, Sendable {
     static let adminPortOffset = 80
     static let peerPortOffset = 10_000
     static let sentinelPortOffset = 10_040
+    static let replicaPortOffset = 10_080
     static let basePorts = 1024...(65535 - peerPortOffset - maximumNodeCount)
 
     var version = 1
@@ -30,6 +31,7 @@ struct LocalState: Codable, Equatable, Sendable {
     var nodes: [Node]
     /// Absent in clusters created by older releases, which keep their ports.
     var hasSentinel: Bool?
+    var hasReplicaPorts: Bool?
 
     init(basePort: Int, nodeCount: Int, flags: [String]) {
         self.basePort = basePort
@@ -38,12 +40,19 @@ struct LocalState: Codable, Equatable, Sendable {
         hasSentinel =
             basePort + Self.sentinelPortOffset + Self.maximumNodeCount <= 65536
             && !flags.contains { $0.hasPrefix("--listen.sentinel=") }
+        hasReplicaPorts =
+            hasSentinel == true
+            && basePort + Self.replicaPortOffset + Self.maximumNodeCount <= 65536
+            && !flags.contains { $0.hasPrefix("--listen.replica=") }
     }
 
     func clusterPort(_ number: Int) -> Int { basePort + number - 1 }
     func plainPort(_ number: Int) -> Int { clusterPort(number) + Self.plainPortOffset }
     func adminPort(_ number: Int) -> Int { clusterPort(number) + Self.adminPortOffset }
     func peerPort(_ number: Int) -> Int { clusterPort(number) + Self.peerPortOffset }
+    func replicaPort(_ number: Int) -> Int? {
+        hasReplicaPorts == true ? clusterPort(number) + Self.replicaPortOffset : nil
+    }
     func sentinelPort(_ number: Int) -> Int? {
         hasSentinel == true ? clusterPort(number) + Self.sentinelPortOffset : nil
     }
@@ -69,6 +78,7 @@ struct LocalReport: Codable, Equatable, Sendable {
         var plainPort: Int
         var adminPort: Int
         var sentinelPort: Int?
+        var replicaPort: Int?
         var dir: String
         /// Only from `status`, and only while the node is starting or catching up.
         var progress: StatusReport.Progress?
@@ -83,6 +93,7 @@ struct LocalReport: Codable, Equatable, Sendable {
             case plainPort = "plain_port"
             case adminPort = "admin_port"
             case sentinelPort = "sentinel_port"
+            case replicaPort = "replica_port"
             case dir
             case progress
         }
@@ -99,6 +110,7 @@ struct LocalReport: Codable, Equatable, Sendable {
             try container.encode(plainPort, forKey: .plainPort)
             try container.encode(adminPort, forKey: .adminPort)
             try container.encode(sentinelPort, forKey: .sentinelPort)
+            try container.encode(replicaPort, forKey: .replicaPort)
             try container.encode(dir, forKey: .dir)
             try container.encodeIfPresent(progress, forKey: .progress)
         }

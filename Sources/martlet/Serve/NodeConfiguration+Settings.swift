@@ -18,7 +18,9 @@ extension NodeConfiguration {
         plainListen = settings.plainListen
         sentinelListen = settings.sentinelListen
         sentinelAdvertise = settings.sentinelAddress
-        sentinel.masterName = settings.sentinelMasterName
+        replicaListen = settings.replicaListen
+        replicaAdvertise = settings.replicaAddress
+        sentinel.masterNames = settings.sentinelMasterNames
         sentinel.password = settings.sentinelPassword.map { Array($0.utf8) }
         loopPortStep = settings.loopPortStep
         if settings.isPlainDatabaseZeroSharded { plainDatabaseZero = .sharded }

@@ -1,0 +1,93 @@
+import Commands
+import NodeProtocol
+import Primitives
+import RESP
+import Telemetry
+
+/// Who a Sentinel connection is, and what it may do.
+///
+/// `default` logs in with `sentinel.password`, and every other user with its ACL password. A failover needs credentials that a data port would
+/// accept, because `sentinel.password` is optional and grants only discovery.
+struct SentinelAccess {
+    private let password: PasswordDigest?
+    /// `nil` for `default`.
+    private var login: Login?
+    /// The password that `default` has given. A failover checks it against the ACL user.
+    private var given: [UInt8]?
+    private var denials: [AccessLog.Event] = []
+    /// `nil` while the node is starting.
+    private var users: UserTable?
+
+    init(password: [UInt8]?) { self.password = password.map { PasswordDigest(of: $0) } }
+
+    /// The limits on everything but a failover; `nil`: none. A user may always do what an anonymous client may.
+    var rights: Rights? { password == nil ? nil : login?.rights }
+
+    /// - Returns: `false` if the connection's user was deleted.
+    mutating func follow(_ users: UserTable?) -> Bool {
+        self.users = users
+        guard let login else { return true }
+        guard let entry = users?.entries[login.user], entry.createdEpoch == login.createdEpoch
+        else { return false }
+        self.login?.rights = entry.rights
+        return true
+    }
+
+    mutating func logIn(as name: [UInt8], _ secret: [UInt8]) throws(CommandError) {
+        if name == UserName.standard.bytes {
+            // Digests are compared, so that the time taken reveals nothing about the password.
+            if password == nil || password == PasswordDigest(of: secret) {
+                (login, given) = (nil, secret)
+                return
+            }
+        } else {
+            guard let users else { throw .loadingUsers }
+            if let found = users.login(as: UserName(name), password: secret) {
+                (login, given) = (found, nil)
+                return
+            }
+        }
+        note(.auth, Array("AUTH".utf8), user: UserName(Array(name.prefix(UserName.byteLimit))))
+        throw CommandError("WRONGPASS invalid username-password pair or user is disabled.")
+    }
+
+    mutating func check(_ command: SentinelCommand, _ request: borrowing Request)
+        throws(CommandError)
+    {
+        let name = Array(command.rawValue.utf8)
+        var rights = rights
+        if command == .failover {
+            guard let users else { throw .loadingUsers }
+            guard let proven = login ?? users.login(as: .standard, password: given) else {
+                note(.command, name, user: .standard)
+                throw CommandError(
+                    "NOPERM SENTINEL FAILOVER needs the password of an ACL user with +sentinel|failover"
+                )
+            }
+            rights = proven.rights
+        }
+        guard let rights else { return }
+        if let row = CommandTable.standard.row(named: name.span) {
+            var work = 0
+            guard let denial = rights.denial(of: request, row: row, work: &work) else { return }
+            note(
+                AccessLog.Reason(denial),
+                denial.object(in: request, row: row), user: rights.user)
+            throw denial.error(for: request, row: row)
+        }
+        guard !rights.allows(sentinelCommand: command.rawValue) else { return }
+        note(.command, name, user: rights.user)
+        throw CommandError(
+            "NOPERM this user has no permissions to run the '\(command.rawValue)' command")
+    }
+
+    mutating func takeDenials() -> [AccessLog.Event] {
+        defer { denials = [] }
+        return denials
+    }
+
+    private mutating func note(_ reason: AccessLog.Reason, _ object: [UInt8], user: UserName) {
+        denials.append(
+            AccessLog.Event(reason: reason, context: .toplevel, object: object, user: user))
+    }
+}

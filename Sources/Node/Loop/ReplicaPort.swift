@@ -1,0 +1,29 @@
+import Commands
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// Keeps the clients of the replica port from writing. Their reads take the standalone port's path, and so are linearizable.
+enum ReplicaPort {
+    /// - Returns: `nil` if the request may proceed.
+    static func refuseWrite(row: Int, for requester: Requester, _ services: inout LoopServices)
+        -> Disposition?
+    {
+        guard services.connections[requester.session].isOnReplicaPort,
+            services.executor.table.commands[row].flags.contains(.write)
+        else { return nil }
+        return services.refuse(
+            requester, CommandError("READONLY You can't write against a read only replica."))
+    }
+
+    /// The `_RO` variant of a script call; `nil` for other requests. A replica runs a script until its first write.
+    static func readOnlyForm(of request: borrowing Request) -> [UInt8]? {
+        let name = String(decoding: request.copy(0), as: UTF8.self).uppercased()
+        guard ["EVAL", "EVALSHA", "FCALL"].contains(name) else { return nil }
+        var bytes: [UInt8] = []
+        bytes.append(
+            request: [Array((name + "_RO").utf8)] + (1..<request.count).map { request.copy($0) })
+        return bytes
+    }
+}
