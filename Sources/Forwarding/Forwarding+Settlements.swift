@@ -127,6 +127,7 @@ extension Forwarding {
             clients[session].channels[channel].pin?.attempt == verdict.attempt,
             let verdict = clients[session].channels[channel].settlement?.decide(by: verdict)
         else { return }
+        let logsMessages = services.cluster.directory.level >= ApplyLevel.loggedMessages
         var (records, sent): ([Int], [Verdict.Sent]) = ([], [])
         for index in clients[session].requests.indices {
             let record = clients[session].requests[index]
@@ -139,7 +140,8 @@ extension Forwarding {
                     number: number.number,
                     kind: !record.isWrite
                         ? .read
-                        : topic(of: index, of: session, services) == nil ? .write : .message,
+                        : logsMessages || topic(of: index, of: session, services) == nil
+                            ? .write : .message,
                     since: services.settings.fault == .receiptFloorIgnored
                         ? verdict.floor : record.since,
                     isAnswered: !isUnanswered(index, of: session, services)))

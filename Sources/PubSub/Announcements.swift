@@ -4,7 +4,8 @@ import Primitives
 import Sessions
 import ShardState
 
-/// Sends the messages of transactions and scripts to their channels' homes, as a client would.
+/// Sends the messages of transactions and scripts to their channels' homes, as a client would. Only used below
+/// ``ApplyLevel/loggedMessages``, because older releases don't know the requests of ``MessageRelay``.
 ///
 /// A message is sent once. If its home doesn't confirm it, that home is told of the doubt until it confirms that. The
 /// reply waits for it too, for a while: what the client publishes next must not reach a subscriber who has missed this.

@@ -5,8 +5,8 @@ import ShardState
 
 /// A loop's ends of its feeds: one for each shard that its clients listen to (``FeedChunk``).
 ///
-/// A feed goes on at the next leader only if the last one has told its term to the end, and the next one can tell its own
-/// from the beginning. Everything else is a *gap*.
+/// An interrupted feed resumes at its ``FeedPosition``, at any later leader that still has the records behind it. Below
+/// ``ApplyLevel/loggedMessages`` it has no position, and only survives a leadership transfer. Everything else is a *gap*.
 package struct Feeds {
     package struct Feed {
         /// Where it is open; `nil` while it isn't.
@@ -16,6 +16,12 @@ package struct Feeds {
         var isStarted = false
         /// The term from which on the feed must be told, after one has ended.
         var nextTerm: Term?
+        /// Up to where the shard's records are delivered.
+        var delivered: FeedPosition?
+        /// Since when it has been trying to resume there.
+        var interruptedAt: Instant?
+        /// The last terms in which this node has led the shard.
+        private(set) var ownTerms: [Term] = []
         /// Up to which ``Feeds/lastNumber`` the leader has all that the loop wants, and up to which it is asked for that.
         var syncedNumber: UInt64 = 0
         fileprivate var askedNumber: UInt64 = 0
@@ -35,6 +41,14 @@ package struct Feeds {
         var topicCount = 0
         /// Since when the feed of a child waits for the end of what its parent has to tell of its slots.
         var heldSince: Instant?
+
+        mutating func noteDelivered(ordinal: UInt64) {
+            if let known = delivered?.ordinal { delivered?.ordinal = max(known, ordinal) }
+        }
+
+        mutating func noteOwn(_ term: Term) {
+            if !ownTerms.contains(term) { ownTerms = ownTerms.suffix(7) + [term] }
+        }
     }
 
     private var feeds = SortedMap<GroupID, Feed>()
@@ -49,6 +63,11 @@ package struct Feeds {
     var isEmpty: Bool { feeds.isEmpty }
 
     func has(_ group: GroupID) -> Bool { feeds.index(of: group) != nil }
+
+    /// The shards whose feeds wait for a split mark that `group` may send.
+    func heldChildren(of group: GroupID) -> [GroupID] {
+        groups.filter { $0 != group && $0.family == group.family && self[$0].heldSince != nil }
+    }
 
     /// The feed, which must be there.
     package subscript(group: GroupID) -> Feed {
@@ -93,7 +112,8 @@ package struct Feeds {
     /// Opens the feed at a leader, with the topics that concern it and how many clients listen to each.
     mutating func open(
         _ group: GroupID, at target: ForwardTarget,
-        topics: [(kind: TopicKind, name: [UInt8], count: Int)], isLate: Bool, now: Instant
+        topics: [(kind: TopicKind, name: [UInt8], count: Int)],
+        waiting: [(number: UInt64, askedAt: Instant)], isLate: Bool, now: Instant
     ) {
         lastAttempt &+= 1
         self[group].target = target
@@ -101,10 +121,21 @@ package struct Feeds {
         self[group].needsSync = true
         self[group].beatAt = now
         if self[group].nextTerm == nil { self[group].heardAt = now }
+        // A client that is unsubscribing still gets the messages that it has missed.
         for (kind, name, count) in topics {
-            tell(group, .want, detail: kind.rawValue, number: UInt64(count), name: name)
+            tell(group, .want, detail: kind.rawValue, number: UInt64(max(1, count)), name: name)
         }
-        tell(group, .start, detail: isLate ? 1 : 0, number: self[group].nextTerm?.rawValue ?? 0)
+        for (number, askedAt) in waiting where now.milliseconds(since: askedAt) > 0 {
+            var waited: [UInt8] = []
+            waited.append(littleEndian: UInt32(clamping: now.milliseconds(since: askedAt)))
+            tell(group, .waiting, number: number, name: waited)
+        }
+        tell(
+            group, .start, detail: isLate ? 1 : 0, number: self[group].nextTerm?.rawValue ?? 0,
+            name: self[group].delivered?.bytes ?? [])
+        for (kind, name, count) in topics where count == 0 {
+            tell(group, .want, detail: kind.rawValue, name: name)
+        }
     }
 
     /// Closes the feed, to be opened again. `isRefused` if the leader knows of it no more.
@@ -119,7 +150,10 @@ package struct Feeds {
         self[group].isStarted = false
         self[group].lastChance = nil
         self[group].confirmableNumber = .max
-        self[group].retryAt = now.advanced(milliseconds: FeedTimes.retry)
+        if isRefused { self[group].retryAt = now.advanced(milliseconds: FeedTimes.retry) }
+        if self[group].delivered != nil, self[group].interruptedAt == nil {
+            self[group].interruptedAt = now
+        }
     }
 
     mutating func remove(_ group: GroupID, now: Instant) {

@@ -14,10 +14,13 @@ extension Subscribers {
         _ group: GroupID, at target: ForwardTarget?, now: Instant,
         using services: inout LoopServices
     ) {
+        if let known = services.cluster.leaders[group], known.leader == services.settings.nodeID {
+            feeds[group].noteOwn(known.term)
+        }
         if let present = feeds[group].target, let target {
             if target == present {
                 feeds[group].lastChance = nil
-            } else if !feeds[group].isStarted {
+            } else if !feeds[group].isStarted || feeds[group].delivered != nil {
                 close(group, isRefused: false, now: now, using: &services)
             } else if feeds[group].lastChance == nil {
                 // The last leader may yet tell its term to the end, but the next one is changing keys already.
@@ -29,14 +32,22 @@ extension Subscribers {
         if isAwaited && now.milliseconds(since: feeds[group].heardAt) >= FeedTimes.silence
             || feeds[group].lastChance.map({ now >= $0 }) ?? false
         {
+            interrupt(group, now: now, using: &services)
+        }
+        if let since = feeds[group].interruptedAt, Self.isOverdue(since: since, now: now, services)
+        {
             lose(group, now: now, using: &services)
         }
         guard let target, feeds.mayOpen(group, now: now) else { return }
-        let wanted = topics(of: group, services.cluster).filter { $0.topic.wantedCount > 0 }
+        // The parent has the messages of a child's channels up to the split.
+        let wanted = ([group] + feeds.heldChildren(of: group)).flatMap {
+            topics(of: $0, services.cluster)
+        }
         let isLate = feeds[group].nextTerm == nil && changes.markLate(awaiting: group, now: now)
         feeds.open(
             group, at: target, topics: wanted.map { ($0.kind, $0.name, $0.topic.wantedCount) },
-            isLate: isLate, now: now)
+            waiting: changes.waiting(for: group, after: feeds[group].position), isLate: isLate,
+            now: now)
         if group == services.cluster.channelHub, services.countMirror.isOn {
             feeds.tell(group, .mirror, detail: 1)
         }
@@ -60,7 +71,7 @@ extension Subscribers {
         services.countMirror.tick(now: now)
         for group in feeds.groups {
             if wideTopicCount > 0 || feeds[group].topicCount > 0 || trackedKeys.has(group)
-                || changes.awaits(group)
+                || changes.awaits(group) || !feeds.heldChildren(of: group).isEmpty
                 || services.countMirror.isOn && group == services.cluster.channelHub
             {
                 feeds[group].neededAt = now
@@ -78,7 +89,7 @@ extension Subscribers {
     ) {
         let last = now.advanced(milliseconds: FeedTimes.lastWords)
         for group in feeds.groups where feeds[group].target == .node(node) {
-            if feeds[group].isStarted {
+            if feeds[group].isStarted, feeds[group].delivered == nil {
                 // A node that stops has said its last words by its own link, and they may be read a moment later.
                 feeds[group].lastChance = min(feeds[group].lastChance ?? last, last)
                 invalidateAll(of: group, using: &services)
@@ -96,6 +107,22 @@ extension Subscribers {
         invalidateAll(of: group, using: &services)
     }
 
+    /// Closes a broken feed, which resumes if it has a position.
+    private mutating func interrupt(
+        _ group: GroupID, now: Instant, using services: inout LoopServices
+    ) {
+        close(group, isRefused: false, now: now, using: &services)
+        if feeds[group].delivered == nil { noteGap(in: group, using: &services) }
+    }
+
+    /// Whether subscribers have waited as long as a request would wait for a leader.
+    static func isOverdue(since: Instant, now: Instant, _ services: borrowing LoopServices) -> Bool
+    {
+        now.milliseconds(since: since)
+            >= max(FeedTimes.resumption, services.settings.unknownMilliseconds)
+            && !services.stalls.isRecovering(now: now)
+    }
+
     /// Closes a feed of which something may be lost.
     mutating func lose(_ group: GroupID, now: Instant, using services: inout LoopServices) {
         close(group, isRefused: false, now: now, using: &services)
@@ -105,6 +132,8 @@ extension Subscribers {
     mutating func noteGap(in group: GroupID, using services: inout LoopServices) {
         noteGapForChildren(of: group, using: &services)
         feeds[group].nextTerm = nil
+        feeds[group].delivered = nil
+        feeds[group].interruptedAt = nil
         feeds[group].syncedNumber = 0
         guard services.settings.fault != .silentGap else { return }
         let concerned = topics(of: group, services.cluster).filter {
@@ -118,7 +147,7 @@ extension Subscribers {
         services.outbox.log(
             .info,
             "\(count) subscribers are disconnected: they may have missed messages of shard \(group), whose "
-                + "leader was lost or unreachable")
+                + "leader was unreachable for too long or no longer retains them")
     }
 
     /// The members of a topic, except those whose subscription the group has not acknowledged yet.
@@ -157,7 +186,7 @@ extension Subscribers {
             feeds[group].end.attempt == chunk.attempt
         else { return }
         guard let records = feeds[group].end.receive(chunk) else {
-            if feeds[group].isStarted { return lose(group, now: now, using: &services) }
+            if feeds[group].isStarted { return interrupt(group, now: now, using: &services) }
             return close(group, isRefused: chunk.bytes.isEmpty, now: now, using: &services)
         }
         // Without a whole record, this is a part of a long one.
@@ -175,10 +204,20 @@ extension Subscribers {
             case .event:
                 let database = DatabaseID(rawValue: record.detail) ?? .sharded
                 let isOfLoop = services.cluster.loop(of: group) == services.settings.loopIndex
+                // A resumed feed brings the events of former leaders.
+                let isOwn =
+                    feeds[group].delivered.map { feeds[group].ownTerms.contains($0.term) } ?? isOwn
                 offset = deliver(
                     record, in: bytes, .channel, of: group, event: (database, isOwn, isOfLoop),
                     using: &services)
+            case .split:
+                takeSplitMark(record, in: bytes, of: group, now: now, using: &services)
             default:
+                if record.kind == .started, isOwn,
+                    let position = FeedPosition(bytes.extracting(record.name))
+                {
+                    feeds[group].noteOwn(position.term)
+                }
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
         }
@@ -188,7 +227,7 @@ extension Subscribers {
     private static func showsLeadership(_ record: FeedRecord) -> Bool {
         switch record.kind {
         case .synced: record.detail != 1
-        case .confirmable, .countsBegin, .count, .countsEnd: false
+        case .confirmable, .countsBegin, .count, .countsEnd, .position: false
         default: true
         }
     }
@@ -199,7 +238,7 @@ extension Subscribers {
     ) {
         switch record.kind {
         case .started:
-            if record.number == 0, feeds[group].nextTerm != nil {
+            if record.number == 0, feeds[group].nextTerm != nil || feeds[group].delivered != nil {
                 noteGap(in: group, using: &services)
             }
             if record.detail == 1 {
@@ -226,11 +265,18 @@ extension Subscribers {
         case .countsEnd:
             services.countMirror.endList()
             feeds.tell(group, .countsSeen, number: record.number)
-        case .synced where record.number > feeds[group].syncedNumber:
+        case .position where services.settings.fault != .feedNotResumed:
+            guard let position = FeedPosition(name) else { return }
+            feeds[group].delivered = max(feeds[group].delivered ?? position, position)
+        case .effective: feeds[group].position = max(feeds[group].position, record.number)
+        case .synced:
+            // It follows the missed records.
+            if record.detail == 0 { feeds[group].interruptedAt = nil }
+            guard record.number > feeds[group].syncedNumber else { return }
             feeds[group].syncedNumber = record.number
             feeds[group].position = record.number
             finishChanges(using: &services)
-        case .ended where !feeds[group].isStarted:
+        case .ended where !feeds[group].isStarted || feeds[group].delivered != nil:
             close(group, isRefused: true, now: now, using: &services)
         case .ended:
             close(group, isRefused: true, now: now, using: &services)
@@ -251,8 +297,6 @@ extension Subscribers {
             let database = DatabaseID(rawValue: record.detail) ?? .sharded
             invalidate(name, in: database, of: group, writer: record.number, using: &services)
         case .flushed: invalidateFlushed(of: group, using: &services)
-        case .split:
-            takeSplitMark(name, term: Term(record.number), of: group, now: now, using: &services)
         default: break
         }
     }
@@ -279,7 +323,7 @@ extension Subscribers {
     ) -> Int {
         let channel = records.extracting(first.name)
         let matches = patterns(matching: channel, kind, using: &services)
-        var end = first.end
+        var (end, ordinal) = (first.end, first.number)
         services.statistics.receivedMessages += 1
         // Messages of one channel in a row are sent as one, unless a client may get each of them twice.
         while matches.isEmpty, let next = FeedRecord(records, at: end),
@@ -287,9 +331,10 @@ extension Subscribers {
             next.kind == first.kind, next.detail == first.detail,
             records.extracting(next.name).isSame(as: channel)
         {
-            end = next.end
+            (end, ordinal) = (next.end, next.number)
             services.statistics.receivedMessages += 1
         }
+        feeds[group].noteDelivered(ordinal: ordinal)
         let run = records.extracting(first.name.lowerBound - FeedRecord.headerByteCount..<end)
         if let place = topics[kind].index(of: channel) {
             deliver(run, on: channel, kind, at: place, of: group, event: event, using: &services)

@@ -7,6 +7,8 @@ struct SplitMark {
     let parent: GroupID
     /// The term after which the child's first one comes; 0 if that isn't known.
     let term: Term
+    /// Where the child's feed resumes, from ``ApplyLevel/loggedMessages`` on.
+    let start: FeedPosition?
     let since: Instant
     /// The parent's ``Feeds/Feed/position`` at the mark.
     let position: UInt64
@@ -39,11 +41,12 @@ extension Subscribers {
         matchSplitMarks(now: now, using: &services)
     }
 
-    /// Takes the mark that the slots from the one in `name` on have left `parent`.
+    /// Takes the mark that the slots from the one in the record's name on have left `parent`.
     mutating func takeSplitMark(
-        _ name: Span<UInt8>, term: Term, of parent: GroupID, now: Instant,
+        _ record: FeedRecord, in bytes: Span<UInt8>, of parent: GroupID, now: Instant,
         using services: inout LoopServices
     ) {
+        let name = bytes.extracting(record.name)
         guard name.count == 2, name[1] < SlotID.count >> 8 else { return }
         let slot = SlotID(UInt16(name[0]) | UInt16(name[1]) << 8)
         if services.cluster.directory.shard(of: slot) == parent {
@@ -51,7 +54,9 @@ extension Subscribers {
         }
         if splitMarks[slot] == nil {
             splitMarks[slot] = SplitMark(
-                parent: parent, term: term, since: now, position: feeds[parent].position)
+                parent: parent, term: Term(record.number),
+                start: FeedPosition(bytes.extracting(record.text)), since: now,
+                position: feeds[parent].position)
         }
         matchSplitMarks(now: now, using: &services)
     }
@@ -61,7 +66,7 @@ extension Subscribers {
         for (slot, mark) in splitMarks {
             guard let child = services.cluster.directory.shard(of: slot), child != mark.parent
             else {
-                if now.milliseconds(since: mark.since) >= FeedTimes.silence {
+                if Self.isOverdue(since: mark.since, now: now, services) {
                     splitMarks[slot] = nil
                     if feeds.has(mark.parent) { lose(mark.parent, now: now, using: &services) }
                 }
@@ -71,8 +76,19 @@ extension Subscribers {
             guard feeds.has(child), feeds[child].heldSince != nil else { continue }
             (feeds[child].heldSince, feeds[child].heardAt) = (nil, now)
             feeds[child].position = mark.position
-            if services.settings.fault != .childHeardLate { feeds[child].nextTerm = mark.term.next }
+            if services.settings.fault == .childHeardLate { continue }
+            if let start = mark.start {
+                (feeds[child].delivered, feeds[child].interruptedAt) = (start, now)
+            } else {
+                feeds[child].nextTerm = mark.term.next
+            }
             if mark.term == .zero { noteGap(in: child, using: &services) }
+        }
+        // A parent that resumes will bring the mark, and one that fails to gives up its children.
+        for parent in feeds.groups where feeds[parent].delivered != nil {
+            let isSilent = now.milliseconds(since: feeds[parent].heardAt) > 2 * FeedTimes.beat
+            guard isSilent || feeds[parent].interruptedAt != nil else { continue }
+            for child in feeds.heldChildren(of: parent) { feeds[child].heldSince = now }
         }
         giveUpChildren(using: &services) { now.milliseconds(since: $1) >= FeedTimes.silence }
     }

@@ -138,6 +138,15 @@ package struct SubscriptionChanges {
 
     // MARK: Failovers
 
+    /// The changes that have yet to take effect in the group's feed, oldest first.
+    func waiting(for group: GroupID, after position: UInt64) -> [(number: UInt64, askedAt: Instant)]
+    {
+        clients.flatMap { queue(of: $0) }
+            .filter { $0.number > position && $0.groups.contains(group) }
+            .map { (number: $0.number, askedAt: $0.askedAt) }
+            .sorted { $0.number < $1.number }
+    }
+
     /// Marks the subscriptions that have waited long for the group's feed to open, and tells whether there are any.
     mutating func markLate(awaiting group: GroupID, now: Instant) -> Bool {
         var hasMarked = false

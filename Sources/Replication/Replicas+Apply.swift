@@ -192,6 +192,10 @@ extension Replicas {
                 partlyApplied.append(applying)
                 return budget
             }
+        case .command where shards[index].local.hasUnpublished:
+            shards[index].local.publishSlice(work: &services.executor.workInTurn)
+            partlyApplied.append(applying)
+            return budget
         case .command:
             cost = runCommands(of: &applying, budget: budget, now: now, using: &services)
             if applying.context.report.isSuspended {
@@ -206,11 +210,12 @@ extension Replicas {
                 }
                 halt(index, before: entry, unknown, using: &services)
             }
-            guard applying.isDone else {
+            guard applying.isDone, !shards[index].local.hasUnpublished else {
                 partlyApplied.append(applying)
                 return cost
             }
         }
+        shards[index].local.endEntry()
         shards[index].appliedIndex = entry.index
         shards[index].appliedTerm = entry.term
         if services.settings.tracksHistory {
@@ -254,6 +259,8 @@ extension Replicas {
             entry, of: index, kind: machine.kind, batch: consume batch)
         applying.context.fault = services.executor.fault
         applying.context.level = machine.raiseLevel(to: applying.context.level)
+        shards[index].local.beginEntry(
+            entry.index, term: entry.term, level: applying.context.level, now: now.boot)
         if applying.context.level >= ApplyLevel.longCommands {
             applying.context.inlineWork = services.settings.inlineWork
         } else {

@@ -18,6 +18,7 @@ extension Replicas {
             add(.announces(Announcement(lastOf: (shards[shard].group, term))))
         }
         local.audience.close(before: entry.term)
+        local.audience.fault = services.settings.fault
         local.recentChannels.beginTerm(stamp: entry.stamp, now: now.boot)
         guard shards[shard].kind == .shard, shards[shard].isLeader,
             shards[shard].raft.term == entry.term
@@ -29,12 +30,33 @@ extension Replicas {
         {
             local.audience.lastSplit = (SlotID(last + 1), .zero)
         }
-        local.audience.open(entry.term, fault: services.settings.fault, now: now.boot)
+        local.audience.open(entry.term, now: now.boot)
+        for order in takeRelayOrders(of: shard, now: now.boot)
+        where services.settings.fault != .outboxNotResumed {
+            add(.relays(order))
+        }
     }
 
     package mutating func adopt(_ classes: EventClasses) {
+        guard classes != eventClasses else { return }
         eventClasses = classes
-        for shard in shards.indices { shards[shard].local.audience.eventClasses = classes }
+        for shard in shards.indices {
+            shards[shard].local.audience.eventClasses = classes
+            if !shards[shard].payload.isEmpty { logEventClasses(to: shard) }
+        }
+    }
+
+    /// Names the keyspace events of the open batch's next commands, because replicas learn of `CONFIG SET` at different times.
+    @inline(never)
+    mutating func logEventClasses(to shard: ShardIndex) {
+        guard shards[shard].kind == .shard, shards[shard].level >= ApplyLevel.loggedMessages else {
+            return
+        }
+        let logged = eventClasses.subtracting(.miss)
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: logged.areOn ? logged.rawValue : 0)
+        EntryPayload.append(bytes.span, at: .none, kind: .eventClasses, to: &shards[shard].payload)
+        shards[shard].open.commandCount += 1
     }
 
     mutating func tickAudiences(now: Moment, using services: inout LoopServices) {
@@ -96,14 +118,19 @@ extension Replicas {
 
     // MARK: Writes
 
-    /// Brings the shard's ``SubscriberCounts`` up to date for the next write.
+    /// Brings the shard's ``SubscriberCounts`` up to date for the next write, unless its outbox must drain first.
     ///
     /// - Returns: `false` while the write must wait.
     @inline(never)
-    mutating func logSubscriberCounts(
+    mutating func prepareToPublish(
         to shard: ShardIndex, now: Moment, using services: inout LoopServices
     ) -> Bool {
         guard shards[shard].view.level >= ApplyLevel.channelHub else { return true }
+        if shards[shard].ownedMachine.outbox.byteCount > outboxBacklogByteCount,
+            shards[shard].local.outboxProgress.isDraining(now: now.boot)
+        {
+            return false
+        }
         let (bytes, isComplete) = services.countMirror.takeUpdate(
             for: shards[shard].group, term: shards[shard].view.term, now: now.boot)
         if !bytes.isEmpty {
@@ -126,6 +153,10 @@ extension Replicas {
             local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
         }
         guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
+        guard machine.level < ApplyLevel.loggedMessages else {
+            return publishMessages(
+                ending: reply, for: ticket, tag: tag, stamp: stamp, on: shard, using: &services)
+        }
         if tag.isSet {
             local.receipts.add(
                 channelsOf: machine.loggedMessages, for: tag, at: shards[shard].appliedIndex.next)
@@ -143,6 +174,56 @@ extension Replicas {
         announcement.reply = services.connections.writer.takeReply()
         services.connections.cancelReply(reply)
         add(.announces(announcement))
+    }
+
+    /// Publishes a request's messages on this shard's channels, and moves the others to the outbox. The reply waits for their relay,
+    /// so that the client's next message overtakes none.
+    private mutating func publishMessages(
+        ending reply: consuming OpenReply, for ticket: ReplyTicket?, tag: RequestTag, stamp: Int64,
+        on shard: ShardIndex, using services: inout LoopServices
+    ) {
+        let (local, machine) = (shards[shard].local, shards[shard].ownedMachine)
+        var own = exchange(&machine.loggedMessages, with: [])
+        var foreign: [LoggedMessage] = []
+        if own.last?.outboxByteCount != 0 {
+            swap(&own, &foreign)
+            own = foreign.filter { machine.slots.serves($0.slot) }
+            if !own.isEmpty { foreign.removeAll { machine.slots.serves($0.slot) } }
+        }
+        local.publish(consume own, work: &services.executor.workInTurn)
+        // Spends the apply budget, so that the entry's next command waits for the remaining slices.
+        if local.hasUnpublished {
+            services.executor.workInTurn += services.settings.applyBatchCommandCount << 8
+        }
+        guard !foreign.isEmpty else { return services.endReply(reply) }
+        let number = machine.outbox.append(
+            foreign, term: local.audience.backlog.position.term, stamp: stamp)
+        if tag.isSet { local.outboxProgress.note(number, of: tag.attempt) }
+        guard ticket != nil || local.audience.term != nil else { return services.endReply(reply) }
+        var orders = takeRelayOrders(of: shard, now: services.executor.present.boot)
+        orders[orders.count - 1].ticket = ticket
+        orders[orders.count - 1].reply = services.connections.writer.takeReply()
+        services.connections.cancelReply(reply)
+        for order in orders { add(.relays(order)) }
+    }
+
+    private func takeRelayOrders(of shard: ShardIndex, now: Instant) -> [RelayOrder] {
+        let (local, group) = (shards[shard].local, shards[shard].group)
+        return local.outboxProgress.takeBatches(of: shards[shard].ownedMachine.outbox, now: now)
+            .map { RelayOrder(source: group, batch: $0) }
+    }
+
+    /// Logs the removal of relayed messages.
+    mutating func trimOutboxes(now: Moment, using services: inout LoopServices) {
+        for shard in shards.indices where shards[shard].isLeader {
+            guard shards[shard].machine?.outbox.byteCount != 0, !shards[shard].isHalted,
+                !isSplitting(shard), !shards[shard].raft.lacksRoom(now: now),
+                let number = shards[shard].local.outboxProgress.takeRemoval(now: now.boot)
+            else { continue }
+            var bytes: [UInt8] = []
+            bytes.append(littleEndian: number)
+            appendCommand(bytes.span, at: .none, kind: .relayed, to: shard, using: &services)
+        }
     }
 
     private func writer(
@@ -175,3 +256,6 @@ extension Replicas {
         for term in terms { add(.announces(Announcement(lastOf: (shards[shard].group, term)))) }
     }
 }
+
+/// While a larger outbox drains, requests that may publish wait.
+private let outboxBacklogByteCount = 16 << 20

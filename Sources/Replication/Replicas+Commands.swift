@@ -229,6 +229,15 @@ extension Replicas {
                 return applying.stopBeforeUnreadable()
             }
         case .scriptGrant: break
+        case .eventClasses:
+            guard bytes.count == 2 else { return applying.stopBeforeUnreadable() }
+            shards[applying.shard].local.adopt(
+                loggedClasses: EventClasses(rawValue: bytes.littleEndian(UInt16.self, at: 0)))
+        case .relayed:
+            guard bytes.count == 8 else { return applying.stopBeforeUnreadable() }
+            let number = bytes.littleEndian(UInt64.self, at: 0)
+            machine.outbox.remove(through: number)
+            shards[applying.shard].local.outboxProgress.noteRemoved(through: number)
         case .streamNodeSize:
             guard let size = StreamNodeSize(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.streamNodeSize = size

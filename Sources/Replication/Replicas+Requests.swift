@@ -222,7 +222,7 @@ extension Replicas {
             }
         }
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }
-        if estimate.countsSubscribers, !logSubscriberCounts(to: shard, now: now, using: &services) {
+        if estimate.countsSubscribers, !prepareToPublish(to: shard, now: now, using: &services) {
             return .wait(.backlog(group))
         }
         if !services.executor.table.isTransaction(row) {
@@ -383,6 +383,7 @@ extension Replicas {
         EntryPayload.begin(
             in: &shards[shard].payload, level: shards[shard].level,
             seed: services.generator.next())
+        if !eventClasses.isEmpty { logEventClasses(to: shard) }
         guard services.executor.streamNodeSize != .standard, shards[shard].kind == .shard,
             shards[shard].level >= ApplyLevel.streamNodeSize
         else { return }

@@ -87,6 +87,7 @@ extension Replicas {
         loseChildren(of: index, now: now, using: &services)
         forgetWaiters(of: index, in: shards[index].ownedMachine, using: &services)
         shards[index].local.audience.close(before: nil)
+        shards[index].local.resetMessages(at: .zero)
         shards[index].ownedMachine.retire()
         shardIndexes[group] = nil
         indexSlots(by: services.cluster)

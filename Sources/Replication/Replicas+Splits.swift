@@ -72,7 +72,7 @@ extension Replicas {
             if services.settings.fault != .waitersStayWithParent {
                 dropWaitersOfChild(of: index, now: now, using: &services)
             }
-            local.audience.tellSplit(at: split.firstSlot, in: entry.term)
+            local.audience.tellSplit(at: split.firstSlot)
             bringForth(split, of: index, at: entry, now: now, using: &services)
             machine.dropHeir()
             splits.resetLoad(of: index)

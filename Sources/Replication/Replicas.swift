@@ -203,6 +203,7 @@ package struct Replicas: ~Copyable {
         proposeExpiry(now: now, using: &services)
         proposeStateChecks(now: now, using: &services)
         raiseLevels(now: now, using: &services)
+        trimOutboxes(now: now, using: &services)
         dropUnusedParts(now: now, using: &services)
         quarantineDiffering(now: now, using: &services)
     }
@@ -415,6 +416,7 @@ package enum ReplicaEvent: Sendable {
     case shardFailed(gather: UInt64, String, mayBeDone: Bool)
     /// The homes of channels, or the next leader, must learn something of the messages of entries.
     case announces(Announcement)
+    case relays(RelayOrder)
     /// Nothing more of these attempts can take effect.
     case settled([UInt64])
     /// This loop's part of a `SAVE` is done.

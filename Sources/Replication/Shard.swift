@@ -382,6 +382,7 @@ package struct Shard: ~Copyable {
         appliedConfiguration = snapshot.configuration
         slotsSince = snapshot.index
         local.receipts.reset(floor: snapshot.index)
+        local.resetMessages(at: FeedPosition(term: snapshot.term, index: snapshot.index))
     }
 
     /// Counts again what the log holds in memory, after entries were taken away from its end.

@@ -11,7 +11,7 @@ import ShardState
 /// clients, and in whose output the replies collect. Parts for event loops and peers are ``NodeQuery``s, which need no leader.
 ///
 /// Invariants:
-/// - A carrier serves either one round of one fan-out, or one client's pipeline of single-partition requests.
+/// - A carrier serves either one round of one fan-out, or one client's pipeline of single-partition requests and messages.
 /// - A fan-out has at most one round in flight. That round is stored with each of its carriers and listed with its client.
 /// - A disconnect cancels only rounds that may block. All others run to completion.
 package struct ScatterGather: ~Copyable {
@@ -124,16 +124,23 @@ package struct ScatterGather: ~Copyable {
             let plan = fanOut.planForOrdinaryKey(using: &services)
             return scatter(plan, for: fanOut, now: now, using: &services)
         case .pass(let request, _):
-            let known = pipeline(of: fanOut.client)
-            let carrier = known ?? services.connections.open(.split, now: now)
-            entries.extend(through: max(carrier, fanOut.client.index), with: Entry())
-            entries[fanOut.client.index].pipeline = carrier
-            entries[carrier].pipelineClient = fanOut.client
             fanOut.merger = .step(step)
-            fanOut.configure(carrier, version: fanOut.ticket.version, using: &services)
-            entries[carrier].carried.append(fanOut)
-            return .append(request.words, to: carrier, isNew: known == nil)
+            return pass(request.words, for: fanOut, now: now, using: &services)
         }
+    }
+
+    /// Sends a subrequest behind the client's earlier ones. Its reply is the command's.
+    package mutating func pass(
+        _ words: [[UInt8]], for fanOut: FanOut, now: Moment, using services: inout LoopServices
+    ) -> Effect {
+        let known = pipeline(of: fanOut.client)
+        let carrier = known ?? services.connections.open(.split, now: now)
+        entries.extend(through: max(carrier, fanOut.client.index), with: Entry())
+        entries[fanOut.client.index].pipeline = carrier
+        entries[carrier].pipelineClient = fanOut.client
+        fanOut.configure(carrier, version: fanOut.ticket.version, using: &services)
+        entries[carrier].carried.append(fanOut)
+        return .append(words, to: carrier, isNew: known == nil)
     }
 
     /// Why a command on a sharded stream can't take its first step yet: it would overtake its client's earlier commands.

@@ -30,6 +30,9 @@ package final class LocalShardState {
         }
     }
     private var storedAudience = Audience()
+    /// The rest of a script's many messages, last first. Its entry continues once they are published.
+    private var unpublished: [LoggedMessage] = []
+    package var outboxProgress = OutboxProgress()
     package var recentChannels = RecentChannels()
     package var receipts = ReceiptLog()
     package var memory = ShardMemory()
@@ -61,11 +64,74 @@ package final class LocalShardState {
         machine = nil
     }
 
+    // MARK: Messages
+
+    // These bypass ``audience`` where they can't change the interest.
+
+    package var hasUnpublished: Bool { @inline(__always) get { !unpublished.isEmpty } }
+    package var backlogByteCount: Int { storedAudience.backlog.sealedByteCount }
+
+    @inline(__always)
+    package func beginEntry(_ index: LogIndex, term: Term, level: UInt16, now: Instant) {
+        storedAudience.backlog.beginEntry(index, term: term, now: now)
+        if !storedAudience.isResumable, level >= ApplyLevel.loggedMessages {
+            storedAudience.makeResumable()
+        }
+    }
+
+    @inline(__always)
+    package func endEntry() {
+        storedAudience.backlog.endEntry()
+        if storedAudience.loggedClasses.rawValue != 0 { adopt(loggedClasses: []) }
+    }
+
+    @inline(never)
+    package func adopt(loggedClasses: EventClasses) { audience.loggedClasses = loggedClasses }
+
+    /// The state is replaced by that at `position`.
+    package func resetMessages(at position: FeedPosition) {
+        (unpublished, outboxProgress) = ([], OutboxProgress())
+        storedAudience.backlog = MessageBacklog(after: position)
+        adopt(loggedClasses: [])
+    }
+
+    package func expireBacklog(now: Instant) { storedAudience.backlog.expire(now: now) }
+
+    package func trimBacklog() { storedAudience.backlog.dropOldest() }
+
+    /// Sends a message or a doubt of the current entry, and returns the number of subscriptions that this replica knows for it.
+    @discardableResult
+    package func send(
+        _ kind: FeedRecord.Kind, _ topic: TopicKind, channel: Span<UInt8>, text: Span<UInt8>,
+        work: inout Int
+    ) -> Int {
+        storedAudience.send(kind, detail: topic.rawValue, channel: channel, text: text, work: &work)
+    }
+
+    /// Publishes a request's messages, or their first slice.
+    package func publish(_ messages: consuming [LoggedMessage], work: inout Int) {
+        precondition(unpublished.isEmpty, "a request overtakes \(unpublished.count) messages")
+        unpublished = messages
+        unpublished.reverse()
+        publishSlice(work: &work)
+    }
+
+    /// The slices are equal on all replicas, because the events of unblocked requests follow the first.
+    package func publishSlice(work: inout Int) {
+        var budget = 256 << 10
+        while budget > 0, let message = unpublished.popLast() {
+            let (channel, text) = (message.channel, message.text)
+            send(.message, message.kind, channel: channel.span, text: text.span, work: &work)
+            budget -= message.byteCount
+        }
+        if unpublished.isEmpty { unpublished = [] }
+    }
+
     private func updateInterest() {
         let present = Interest(
             hasWaitingReads: !waitingReads.isEmpty, wantsKeys: audience.wantsKeys,
             wantsEvents: audience.wantsEvents,
-            eventClasses: audience.eventClasses)
+            eventClasses: audience.eventClasses.union(audience.loggedClasses))
         guard present != interest else { return }
         interest = present
         machine?.interest = present

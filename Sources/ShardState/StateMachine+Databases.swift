@@ -186,6 +186,10 @@ extension StateMachine {
             if level >= ApplyLevel.scriptClock {
                 bytes.append(littleEndian: UInt64(bitPattern: scriptClock.lastLogged))
             }
+            if level >= ApplyLevel.loggedMessages {
+                outbox.encode(into: &bytes)
+                relayMarks.encode(into: &bytes)
+            }
             let parts = missesParts ? RequestInParts() : requestInParts
             let hasCounts = !subscriberCounts.isEmpty
             if !parts.isEmpty || !scripts.isEmpty || hasCounts { parts.encode(into: &bytes) }

@@ -45,7 +45,7 @@ extension StateMachine {
         child.slots = heir.slots
         child.waiters = waiters.heir()
         (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
-        child.scriptClock = scriptClock
+        (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
     }

@@ -61,6 +61,8 @@ package final class StateMachine {
     /// Part of the replicated state.
     package var scripts = ScriptStore()
     package var scriptClock = ScriptClock()
+    package var outbox = MessageOutbox()
+    var relayMarks = RelayMarks()
     /// The same on all replicas while its entry is applied, with the entry's ``ExecutionContext/grownByteCount`` at its start.
     package var grant: (terms: ScriptGrant, grownBefore: Int)?
     /// Part of the replicated state, until the term ends.
@@ -176,6 +178,7 @@ package final class StateMachine {
         requestInParts = RequestInParts()
         scripts = ScriptStore()
         subscriberCounts = SubscriberCounts()
+        (outbox, relayMarks) = (MessageOutbox(), RelayMarks())
         (budget, grant, scriptClock) = (EntryBudget(), nil, ScriptClock())
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
@@ -200,6 +203,7 @@ package final class StateMachine {
         var hash =
             slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
             ^ subscriberCounts.stateHash
+        hash ^= outbox.stateHash ^ relayMarks.stateHash
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
         if scriptClock.lastLogged != 0 {
             hash ^= SplitMix64.mix(~UInt64(bitPattern: scriptClock.lastLogged))

@@ -126,7 +126,7 @@ import Testing
     func hostileRecords(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         var audience = Audience()
-        audience.open(Term(1), fault: nil, now: .zero)
+        audience.open(Term(1), now: .zero)
         let address = Audience.Address(
             origin: ForwardOrigin.Key(node: NodeID(2), loop: 0), incarnation: 1)
         var answeredCount = 0

@@ -193,6 +193,7 @@ extension LoopCore {
                 finishPart(number, .least(followerCount))
             case .waited(let number, nil): fail(number, .unblocked)
             case .announces(let announcement): announcements.add(announcement)
+            case .relays(let order): relay.add(order, now: now.boot)
             case .settled(let attempts): settler.noteApplied(attempts)
             case .saved(let number): finishPart(number)
             case .shardDone(let number): finishPart(number, mayBeDone: true)
@@ -492,6 +493,14 @@ extension LoopCore {
     @inline(never)
     private mutating func gatherReplies(of carrier: SessionIndex, now: Moment) {
         if announcements.takeReplies(of: carrier, now: now.boot, using: &services) { return }
+        if let relayed = relay.takeReply(of: carrier, now: now.boot, using: &services) {
+            for (group, number) in relayed {
+                guard let shard = replicas.shardIndexes[group] else { continue }
+                replicas.shards[shard].local.outboxProgress.noteRelayed(
+                    through: number, now: now.boot)
+            }
+            return
+        }
         guard var replies = gathers.takeReplies(of: carrier, using: &services) else { return }
         close(carriers: replies.spentCarriers)
         while let effect = gathers.advance(&replies, now: now, using: &services) {
@@ -517,7 +526,7 @@ extension LoopCore {
         }
     }
 
-    private mutating func perform(_ effect: ScatterGather.Effect?, now: Moment) {
+    mutating func perform(_ effect: ScatterGather.Effect?, now: Moment) {
         switch effect {
         case .run(let carriers, let areNew):
             for carrier in carriers where areNew { forwarding.open(carrier.index) }

@@ -33,6 +33,7 @@ package struct LoopCore: ~Copyable {
     var pauseCoordinator = PauseCoordinator()
     var scriptCache = ScriptCache()
     var subscribers = Subscribers()
+    var relay = MessageRelay()
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
     var migrator: ClientMigrator
@@ -109,6 +110,7 @@ package struct LoopCore: ~Copyable {
         {
             pollForMonitors(for: 0, now: now)
         }
+        if !relay.isIdle { relay.tick(now: now.boot, using: &services) }
         dropStalledClients(now: now)
         dropIdleClients(now: now)
         scriptCache.tick(now: now.boot, services.connections)
@@ -117,7 +119,8 @@ package struct LoopCore: ~Copyable {
             busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
         )
         incoming.report(
-            busy: busy + announcements.delayedGroups + replicas.pausedShards(areDrained: false),
+            busy: busy + announcements.delayedGroups + relay.delayedGroups(now: now.boot)
+                + replicas.pausedShards(areDrained: false),
             now: now, using: &services)
         resumeSuspended(now: now)
         if administration.rates.measure(counters, now: now.boot) { reportActivity() }
@@ -318,8 +321,10 @@ package struct LoopCore: ~Copyable {
         endTurn(now: now)
     }
 
-    /// Whether subscribers of other nodes would be disconnected if the loop stopped now, though its shards are handed over.
-    package var owesMessages: Bool { replicas.hasAudienceOfPastTerm || !announcements.isIdle }
+    /// Whether messages, or replies that wait for them, have yet to leave, though the loop's shards are handed over.
+    package var owesMessages: Bool {
+        replicas.hasAudienceOfPastTerm || !announcements.isIdle || !relay.isIdle
+    }
 
     /// The parameter `tcp-keepalive`, for new client connections.
     package var keepAliveSeconds: Int { administration.parameters.keepAliveSeconds }

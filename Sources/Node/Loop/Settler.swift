@@ -58,7 +58,11 @@ struct Settler {
             if item.stage == .applied || replicas.shards[shard].appliedTerm > pin.term
                 || services.settings.fault == .settledEarly
             {
-                ready[shard, default: []].append(item)
+                if replicas.shards[shard].local.outboxProgress.delaysVerdict(on: pin.attempt) {
+                    remaining[pin.attempt] = item
+                } else {
+                    ready[shard, default: []].append(item)
+                }
                 continue
             }
             if item.stage == .received, view.term == pin.term, view.level >= ApplyLevel.failover,
@@ -86,7 +90,7 @@ struct Settler {
     /// A link has come up: its node may have missed positions.
     mutating func republish() { published.removeAll() }
 
-    /// Trims receipts, and tells other nodes how far the shards have applied (``Verdict/Sent/since``).
+    /// Trims receipts and message backlogs, and tells other nodes how far the shards have applied (``Verdict/Sent/since``).
     mutating func tick(
         _ replicas: borrowing Replicas, _ incoming: borrowing IncomingChannels, now: Instant,
         using services: inout LoopServices
@@ -117,6 +121,7 @@ struct Settler {
             LargeReplies.baseByteLimit / max(1, locals.count { $0.receipts.large.byteCount > 0 })
         for local in locals {
             local.receipts.expire(now: now)
+            local.expireBacklog(now: now)
             local.receipts.large.expire(now: now, baseShare: share, byteLimit: largeLimit)
         }
         trim(
@@ -125,6 +130,9 @@ struct Settler {
         trim(
             locals, to: largeLimit, size: { $0.receipts.large.byteCount },
             drop: { $0.receipts.large.dropOldest() })
+        trim(
+            locals, to: MessageBacklog.byteLimit, size: \.backlogByteCount,
+            drop: { $0.trimBacklog() })
     }
 
     /// The largest gives way first, so that a busy shard doesn't displace the receipts of one that is failing over.

@@ -102,33 +102,39 @@ extension LoopCore {
         {
             return .wait(.leader(.directory))
         }
-        if isOwn, services.connections[index].hasNoPendingReplies,
-            request.bytes.count <= services.settings.limits.writeByteCount,
-            let home = home(of: location.slot, now: now)
-        {
-            let reply = services.connections.beginReply(to: requester)
-            services.executor.send(command, request, on: home, into: &services.connections.writer)
-            services.endReply(reply)
-            return .executed
-        }
         // Who gets the message must find what the client has written before.
         guard
             !isOwn || services.connections[index].hasNoPendingReplies
                 || services.connections[index].publishedEnd
                     == services.connections[index].replies.next
         else { return .wait(.replies) }
-        if isOwn, command == .publish, !services.connections[index].isStandaloneClient {
-            // No client expects `MOVED` for it.
-            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-            let words = [request.copy(0), request.copy(1), request.copy(2)]
-            let plan = ScatterPlan(words, at: [location], .same)
-            return scatter(plan, row: row, for: index, now: now)
-        }
-        let disposition = send(request, row, isWrite: true, at: location, for: requester, now: now)
+        // No cluster client expects `MOVED` for it.
+        let isCarried =
+            isOwn && command == .publish && !services.connections[index].isStandaloneClient
+        let disposition =
+            isCarried
+            ? carry(message: request, row, for: requester, now: now)
+            : send(request, row, isWrite: true, at: location, for: requester, now: now)
         if isOwn {
             services.connections[index].publishedEnd = services.connections[index].replies.next
         }
         return disposition
+    }
+
+    /// Passes a cluster client's message through its pipelined carrier, which is routed like a standalone client.
+    private mutating func carry(
+        message request: borrowing Request, _ row: Int, for requester: Requester,
+        now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        if services.connections[index].hasNoPendingReplies {
+            services.connections[index].forwardedByteCount = 0
+        }
+        services.connections[index].forwardedByteCount += request.bytes.count
+        let words = [request.copy(0), request.copy(1), request.copy(2)]
+        let fanOut = FanOut(services.connections.reserveReply(for: requester), row: row)
+        perform(gathers.pass(words, for: fanOut, now: now, using: &services), now: now)
+        return .accepted
     }
 
     /// The slot of a request that only nodes make. A doubt goes to its channel's owner, like a message.
@@ -153,15 +159,6 @@ extension LoopCore {
             if chosen != ChannelOwners.hubSlot { return SlotID(key: channel) }
         }
         return services.channelOwners.slot(of: channel, kind)
-    }
-
-    /// The replica whose audience a message can be sent to at once: it leads on this loop, and has its lease.
-    private mutating func home(of slot: SlotID, now: Moment) -> StateMachine? {
-        guard let shard = replicas.shard(of: slot) else { return nil }
-        let view = replicas.view(of: shard, now: now)
-        let isReady =
-            view.isLeader && !view.isPaused && !view.isHalted && now.boot < view.readableUntil
-        return isReady && view.level >= ApplyLevel.messages ? replicas.shards[shard].machine : nil
     }
 
     // MARK: Subscribing
@@ -410,7 +407,7 @@ extension LoopCore {
     @inline(__always)
     mutating func exchangeMessages(now: Moment) -> Bool {
         guard
-            subscribers.isActive || replicas.hasAudience || announcements.hasUnsent
+            subscribers.isActive || replicas.hasAudience || announcements.hasUnsent || !relay.isIdle
                 || services.countMirror.hasSwitched
         else {
             return false
@@ -420,8 +417,9 @@ extension LoopCore {
 
     @inline(never)
     private mutating func exchange(now: Moment) -> Bool {
-        let requests =
+        var requests =
             announcements.hasUnsent ? announcements.takeRequests(now: now, using: &services) : []
+        if !relay.isIdle { requests += relay.takeRequests(now: now, using: &services) }
         for (session, words, isNew) in requests {
             if isNew { forwarding.open(session) }
             use(words, of: session, now: now)

@@ -78,6 +78,8 @@ package struct LoopServices: ~Copyable {
     private func sizeError(ofLarge byteCount: Int, wordCount: Int, row: Int, isQueued: Bool)
         -> CommandError?
     {
+        // Its messages are committed already.
+        if executor.table.heard[row].message == .relay { return nil }
         // Only these are sent and logged in parts. All words are still parsed in one turn.
         let isInParts =
             isQueued

@@ -7,7 +7,7 @@ extension Verdict {
         package enum Kind {
             case read
             case write
-            /// A pub/sub message, which can take effect without a log entry.
+            /// A pub/sub message, which an older release can publish without a log entry.
             case message
         }
 

@@ -7,40 +7,76 @@ import RESP
 extension CommandExecutor {
     // MARK: Messages
 
-    /// Does a command of a channel's home at once: the replica's audience is open, or nobody gets the reply.
-    @inline(never)
-    package mutating func send(
-        _ command: MessageCommand, _ request: borrowing Request, on machine: StateMachine,
-        into reply: inout ReplyWriter
-    ) {
-        guard let local = machine.local else { preconditionFailure("a worker publishes") }
-        reply.integer(
-            local.audience.send(
-                command.isPublishing ? .message : .doubt, detail: command.kind.rawValue,
-                channel: request[1], text: command.isPublishing ? request[2] : Span(),
-                work: &workInTurn))
-    }
-
-    /// Does such a command of an entry. By itself it is there because the leader had no lease.
+    /// Executes an entry's pub/sub command.
     @inline(never)
     package mutating func write(
         _ command: MessageCommand, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
-    ) {
-        if command == .termSent {
-            machine.local?.recentChannels.forget(
-                Term(UInt64(clamping: request[1].decimalInteger() ?? 0)))
-            return reply.ok()
-        }
+    ) throws(CommandError) {
         // Only a command by itself may wait.
-        guard !context.mayWait else {
-            return send(command, request, on: machine, into: &reply)
+        guard context.mayWait else {
+            return try queue(command.kind, request, on: machine, &context, into: &reply)
         }
-        // The channel may have another home, and all replicas must have the same reply.
-        machine.loggedMessages.append(
-            LoggedMessage(kind: command.kind, channel: request.copy(1), text: request.copy(2)))
+        guard let local = machine.local else { preconditionFailure("a worker publishes") }
+        switch command {
+        case .publish, .publishSharded:
+            reply.integer(
+                local.send(
+                    .message, command.kind, channel: request[1], text: request[2], work: &workInTurn
+                ))
+        case .doubt, .doubtSharded:
+            reply.integer(
+                local.send(
+                    .doubt, command.kind, channel: request[1], text: Span(), work: &workInTurn))
+        case .termSent:
+            local.recentChannels.forget(Term(UInt64(clamping: request[1].decimalInteger() ?? 0)))
+            reply.ok()
+        case .relay:
+            try receive(relayed: request.copy(1), on: machine)
+            reply.ok()
+        case .count: throw CommandError("ERR an entry holds a command that does not write")
+        }
+    }
+
+    /// Queues the new messages of a relay request, as if a local transaction had published them.
+    private func receive(relayed bytes: [UInt8], on machine: StateMachine) throws(CommandError) {
+        var reader = ByteReader(bytes)
+        var messages: [RelayedMessage] = []
+        while !reader.isAtEnd {
+            guard let relayed = try? RelayedMessage(reading: &reader) else {
+                throw CommandError("ERR a relayed message is malformed")
+            }
+            guard machine.slots.serves(relayed.message.slot) else {
+                throw CommandError("TRYAGAIN a channel has moved to another shard")
+            }
+            messages.append(relayed)
+        }
+        let admitsAll = machine.local?.audience.fault == .relayNotDeduplicated
+        machine.loggedMessages += messages.compactMap {
+            machine.relayMarks.admit($0) || admitsAll ? $0.message : nil
+        }
+    }
+
+    /// Keeps a transaction's or script's message until the request ends. The reply must be equal on all replicas.
+    private func queue(
+        _ kind: TopicKind, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        var message = LoggedMessage(
+            kind: kind, channel: request.copy(1), text: request.copy(2),
+            outboxByteCount: machine.loggedMessages.last?.outboxByteCount ?? 0)
+        if machine.level >= ApplyLevel.loggedMessages, !machine.slots.serves(message.slot) {
+            message.outboxByteCount += message.byteCount
+            guard machine.outbox.byteCount + message.outboxByteCount <= MessageOutbox.byteLimit
+            else {
+                throw CommandError(
+                    "ERR more than \(MessageOutbox.byteLimit >> 20) MiB of messages from transactions "
+                        + "and scripts would be waiting for other shards")
+            }
+        }
+        machine.loggedMessages.append(message)
         var work = workOfLoggedMessage + request.bytes.count
-        reply.integer(machine.subscriberCounts.receivers(of: request[1], command.kind, work: &work))
+        reply.integer(machine.subscriberCounts.receivers(of: request[1], kind, work: &work))
         context.report.work += work
         context.report.commonWork = work
     }

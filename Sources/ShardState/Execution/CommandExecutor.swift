@@ -195,7 +195,7 @@ package struct CommandExecutor: ~Copyable {
         do throws(CommandError) {
             guard let body = table.bodies[row].write else {
                 if let message = table.heard[row].message {
-                    return write(message, request, on: machine, &context, into: &reply)
+                    return try write(message, request, on: machine, &context, into: &reply)
                 }
                 guard let script = table.rows[row].script else {
                     throw CommandError("ERR an entry holds a command that does not write")
@@ -291,10 +291,6 @@ package struct CommandExecutor: ~Copyable {
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
         guard let body = table.bodies[row].dryRun else {
-            if let message = table.heard[row].message, machine.local?.audience.term != nil {
-                send(message, request, on: machine, into: &reply)
-                return true
-            }
             guard let script = table.rows[row].script, onlyReads(script, request, on: machine)
             else {
                 return false

@@ -246,10 +246,9 @@ package struct DispatchTable: Sendable {
             if case .run = command { (runsScript, peekCount) = (true, 0) }
         case .message(let command):
             message = command
-            if command != .termSent { peekCount = 0 }
             kind = isRead ? .read : .write
         }
-        var shardKind: Kind? = message == .count || message == .termSent ? kind : nil
+        var shardKind: Kind? = [.count, .termSent, .relay].contains(message) ? kind : nil
         switch command.wholeBody {
         case .read(let body)?:
             shardKind = .read

@@ -46,6 +46,10 @@ package enum EntryCommandKind: UInt8, Sendable {
     /// Let an earlier entry's script continue; a ``ScriptGrant`` takes the place of the request. It is its entry's only command, and
     /// applying it does nothing.
     case scriptGrant = 154
+    /// The rest of the entry produces the keyspace events whose ``EventClasses``, a `UInt16`, take the place of the request.
+    case eventClasses = 156
+    /// Remove messages from the ``MessageOutbox``, up to the number that takes the place of the request, a `UInt64`.
+    case relayed = 158
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

@@ -17,6 +17,7 @@ import Topology
 /// A checksum is the CRC-32C of everything up to the end of its header or block, without the checksums; so
 /// the last one covers the whole file. A shard's first block holds its slots (``ServedSlots``), the
 /// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 15 on the ``ScriptClock`` (Int64),
+/// the ``MessageOutbox`` and the ``RelayMarks``,
 /// from level 2 on what has come of a long request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
@@ -36,6 +37,8 @@ package struct ShardHead: ~Copyable {
     fileprivate var waiters = WaiterQueue()
     fileprivate var lastToken: UInt64 = 0
     fileprivate var scriptClock = ScriptClock()
+    fileprivate var outbox = MessageOutbox()
+    fileprivate var relayMarks = RelayMarks()
     fileprivate var requestInParts = RequestInParts()
     fileprivate var scripts = ScriptStore()
     fileprivate var subscriberCounts = SubscriberCounts()
@@ -57,6 +60,10 @@ package struct ShardHead: ~Copyable {
         if level >= ApplyLevel.scriptClock {
             let time = try reader.read(UInt64.self, "script clock")
             scriptClock = ScriptClock(lastLogged: Int64(bitPattern: time))
+        }
+        if level >= ApplyLevel.loggedMessages {
+            outbox = try MessageOutbox(reading: &reader)
+            relayMarks = try RelayMarks(reading: &reader)
         }
         if !reader.isAtEnd { requestInParts = try RequestInParts(reading: &reader) }
         if !reader.isAtEnd { scripts = try ScriptStore(reading: &reader) }
@@ -221,6 +228,7 @@ package final class SnapshotFileReader {
             swap(&machine.waiters, &state.head.waiters)
             machine.lastToken = state.head.lastToken
             machine.scriptClock = state.head.scriptClock
+            (machine.outbox, machine.relayMarks) = (state.head.outbox, state.head.relayMarks)
             machine.level = blocks.level
             machine.requestInParts = state.head.requestInParts
             machine.scripts = state.head.scripts

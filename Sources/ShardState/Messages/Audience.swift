@@ -6,8 +6,7 @@ import Primitives
 /// The loops that listen to a shard, as its leader knows them: to the channels whose home it is, and to its keys.
 ///
 /// It is open for one term: from the first entry of that term until the first of a later one is applied, though the replica
-/// may have lost its place before. So each change is told by one replica at most. No part of the replicated state
-/// (docs/decisions/0048).
+/// may have lost its place before. While it is closed, it only fills the ``MessageBacklog``. No part of the replicated state.
 package struct Audience {
     /// A loop of a node, and which process of the node it is.
     package struct Address: Equatable {
@@ -20,79 +19,20 @@ package struct Audience {
         }
     }
 
-    private struct Listener {
-        let address: Address
-        var feed: FeedEnd
-        var heardAt: Instant
-        /// Whether it has told all its topics. Before, it gets nothing.
-        var isStarted = false
-        var syncedNumber: UInt64 = 0
-        /// How many of its clients listen to each.
-        var topics = Topics<Int>()
-        var trackedKeys = NameTable<Void>()
-        var mirror = MirrorProgress()
-
-        var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty }
-        var mayWantEvents: Bool { topics.eventChannelCount > 0 || !topics[.pattern].isEmpty }
-
-        /// Adds a message, an event or a doubt to the feed if somebody listens to its channel.
-        ///
-        /// - Returns: How many subscriptions there are for it.
-        mutating func offer(
-            _ kind: FeedRecord.Kind, detail: UInt8, channel: Span<UInt8>, text: Span<UInt8>,
-            work: inout Int
-        ) -> Int {
-            let topic = kind == .event ? .channel : TopicKind(rawValue: detail) ?? .channel
-            let count = topics.receivers(of: channel, topic, work: &work)
-            guard count > 0 else { return 0 }
-            let byteCount = FeedRecord.headerByteCount + channel.count + text.count
-            guard count <= copiedByteLimit / byteCount else {
-                feed.add(.doubt, detail: topic.rawValue, name: channel, text: Span())
-                return 0
-            }
-            feed.add(kind, detail: detail, name: channel, text: text)
-            work += byteCount + byteCount * count / copiesInWork
-            return count
-        }
-
-        mutating func flushMirror(version: UInt64, acknowledged: UInt64) {
-            mirror.flush(version: version, acknowledged: acknowledged, &feed)
-        }
-
-        /// Answers a ``FeedRecord/Kind/sync``, whose confirmations wait for the mirrors to reach `version`, if there is one.
-        mutating func sync(_ number: UInt64, isLeader: Bool, heldUntil version: UInt64?) {
-            if let version { mirror.hold(number, after: syncedNumber, until: version, &feed) }
-            syncedNumber = number
-            feed.add(.synced, detail: isLeader ? 0 : 1, number: number)
-        }
-
-        mutating func tellCount(_ difference: Int, _ kind: TopicKind, _ name: Span<UInt8>) {
-            guard mirror.isMirroring, kind != .prefix, name.count <= SubscriberCounts.nameByteLimit
-            else { return }
-            feed.add(
-                .count, detail: kind.rawValue, number: UInt64(truncatingIfNeeded: difference),
-                name: name, text: Span())
-        }
-
-        mutating func tellCounts(_ topics: Topics<Int>, sign: Int) {
-            for kind in TopicKind.allCases where mirror.isMirroring {
-                for item in topics[kind].items {
-                    let name = item.name
-                    tellCount(sign * item.value, kind, name.span)
-                }
-            }
-        }
-    }
-
     /// `nil` while it is closed.
     package private(set) var term: Term?
     /// `notify-keyspace-events`.
     package var eventClasses = EventClasses()
-    /// The slot behind the shard's last one, if its family has split, and the term in which it has left; 0 if that isn't known.
-    package var lastSplit: (slot: SlotID, term: Term)?
-    private var listeners: [Listener] = []
-    /// The messages, events and doubts since the term began; `nil` once that is long ago, or they are too many.
-    private var backlog: [UInt8]?
+    /// The classes that the current entry names. All replicas produce those events.
+    package var loggedClasses = EventClasses()
+    /// The slot behind the shard's last one, if its family has split, and the entry by which it has left; zero if that isn't known.
+    package var lastSplit: (slot: SlotID, position: FeedPosition)?
+    private var listeners: [FeedListener] = []
+    package var backlog = MessageBacklog()
+    /// Whether all replicas have the same backlog, so that feeds get positions.
+    private(set) var isResumable = false
+    /// Whether the loops of the former leader may still be on their way.
+    private var isNewTerm = false
     private var openedAt = Instant.zero
     private var lastBeatAt = Instant.zero
     /// The last chunks of feeds that have ended, and refusals.
@@ -100,7 +40,7 @@ package struct Audience {
     /// Keys that the present write has changed.
     private var changedKeys: [(database: DatabaseID, key: [UInt8])] = []
     package var hasChangedKeys: Bool { @inline(__always) get { !changedKeys.isEmpty } }
-    private var fault: NodeFault?
+    package var fault: NodeFault?
     /// Grows with each change of the subscriber counts; 0 until a loop mirrors them.
     private var countVersion: UInt64 = 0
 
@@ -111,7 +51,8 @@ package struct Audience {
 
     var wantsEvents: Bool {
         @inline(__always) get {
-            eventClasses.areOn && (backlog != nil || listeners.contains { $0.mayWantEvents })
+            !loggedClasses.isEmpty
+                || eventClasses.areOn && (isNewTerm || listeners.contains { $0.mayWantEvents })
         }
     }
 
@@ -119,8 +60,18 @@ package struct Audience {
 
     // MARK: Terms
 
-    package mutating func open(_ term: Term, fault: NodeFault?, now: Instant) {
-        (self.term, self.fault, backlog, openedAt) = (term, fault, [], now)
+    package mutating func open(_ term: Term, now: Instant) {
+        (self.term, isNewTerm, openedAt) = (term, true, now)
+    }
+
+    /// The shard has reached ``ApplyLevel/loggedMessages``.
+    @inline(never)
+    mutating func makeResumable() {
+        isResumable = true
+        for index in listeners.indices where listeners[index].isStarted {
+            listeners[index].sentPosition = .zero
+            listeners[index].send(backlog.position)
+        }
     }
 
     /// Ends all feeds. `next` is the term of the next entry; `nil` if entries are left out.
@@ -128,21 +79,21 @@ package struct Audience {
         tellChangedKeys(by: nil)
         countVersion = 0
         while !listeners.isEmpty { end(listeners.count - 1, before: next) }
-        (term, backlog) = (nil, nil)
+        (term, isNewTerm) = (nil, false)
     }
 
     /// Ends all feeds, since they have missed something.
     mutating func dropListeners() {
         countVersion = 0
         while !listeners.isEmpty { end(listeners.count - 1, before: nil) }
-        backlog = nil
+        backlog.dropThroughEntry()
     }
 
     /// Gives signs of life while the replica leads, and forgets the loops that give none.
     package mutating func tick(isLeader: Bool, now: Instant) {
         guard now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
         lastBeatAt = now
-        if now.milliseconds(since: openedAt) >= FeedTimes.backlog { backlog = nil }
+        if now.milliseconds(since: openedAt) >= FeedTimes.newTerm { isNewTerm = false }
         removeListeners { now.milliseconds(since: $0.heardAt) >= FeedTimes.forgetting }
         for index in listeners.indices where isLeader && listeners[index].isStarted {
             listeners[index].mirror.beat()
@@ -157,16 +108,17 @@ package struct Audience {
 
     private mutating func end(_ index: Int, before next: Term?) {
         var listener = removeListener(at: index)
+        if next != nil { listener.send(backlog.position) }
         listener.feed.add(.ended, number: next?.rawValue ?? 0)
         if let chunk = listener.feed.takeChunk() { lastWords.append((listener.address, chunk)) }
     }
 
-    private mutating func removeListeners(where condition: (Listener) -> Bool) {
+    private mutating func removeListeners(where condition: (FeedListener) -> Bool) {
         while let index = listeners.firstIndex(where: condition) { removeListener(at: index) }
     }
 
     @discardableResult
-    private mutating func removeListener(at index: Int) -> Listener {
+    private mutating func removeListener(at index: Int) -> FeedListener {
         let listener = listeners.remove(at: index)
         if countVersion > 0 {
             countVersion += 1
@@ -199,7 +151,7 @@ package struct Audience {
             removeListeners { $0.address.origin == address.origin }
             if term != nil, isLeader {
                 let feed = FeedEnd(group: chunk.group, attempt: chunk.attempt)
-                listeners.append(Listener(address: address, feed: feed, heardAt: now))
+                listeners.append(FeedListener(address: address, feed: feed, heardAt: now))
             }
         }
         guard
@@ -220,6 +172,10 @@ package struct Audience {
                 return
             }
             let name = bytes.extracting(record.name)
+            // A deposed leader may be behind the feed.
+            if record.kind == .start, let start = FeedPosition(name), start > backlog.position {
+                return end(index, before: nil)
+            }
             if record.kind == .track, !canTrack(name) {
                 listeners[index].feed.add(.changed, name: name, text: Span())
             } else {
@@ -242,18 +198,21 @@ package struct Audience {
             listeners[index].feed.add(.countsBegin)
             for topics in listeners.map(\.topics) { listeners[index].tellCounts(topics, sign: 1) }
         case .countsSeen: listeners[index].mirror.acknowledge(record.number)
+        case .waiting where name.count == 4:
+            let waited = UInt64(name.littleEndianWord(at: 0)) * 1_000_000
+            let now = listeners[index].heardAt.nanoseconds
+            listeners[index].waitingChanges.append(
+                (record.number, Instant(nanoseconds: now - min(now, waited))))
         case .start:
-            if record.detail == 1 {
-                startLate(index)
-            } else {
-                start(index, from: Term(record.number))
+            var position = FeedPosition(name)
+            if position == nil, isNewTerm, let term, term.rawValue == record.number {
+                position = FeedPosition(term: term, index: .zero)
             }
-            // The loop may not know of it.
-            if let (slot, term) = lastSplit {
-                listeners[index].feed.add(.split, number: term.rawValue, name: slot.bytes)
-            }
+            start(index, after: position, isLate: record.detail == 1)
         case .sync where record.number > listeners[index].syncedNumber:
             let version = acknowledgedVersion < countVersion ? countVersion : nil
+            // A feed that resumed earlier would bring messages that precede the subscription.
+            listeners[index].send(backlog.position)
             listeners[index].sync(record.number, isLeader: isLeader, heldUntil: version)
         case .track: listeners[index].trackedKeys.insert(name, ())
         case .untrack: listeners[index].trackedKeys.remove(name)
@@ -272,42 +231,29 @@ package struct Audience {
         for other in listeners.indices { listeners[other].tellCount(count - former, kind, name) }
     }
 
-    private mutating func start(_ index: Int, from first: Term) {
-        listeners[index].isStarted = true
-        guard first == term, let backlog else { return listeners[index].feed.add(.started) }
-        listeners[index].feed.add(.started, number: 1)
-        let bytes = backlog.span
-        var work = 0
-        for _ in 0..<(fault == .messagesReplayedTwice ? 2 : 1) {
-            var offset = 0
-            while let record = FeedRecord(bytes, at: offset), let kind = record.kind {
-                offset = record.end
-                guard kind != .split else {
-                    let slot = [UInt8](copying: bytes.extracting(record.name))
-                    listeners[index].feed.add(.split, number: record.number, name: slot)
-                    continue
-                }
-                _ = listeners[index].offer(
-                    kind, detail: record.detail, channel: bytes.extracting(record.name),
-                    text: bytes.extracting(record.text), work: &work)
+    /// Starts a feed with the records that it has missed.
+    private mutating func start(_ index: Int, after position: FeedPosition?, isLate: Bool) {
+        guard let term else { return }
+        let mayHaveMissed =
+            if let askedAt = listeners[index].waitingChanges.first?.askedAt {
+                backlog.floor.term == term && backlog.floorTime > askedAt
+            } else {
+                // Older releases don't say since when they have waited.
+                position == nil && isNewTerm && backlog.newest.term == term
             }
-        }
-    }
-
-    /// Starts a feed with a doubt for each message that its subscribers have missed since this term began, if that was recently.
-    private mutating func startLate(_ index: Int) {
+        let isComplete = position.map { $0 >= backlog.floor } ?? false
         listeners[index].isStarted = true
-        let isRecent = listeners[index].heardAt.milliseconds(since: openedAt) < FeedTimes.backlog
-        listeners[index].feed.add(.started, detail: isRecent && backlog == nil ? 1 : 0)
-        guard let backlog else { return }
-        let bytes = backlog.span
-        var (offset, work) = (0, 0)
-        while let record = FeedRecord(bytes, at: offset) {
-            offset = record.end
-            guard record.kind == .message || record.kind == .doubt else { continue }
-            _ = listeners[index].offer(
-                .doubt, detail: record.detail, channel: bytes.extracting(record.name), text: Span(),
-                work: &work)
+        listeners[index].sentPosition = isResumable ? .zero : nil
+        listeners[index].feed.add(
+            .started, detail: isLate && mayHaveMissed ? 1 : 0, number: isComplete ? 1 : 0,
+            name: backlog.position.bytes)
+        for _ in 0..<(fault == .messagesReplayedTwice ? 2 : 1) {
+            listeners[index].replay(backlog, after: isComplete ? position : nil, in: term)
+        }
+        // The loop may not know of it.
+        if let (slot, position) = lastSplit {
+            let name = slot.bytes
+            listeners[index].sendSplit(slot: name.span, at: position)
         }
     }
 
@@ -319,55 +265,59 @@ package struct Audience {
     // MARK: What loops hear
 
     /// Adds a message, an event or a doubt to the feeds of those who listen to its channel; see ``FeedRecord/Kind``.
+    /// `isLogged` says that every replica produces it.
     ///
     /// - Returns: How many subscriptions there are for it.
     package mutating func send(
         _ kind: FeedRecord.Kind, detail: UInt8, channel: Span<UInt8>, text: Span<UInt8>,
-        work: inout Int
+        isLogged: Bool = true, work: inout Int
     ) -> Int {
-        if var kept = backlog.take(), kept.count + channel.count + text.count < backlogByteLimit {
-            FeedRecord.append(kind, detail: detail, name: channel, text: text, to: &kept)
-            backlog = kept
+        if isLogged { backlog.advance() }
+        if isNewTerm || isLogged && (term != nil || fault != .followerRetainsNothing) {
+            backlog.append(kind, detail: detail, name: channel, text: text)
         }
         var count = 0
         for index in listeners.indices where listeners[index].isStarted {
             count += listeners[index].offer(
-                kind, detail: detail, channel: channel, text: text, work: &work)
+                kind, detail: detail, channel: channel, text: text, at: backlog.position,
+                work: &work)
         }
         return count
     }
 
-    /// Tells all loops that the slots from `slot` on are a child's from here on.
-    package mutating func tellSplit(at slot: SlotID, in term: Term) {
-        lastSplit = (slot, term)
+    /// Tells all loops that the slots from `slot` on are a child's after the current entry.
+    package mutating func tellSplit(at slot: SlotID) {
         let name = slot.bytes
-        if var kept = backlog.take() {
-            FeedRecord.append(
-                .split, number: term.rawValue, name: name.span, text: Span(), to: &kept)
-            backlog = kept
-        }
+        backlog.advance()
+        backlog.append(.split, detail: 0, name: name.span, text: Span())
+        lastSplit = (slot, backlog.position)
         for index in listeners.indices where listeners[index].isStarted {
-            listeners[index].feed.add(.split, number: term.rawValue, name: name)
+            listeners[index].sendSplit(slot: name.span, at: backlog.position)
         }
     }
 
     package mutating func tell(
         _ events: [KeyEvents.Event], in database: DatabaseID, work: inout Int
     ) {
-        for event in events where eventClasses.contains(event.eventClass) {
+        for event in events {
+            // Misses come from reads, which only one replica executes.
+            let isLogged = !loggedClasses.isEmpty && event.eventClass != .miss
+            let classes = isLogged ? loggedClasses : eventClasses
+            guard classes.contains(event.eventClass), isLogged || term != nil else { continue }
             if fault == .eventLeftOut, event.name == "del" { continue }
             var messages: [(channel: [UInt8], text: [UInt8])] = []
-            if eventClasses.contains(.byKey) {
+            if classes.contains(.byKey) {
                 messages.append(
                     (EventChannel.of(key: event.key, in: database), Array(event.name.utf8)))
             }
-            if eventClasses.contains(.byEvent) {
+            if classes.contains(.byEvent) {
                 messages.append((EventChannel.of(event: event.name, in: database), event.key))
             }
             for (channel, text) in messages {
                 work += workOfEvent
                 _ = send(
                     .event, detail: database.rawValue, channel: channel.span, text: text.span,
+                    isLogged: isLogged,
                     work: &work)
             }
         }
@@ -429,6 +379,7 @@ package struct Audience {
             }
         }
         for index in listeners.indices {
+            if listeners[index].feed.hasUnsent { listeners[index].send(backlog.position) }
             guard let chunk = listeners[index].feed.takeChunk() else { continue }
             news.append((listeners[index].address, chunk))
         }
@@ -448,11 +399,4 @@ extension FeedChunk {
     }
 }
 
-/// With more, a loop that comes late to a new leader has its subscribers disconnected.
-private let backlogByteLimit = 16 << 20
-/// The subscribers of a loop are disconnected instead of getting a message whose copies would take more memory.
-private let copiedByteLimit = 1 << 30
-/// So many copies of a message for subscribers count as its bytes once. A turn that sends more of them needs fewer
-/// system calls for each.
-private let copiesInWork = 16
 private let workOfEvent = 256

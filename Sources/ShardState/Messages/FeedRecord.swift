@@ -43,7 +43,7 @@ package struct FeedRecord {
         /// `number` clients listen to the topic `name`, whose ``TopicKind`` is `detail`.
         case want = 1
         /// All topics are told. If `number` isn't 0, the loop has missed nothing before that term, and wants all of it.
-        /// With `detail` 1 it wants a ``doubt`` for each message of a new term so far; older releases ignore that.
+        /// If `name` is a ``FeedPosition``, it resumes there instead. `detail` is 1 if a subscription has waited long.
         case start = 2
         /// To be answered by ``synced``.
         case sync = 3
@@ -55,14 +55,18 @@ package struct FeedRecord {
         case mirror = 7
         /// Answers the ``countsEnd`` with `number`.
         case countsSeen = 8
+        /// Precedes ``start``: the change `number` has waited for the milliseconds in `name`, a `UInt32`.
+        case waiting = 9
 
         // From it.
 
-        /// `number` is 1 if nothing was missed since the feed before. `detail` is 1 if the new term had too many messages to list.
+        /// `number` is 1 if nothing was missed since the feed before. `detail` is 1 if a subscription that has waited long may have
+        /// missed a message. `name` is the leader's ``FeedPosition``, except from older releases.
         case started = 16
         /// All up to the ``sync`` with `number` is in force. It is a sign of life, unless `detail` is 1: the sender no longer leads.
         case synced = 17
-        /// `text` on the channel `name`, whose ``TopicKind`` is `detail`.
+        /// `text` on the channel `name`, whose ``TopicKind`` is `detail`. In this kind and the next two, `number` is the
+        /// ``FeedPosition/ordinal``.
         case message = 18
         /// `text` on the channel `name`, for a key of the database `detail`.
         case event = 19
@@ -75,7 +79,7 @@ package struct FeedRecord {
         /// The term is told to its end, and the next one is `number`; 0: the rest can't be told.
         case ended = 23
         /// The slots from that in `name`, two bytes, are another shard's. `number` is the term in which that shard has split off;
-        /// 0 if that isn't known. From ``ApplyLevel/splits`` on.
+        /// 0 if that isn't known. From ``ApplyLevel/splits`` on. `text` may be the child's first ``FeedPosition``.
         case split = 24
         /// All subscriber counts follow, and then their changes. From ``ApplyLevel/channelHub`` on.
         case countsBegin = 25
@@ -85,6 +89,10 @@ package struct FeedRecord {
         case countsEnd = 27
         /// Changes after the ``sync`` with `number` must not be confirmed yet (``MirrorProgress``).
         case confirmable = 28
+        /// The feed is complete up to the ``FeedPosition`` in `name`. From ``ApplyLevel/loggedMessages`` on.
+        case position = 29
+        /// The ``waiting`` changes up to `number` apply to the messages that follow.
+        case effective = 30
     }
 
     package static let headerByteCount = 18
@@ -158,6 +166,8 @@ package struct FeedEnd {
         add(kind, detail: detail, number: number, name: name.span, text: Span())
     }
 
+    var hasUnsent: Bool { !unsent.isEmpty }
+
     /// Hands out what was added since the last call.
     package mutating func takeChunk() -> FeedChunk? {
         guard !unsent.isEmpty else { return nil }
@@ -193,16 +203,18 @@ package struct FeedEnd {
 package enum FeedTimes {
     /// How often each gives a sign of life.
     package static let beat = 250
-    /// Without one for so long, a loop disconnects the subscribers concerned.
+    /// Without one for so long, a loop closes the feed.
     package static let silence = 2000
+    /// How long, at least, an interrupted feed may take to resume before its subscribers are disconnected.
+    package static let resumption = 5000
     /// The same while another node is known to lead.
     package static let silenceOfDeposed = 1000
     /// The same once the link to the leader is lost.
     package static let lastWords = 100
     /// Without one for so long, a leader forgets the loop.
     static let forgetting = 5000
-    /// For so long a new leader keeps what it has sent, for the loops that are still to come.
-    package static let backlog = 2000
+    /// For so long a new leader expects the loops of its predecessor.
+    package static let newTerm = 2000
     /// How long a loop doesn't ask again after a refusal.
     package static let retry = 10
     /// A subscription that has waited so long for a leader is checked for missed messages: many clients don't await the confirmation.

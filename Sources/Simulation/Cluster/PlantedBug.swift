@@ -56,6 +56,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case silentGap = "silent-gap"
     case channelsWithoutHub = "channels-without-hub"
     case messagesReplayedTwice = "messages-replayed-twice"
+    case followerRetainsNothing = "follower-retains-nothing"
+    case relayNotDeduplicated = "relay-not-deduplicated"
+    case outboxNotResumed = "outbox-not-resumed"
+    case feedNotResumed = "feed-not-resumed"
     case trackedKeysSurviveLeader = "tracked-keys-survive-leader"
     case eventLeftOut = "event-left-out"
     case protectedKeyEvicted = "protected-key-evicted"
@@ -99,7 +103,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     package var firstSeed: UInt64 {
         let ofMessages: [Self] = [
             .silentGap, .channelsWithoutHub, .messagesReplayedTwice, .trackedKeysSurviveLeader,
-            .eventLeftOut, .closedSubscriberStays,
+            .eventLeftOut, .closedSubscriberStays, .followerRetainsNothing, .relayNotDeduplicated,
+            .outboxNotResumed, .feedNotResumed,
         ]
         let ofEviction: [Self] = [
             .protectedKeyEvicted, .rewrittenKeyEvicted, .followerMemoryIgnored,
@@ -197,6 +202,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .channelsWithoutHub: "messages of different channels overtake each other"
         case .silentGap: "subscribers stay connected when their channel's home is lost"
         case .messagesReplayedTwice: "after a hand-over the new home repeats its first messages"
+        case .followerRetainsNothing:
+            "a new leader resumes feeds without the messages that it applied as a follower"
+        case .relayNotDeduplicated:
+            "a script's message is published again when its relay is retried"
+        case .outboxNotResumed:
+            "a new leader drops the messages that its predecessor had not relayed"
+        case .feedNotResumed: "a failover disconnects the subscribers of other nodes"
         case .trackedKeysSurviveLeader: "tracked keys are not invalidated when their leader changes"
         case .eventLeftOut: "the keyspace event del is not told"
         case .protectedKeyEvicted:
@@ -308,6 +320,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .silentGap: .node(.silentGap)
         case .channelsWithoutHub: .node(.channelsWithoutHub)
         case .messagesReplayedTwice: .node(.messagesReplayedTwice)
+        case .followerRetainsNothing: .node(.followerRetainsNothing)
+        case .relayNotDeduplicated: .node(.relayNotDeduplicated)
+        case .outboxNotResumed: .node(.outboxNotResumed)
+        case .feedNotResumed: .node(.feedNotResumed)
         case .trackedKeysSurviveLeader: .node(.trackedKeysSurviveLeader)
         case .eventLeftOut: .node(.eventLeftOut)
         case .protectedKeyEvicted: .node(.protectedKeyEvicted)

@@ -264,7 +264,7 @@ extension World {
         scheduleStart(node, after: restartDelay())
     }
 
-    private func pause(_ node: Int, for time: UInt64) {
+    func pause(_ node: Int, for time: UInt64) {
         guard nodes[node].process != nil, !nodes[node].isPaused else { return }
         trace.record(.process, at: now, host: node, text: "pause")
         nodes[node].isPaused = true

@@ -1,7 +1,7 @@
 import Primitives
 import Workloads
 
-/// The run of a seed that is about messages: calm, faults, and calm again. In calm, leaders hand over.
+/// The run of a seed that is about messages: calm, single failovers, faults, and calm again. In calm, leaders hand over.
 extension World {
     /// The clients of ``MessageWorkload``, if `client` is one of them.
     func messages(of client: Int) -> MessageWorkload? {
@@ -23,6 +23,8 @@ extension World {
             handOver(count: 6)
             if plan.isAboutSplits { split(count: 3) }
         }
+
+        for _ in 0..<2 { failOver(messages) }
 
         beginTrouble()
         run(until: now + SimulationPlan.messageTroubleDuration)
@@ -78,16 +80,39 @@ extension World {
         for _ in 0..<count {
             run(until: now + .milliseconds(200))
             let group = random.choice(of: directory.shards.keys)
-            // Subscribers must have followed one transfer before the next. A slow node would pass the leadership on at once.
-            let changedAt = leaderChanges.last { $0.group == group }?.time ?? 0
-            if let leader = leaders[group], let target = otherMember(of: group, than: leader.node),
-                now >= changedAt + .milliseconds(100),
-                nodes[target].process?.home.core.isSlow == false
-            {
+            if let leader = leaders[group], let target = otherMember(of: group, than: leader.node) {
                 transfer(group, from: leader.node, to: target)
             }
             run(until: now + .milliseconds(200))
         }
+    }
+
+    /// Crashes, pauses or isolates one node, preferably while it relays a message.
+    private func failOver(_ messages: MessageWorkload) {
+        guard wait(until: { isWhole }, "replicas are still on their way: \(movesText)"),
+            leaderStatuses.values.allSatisfy({ $0.configuration.voters.count >= 3 })
+        else { return }
+        let (latest, outage) = (now + .milliseconds(500), UInt64.milliseconds(1_500))
+        messages.burstUntil = latest + outage
+        var relaying: Int?
+        for time in stride(from: now, to: latest, by: 200_000) where relaying == nil {
+            run(until: time)
+            relaying = nodes.firstIndex {
+                $0.process?.loops.contains { $0.core.owesMessages } == true
+            }
+        }
+        let node = random.chance(percent: 70) ? relaying ?? someNode() : someNode()
+        trace.record(.fault, at: now, host: node, text: "single failover")
+        messages.failingNode = node
+        switch random.below(3) {
+        case 0: pause(node, for: outage)
+        case 1: isolate(node, for: outage)
+        default:
+            crash(node)
+            scheduleStart(node, after: outage)
+        }
+        run(until: now + 2 * outage)
+        messages.failingNode = nil
     }
 
     private func split(count: Int) {

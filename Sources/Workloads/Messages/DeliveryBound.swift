@@ -4,6 +4,8 @@ package struct DeliveryBound: Sendable {
     var inCalm: UInt64
     /// Otherwise: the 2 s after which a silent node is given up, and a second for slow clocks and ticks.
     package var inTrouble: UInt64 = .seconds(3)
+    /// How much longer a message or event may take, while its feed tries to resume.
+    package var resumption: UInt64 = .seconds(5)
     /// After so long a transaction is answered though the home of its message hasn't been reached.
     package var patienceForHome: UInt64 = .seconds(5)
     /// When nothing was wrong. Leaders may have handed over.
@@ -12,6 +14,13 @@ package struct DeliveryBound: Sendable {
     package var pauses: [(node: Int, times: ClosedRange<UInt64>)] = []
 
     package init(inCalm: UInt64) { self.inCalm = inCalm }
+
+    /// The bound for messages and events. Invalidations don't wait for a feed to resume.
+    var forSubscribers: DeliveryBound {
+        var bound = self
+        bound.inTrouble += resumption
+        return bound
+    }
 
     /// By when `node` must have told its clients of what was done at `time`.
     func deadline(after time: UInt64, on node: Int) -> UInt64 {

@@ -65,11 +65,11 @@ struct EventHistory {
         _ delivery: SubscriberRecord.Delivery, _ event: Event, _ subscriber: SubscriberRecord
     ) -> Bool {
         delivery.text == event.name && delivery.time > event.sent
-            && deadline(event, subscriber) >= subscriber.asked
+            && bound.deadline(after: event.doneBy, on: subscriber.node) >= subscriber.asked
     }
 
     private func deadline(_ event: Event, _ subscriber: SubscriberRecord) -> UInt64 {
-        bound.deadline(after: event.doneBy, on: subscriber.node)
+        bound.forSubscribers.deadline(after: event.doneBy, on: subscriber.node)
     }
 
     private func text(

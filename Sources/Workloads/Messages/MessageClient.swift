@@ -55,6 +55,8 @@ package final class MessageClient {
         /// The requests that are not answered yet, oldest first.
         var pending: [(purpose: Purpose, sent: UInt64)] = []
         var subscriptions: [Subscription] = []
+        /// Whether a `SUBSCRIBE` has timed out, which ends the connection.
+        var isSubscriptionRefused = false
         var isTracking = false
         var isBroadcast = false
         /// Indices of ``TrackingHistory/copies``.

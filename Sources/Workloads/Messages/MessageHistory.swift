@@ -50,6 +50,10 @@ struct MessageHistory {
             if publications[message].isDone == false {
                 return "\(subscriber) got \(text(message)), which was refused or never committed"
             }
+            // After a split, a sharded channel's feed starts at the split for all of a node's subscribers.
+            if takenBy(publications[message]) < subscriber.asked, !delivery.subject.hasPrefix("{") {
+                return "\(subscriber) got \(text(message)), which preceded its SUBSCRIBE"
+            }
         }
         return nil
     }
@@ -112,7 +116,8 @@ struct MessageHistory {
                 return "\(subscriber) got \(text(later)), but not \(text(message))"
             }
             let done = min(takenBy(publication), settledAt)
-            if bound.deadline(after: done, on: subscriber.node) < subscriber.aliveAt {
+            if bound.forSubscribers.deadline(after: done, on: subscriber.node) < subscriber.aliveAt
+            {
                 return "\(subscriber) was still connected at \(timeText(subscriber.aliveAt)), "
                     + "without \(text(message))"
             }

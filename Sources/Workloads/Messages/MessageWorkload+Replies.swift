@@ -69,6 +69,7 @@ extension MessageWorkload {
             key = writes[number].key
         case .read(let read): key = read
         case .subscribe(let topic):
+            if case .moved = refusal {} else { client.connection?.isSubscriptionRefused = true }
             client.connection?.subscriptions.removeAll { $0.topic == topic }
         case .unsubscribe, .track, .inspect: disconnect(client)
         }

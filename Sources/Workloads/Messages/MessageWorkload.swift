@@ -39,6 +39,8 @@ package final class MessageWorkload: FamilyWorkload {
 
     /// Whether nothing is wrong, so that nobody may be disconnected and no outcome unknown.
     package var isCalm = false
+    /// The only node that has a fault. The subscribers of the others must stay connected.
+    package var failingNode: Int?
     /// Whether clients begin nothing new. They still send `PING`.
     package var isQuiet = false
     /// Until when writers send more.
@@ -104,6 +106,11 @@ package final class MessageWorkload: FamilyWorkload {
         let client = client(number)
         if isCalm, client.connection?.isOpen == true {
             complain(client, "is disconnected while nothing is wrong")
+        }
+        if let failingNode, let connection = client.connection, connection.node != failingNode,
+            !connection.subscriptions.isEmpty, !connection.isSubscriptionRefused
+        {
+            complain(client, "is disconnected by the failure of host \(failingNode)")
         }
         forgetConnection(client)
     }

@@ -1,14 +1,8 @@
 import Commands
 import Primitives
 
-/// A message that a transaction or a script has published.
-package struct LoggedMessage: Sendable {
-    package let kind: TopicKind
-    package let channel: [UInt8]
-    package let text: [UInt8]
-}
-
-/// The channels on which entries of other nodes have published lately, as a replica knows them.
+/// The channels on which entries of other nodes have published lately, as a replica knows them. Only used below
+/// ``ApplyLevel/loggedMessages``, where there is no ``MessageOutbox``.
 ///
 /// The leader of a term sends the messages of its entries. When its term is over, it says by an entry that it has. If it
 /// doesn't, nobody knows: so the next leader has the subscribers of these channels disconnected.

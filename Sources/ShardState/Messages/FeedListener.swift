@@ -1,0 +1,122 @@
+import Commands
+import Primitives
+
+/// The leader's end of one event loop's feed.
+struct FeedListener {
+    let address: Audience.Address
+    var feed: FeedEnd
+    var heardAt: Instant
+    /// Whether it has sent all its topics. Before, it gets nothing.
+    var isStarted = false
+    var syncedNumber: UInt64 = 0
+    /// How many of its clients listen to each.
+    var topics = Topics<Int>()
+    var trackedKeys = NameTable<Void>()
+    var mirror = MirrorProgress()
+    /// Subscription changes that have waited for this feed to open, oldest first.
+    var waitingChanges: [(number: UInt64, askedAt: Instant)] = []
+    /// The last position record's value; `nil` below ``ApplyLevel/loggedMessages``.
+    var sentPosition: FeedPosition?
+
+    var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty }
+    var mayWantEvents: Bool { topics.eventChannelCount > 0 || !topics[.pattern].isEmpty }
+
+    // MARK: Messages
+
+    /// Adds a message, an event or a doubt to the feed if a client listens to its channel.
+    ///
+    /// - Returns: How many subscriptions there are for it.
+    mutating func offer(
+        _ kind: FeedRecord.Kind, detail: UInt8, channel: Span<UInt8>, text: Span<UInt8>,
+        at position: FeedPosition, work: inout Int
+    ) -> Int {
+        let topic = kind == .event ? .channel : TopicKind(rawValue: detail) ?? .channel
+        let count = topics.receivers(of: channel, topic, work: &work)
+        guard count > 0 else { return 0 }
+        if sentPosition?.index != position.index { send(position.previous) }
+        let byteCount = FeedRecord.headerByteCount + channel.count + text.count
+        guard count <= copiedByteLimit / byteCount else {
+            feed.add(
+                .doubt, detail: topic.rawValue, number: position.ordinal, name: channel,
+                text: Span())
+            return 0
+        }
+        feed.add(kind, detail: detail, number: position.ordinal, name: channel, text: text)
+        work += byteCount + byteCount * count / copiesInWork
+        return count
+    }
+
+    /// States that the feed has all of its records up to `position`.
+    mutating func send(_ position: FeedPosition) {
+        guard let sent = sentPosition, sent != position else { return }
+        sentPosition = position
+        feed.add(.position, name: position.bytes)
+    }
+
+    /// Sends the mark of a split, whose entry is at `position`; zero if that is unknown.
+    mutating func sendSplit(slot: Span<UInt8>, at position: FeedPosition) {
+        let start =
+            sentPosition == nil || position == .zero
+            ? [] : FeedPosition(term: position.term, index: position.index).bytes
+        feed.add(.split, number: position.term.rawValue, name: slot, text: start.span)
+    }
+
+    /// Sends the records after `start`, or without one those since the first of ``waitingChanges``.
+    ///
+    /// A waiting change takes effect at its time, but not before `term`: a former leader may have acknowledged an entry long before
+    /// this replica applied it.
+    mutating func replay(_ backlog: MessageBacklog, after start: FeedPosition?, in term: Term) {
+        var changes = exchange(&waitingChanges, with: [])[...]
+        guard let time = start == nil ? changes.first?.askedAt : Instant.zero else { return }
+        var work = 0
+        backlog.forEach(after: start ?? FeedPosition(term: term, index: .zero), since: time) {
+            record, bytes, position, appliedAt in
+            while position.term == term, let change = changes.first, change.askedAt < appliedAt {
+                send(position.previous)
+                feed.add(.effective, number: changes.removeFirst().number)
+            }
+            guard let kind = record.kind, kind != .split else {
+                return sendSplit(slot: bytes.extracting(record.name), at: position)
+            }
+            _ = offer(
+                kind, detail: record.detail, channel: bytes.extracting(record.name),
+                text: bytes.extracting(record.text), at: position, work: &work)
+        }
+    }
+
+    // MARK: Subscriptions
+
+    mutating func flushMirror(version: UInt64, acknowledged: UInt64) {
+        mirror.flush(version: version, acknowledged: acknowledged, &feed)
+    }
+
+    /// Answers a ``FeedRecord/Kind/sync``, whose confirmations wait for the mirrors to reach `version`, if there is one.
+    mutating func sync(_ number: UInt64, isLeader: Bool, heldUntil version: UInt64?) {
+        if let version { mirror.hold(number, after: syncedNumber, until: version, &feed) }
+        syncedNumber = number
+        feed.add(.synced, detail: isLeader ? 0 : 1, number: number)
+    }
+
+    mutating func tellCount(_ difference: Int, _ kind: TopicKind, _ name: Span<UInt8>) {
+        guard mirror.isMirroring, kind != .prefix, name.count <= SubscriberCounts.nameByteLimit
+        else { return }
+        feed.add(
+            .count, detail: kind.rawValue, number: UInt64(truncatingIfNeeded: difference),
+            name: name, text: Span())
+    }
+
+    mutating func tellCounts(_ topics: Topics<Int>, sign: Int) {
+        for kind in TopicKind.allCases where mirror.isMirroring {
+            for item in topics[kind].items {
+                let name = item.name
+                tellCount(sign * item.value, kind, name.span)
+            }
+        }
+    }
+}
+
+/// The subscribers of a loop are disconnected instead of getting a message whose copies would take more memory.
+private let copiedByteLimit = 1 << 30
+/// So many copies of a message for subscribers count as its bytes once. A turn that sends more of them needs fewer
+/// system calls for each.
+private let copiesInWork = 16
