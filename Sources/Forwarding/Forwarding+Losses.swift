@@ -21,7 +21,7 @@ extension Forwarding {
         }
         var leaders: [NodeID] = []
         for session in services.connections.indices
-        where services.connections[session].isStandaloneClient
+        where services.connections[session].forwardsToPeers
             && services.connections[session].isOpen
             && !services.connections[session].hasNoPendingReplies
         {
@@ -154,7 +154,7 @@ extension Forwarding {
     package mutating func linkLost(to node: NodeID, now: Moment, using services: inout LoopServices)
     {
         for session in services.connections.indices
-        where services.connections[session].isStandaloneClient
+        where services.connections[session].forwardsToPeers
             && services.connections[session].isOpen
         {
             for channel in clients[session].channels.indices

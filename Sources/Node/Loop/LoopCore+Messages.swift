@@ -405,6 +405,7 @@ extension LoopCore {
         now: Moment
     ) {
         if isUp { services.cluster.learn(applyLevel: applyLevel, of: node) }
+        if isUp { failoverRouting.note(node, isStopped: false) }
         services.outbox.linkChanged(
             node, kind, isUp: isUp,
             takesSizes: services.cluster.knows(ApplyLevel.negotiated, node), now: now)
@@ -425,6 +426,7 @@ extension LoopCore {
 
     /// The consensus link to a node broke, and the node has refused a new connection: its process has probably ended.
     package mutating func linkRefused(by node: NodeID, now: Moment) {
+        failoverRouting.note(node, isStopped: true)
         replicas.suspect(node, now: now, using: &services)
     }
 
@@ -500,6 +502,12 @@ extension LoopCore {
             for report in reports where replicas.shardIndexes[report.group] == nil {
                 services.cluster.learnLeader(
                     report.leader?.node, of: report.group, term: report.term)
+                // A leader that loses its quorum steps down within its term.
+                if report.leader == nil,
+                    services.cluster.leaders[report.group]?.leader == services.settings.nodeID
+                {
+                    services.cluster.forgetLeader(of: report.group, term: report.term)
+                }
             }
         case .continueApplying: break
         case .continueInBackground: replicas.continueInBackground(using: &services)

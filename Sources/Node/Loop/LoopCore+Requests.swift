@@ -396,11 +396,11 @@ extension LoopCore {
         let database = services.connections[index].database
         let slot = if let slot = database.slot ?? hint { slot } else { SlotID(key: request[1]) }
         let location = KeyLocation(slot: slot, database: database)
-        let isStandalone = services.connections[index].isStandaloneClient
+        let mayForward = services.connections[index].forwardsToPeers
         guard
             let shard = shardOfShortWay(
-                request, at: location, isStandalone: isStandalone, now: now),
-            !isStandalone || beginRequestHere(of: index, on: shard)
+                request, at: location, mayForward: mayForward, now: now),
+            !mayForward || beginRequestHere(of: index, on: shard)
         else { return nil }
         if requester.sequence == nil { services.statistics.commands += 1 }
         services.connections[index].noteCommand(row)
@@ -423,7 +423,7 @@ extension LoopCore {
         guard let done else {
             return waitForLeader(replicas.shards[shard].group, for: requester, now: now)
         }
-        if isStandalone, case .accepted = done {
+        if mayForward, case .accepted = done {
             let ticket = ReplyTicket(
                 session: services.connections.reference(to: index), sequence: sequence,
                 version: services.connections[index].version)
@@ -472,10 +472,10 @@ extension LoopCore {
             services.connections[index].forwardedByteCount <= services.settings.forwardedByteCount
         else { return 0 }
         let database = services.connections[index].database
-        let isStandalone = services.connections[index].isStandaloneClient
+        let mayForward = services.connections[index].forwardsToPeers
         let limit =
             services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
-        if isStandalone, let slot = database.slot {
+        if mayForward, let slot = database.slot {
             return PipelineRuns.write(
                 &ahead, in: bytes, at: KeyLocation(slot: slot, database: database), of: index,
                 limit: limit, now: now, &replicas, &forwarding, &services)
@@ -491,16 +491,16 @@ extension LoopCore {
             let location = KeyLocation(slot: slot, database: database)
             guard
                 let shard = shardOfShortWay(
-                    request, at: location, isStandalone: isStandalone, now: now),
+                    request, at: location, mayForward: mayForward, now: now),
                 replicas.hasCertainRoom(shard, for: request.bytes.count, services),
-                !isStandalone || beginRequestHere(of: index, on: shard)
+                !mayForward || beginRequestHere(of: index, on: shard)
             else { break }
             ticket.sequence = services.connections[index].replies.append()
             replicas.take(
                 request.bytes,
                 as: PendingOperation(ticket: ticket, location: location, row: hints.row), on: shard,
                 using: &services)
-            if isStandalone {
+            if mayForward {
                 forwarding.noteRequestHere(
                     request, ticket, isWrite: true, at: location, of: replicas.shards[shard].group,
                     using: services)
@@ -517,12 +517,12 @@ extension LoopCore {
     /// be forwarded.
     @inline(__always)
     private mutating func shardOfShortWay(
-        _ request: borrowing Request, at location: KeyLocation, isStandalone: Bool, now: Moment
+        _ request: borrowing Request, at location: KeyLocation, mayForward: Bool, now: Moment
     ) -> ShardIndex? {
         guard !PartitionKey.isOne(request[1]), let shard = replicas.shard(of: location.slot) else {
             return nil
         }
-        if isStandalone {
+        if mayForward {
             guard request.bytes.count <= services.settings.limits.writeByteCount,
                 request.bytes.count < replicas.memory.obtainable,
                 !location.database.isSharded || services.cluster.shardedStreams.isEmpty

@@ -167,7 +167,7 @@ extension LoopCore {
         for requester: Requester, now: Moment
     ) -> Disposition {
         let disposition =
-            services.connections[requester.session].isStandaloneClient
+            services.connections[requester.session].forwardsToPeers
             ? forward(request, row, isWrite: isWrite, at: location, for: requester, now: now)
             : perform(request, row, isWrite: isWrite, at: location, for: requester, now: now)
         // A client that waits asks for nothing else meanwhile.
@@ -190,8 +190,9 @@ extension LoopCore {
         }
         let view = replicas.view(of: shard, now: now)
         guard view.isLeader else {
-            return redirect(
-                slot: location.slot, group: replicas.shards[shard].group, for: requester, now: now)
+            return readOrRedirect(
+                request, row, isWrite: isWrite, at: location, of: replicas.shards[shard].group,
+                for: requester, now: now)
         }
         if view.isHalted {
             let error = replicas.haltError(of: shard, using: services)
@@ -352,7 +353,19 @@ extension LoopCore {
             return disposition
         }
         guard let target = target(of: group, location.slot, now: now) else {
-            return waitForLeader(group, for: requester, now: now)
+            return services.connections[requester.session].isStandaloneClient
+                ? waitForLeader(group, for: requester, now: now)
+                : redirect(
+                    slot: location.slot, group: group, isRead: !isWrite, for: requester, now: now)
+        }
+        if case .node = target, !services.connections[requester.session].isStandaloneClient,
+            isWrite
+                || !ReplicaReads.accepts(
+                    location.slot, of: group, from: requester.session, now: now.boot, subscribers,
+                    services)
+        {
+            return redirect(
+                slot: location.slot, group: group, isRead: !isWrite, for: requester, now: now)
         }
         // A leader elsewhere may not have heard yet that this node's memory is full. Only the leader knows whether a
         // transaction with `ONCE` was done before.
@@ -418,7 +431,10 @@ extension LoopCore {
                 ? .loop(loop) : nil
         guard services.connections[requester.session].usesForwarding, case .loop? = target,
             let target
-        else { return redirect(slot: location.slot, group: group, for: requester, now: now) }
+        else {
+            return readOrRedirect(
+                request, row, isWrite: isWrite, at: location, of: group, for: requester, now: now)
+        }
         if isForLeader,
             let disposition = sendToPartitions(
                 request, row, isWrite: isWrite, at: location, of: group, for: requester, now: now)
@@ -434,13 +450,43 @@ extension LoopCore {
         return .accepted
     }
 
+    /// Handles a cluster client's request for a shard that this node doesn't lead.
+    @inline(never)
+    private mutating func readOrRedirect(
+        _ request: borrowing Request, _ row: Int, isWrite: Bool, at location: KeyLocation,
+        of group: GroupID, for requester: Requester, now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        guard !isWrite, requester.sequence == nil, !services.connections[index].forwardsToPeers,
+            services.executor.table.rows[row].kind.concernsShard,
+            ReplicaReads.accepts(
+                location.slot, of: group, from: index, now: now.boot, subscribers, services)
+        else {
+            return redirect(
+                slot: location.slot, group: group, isRead: !isWrite, for: requester, now: now)
+        }
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        ReplicaReads.begin(group, for: index, now: now.boot, replicas, &forwarding, &services)
+        return forward(request, row, isWrite: false, at: location, for: requester, now: now)
+    }
+
     /// Sends the client to the node that leads the slot's shard, once one is known.
     mutating func redirect(
-        slot: SlotID, group: GroupID, for requester: Requester, now: Moment
+        slot: SlotID, group: GroupID, isRead: Bool = false, for requester: Requester, now: Moment
     ) -> Disposition {
         if refuseForwarded(requester) { return .accepted }
-        guard let text = replicas.moved(slot: slot, group: group, by: services.cluster) else {
-            return waitForLeader(group, for: requester, now: now)
+        guard
+            let node = replicas.otherLeader(of: group, by: services.cluster)
+                ?? failoverRouting.detour(for: group, services),
+            let text = services.cluster.movedError(slot, to: node)
+        else { return waitForLeader(group, for: requester, now: now) }
+        if failoverRouting.holds(
+            requester.session, for: [group], as: .leader(group), now: now, services)
+        {
+            return .wait(.leader(group))
+        }
+        if !isRead {
+            services.connections[requester.session].changeClient { $0.writeRedirectedAt = now.boot }
         }
         services.statistics.redirections += 1
         return services.refuse(requester, CommandError(text))
@@ -566,7 +612,7 @@ extension LoopCore {
             // `forward` can't execute `BACKUP.…` on this loop, so the exporter repeats the request.
             return services.refuse(requester, CommandError("ERR the shard's leader has changed"))
         }
-        if services.connections[requester.session].isStandaloneClient {
+        if services.connections[requester.session].forwardsToPeers {
             return forward(
                 request, row, isWrite: record.isWrite, at: record.location, for: requester, now: now
             )

@@ -26,6 +26,8 @@ package struct LoopCore: ~Copyable {
     var settler = Settler()
     var followerReads = FollowerReads()
     private var readIndexResponder = ReadIndexResponder()
+    var failoverRouting = FailoverRouting()
+    private var reloadPrompts = ReloadPrompts()
     var gathers = ScatterGather()
     var deferredParts: [DeferredPart] = []
     var peerQueries = PeerQueries()
@@ -95,6 +97,7 @@ package struct LoopCore: ~Copyable {
         replicas.tick(now: now, using: &services)
         takeReplicaEvents(now: now)
         followerReads.accesses.report(replicas, &services)
+        reloadPrompts.tick(now: now.boot, services.cluster)
         forwarding.failOverdue(now: now, using: &services)
         settler.tick(replicas, incoming, now: now.boot, using: &services)
         incoming.closeIdle(now: now, using: &services)
@@ -134,6 +137,9 @@ package struct LoopCore: ~Copyable {
         services.executor.present = now
         replicas.beginTurn()
         if hasWaitedForTurn { resumeSuspended(now: now) }
+        if reloadPrompts.isActive {
+            for arrival in arrivals { reloadPrompts.prompt(arrival, now: now.boot, &services) }
+        }
         useArrivals(now: now)
         if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
         replicas.applyCommitted(now: now, using: &services)

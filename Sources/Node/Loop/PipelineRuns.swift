@@ -133,11 +133,11 @@ enum PipelineRuns {
         _ forwarding: inout Forwarding, _ services: inout LoopServices
     ) -> Int {
         let database = services.connections[index].database
-        let isStandalone = services.connections[index].isStandaloneClient
+        let mayForward = services.connections[index].forwardsToPeers
         guard services.settings.takesShortWay, let first = ahead.peek()?.note, first.isSimpleRead,
             case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
             services.connections[index].muting.isIdle,
-            !isStandalone || !database.isSharded || services.cluster.shardedStreams.isEmpty
+            !mayForward || !database.isSharded || services.cluster.shardedStreams.isEmpty
         else { return 0 }
         let room =
             services.settings.limits.outputPauseByteCount
@@ -160,7 +160,7 @@ enum PipelineRuns {
                     isFollower = true
                 } else {
                     guard replicas.servesAtOnce(shard, for: index, now: now, services),
-                        !isStandalone
+                        !mayForward
                             || forwarding.beginRequest(
                                 of: Requester(index), to: replicas.shards[shard].group,
                                 at: .here(replicas.shards[shard].view.term), using: services)

@@ -6,23 +6,24 @@ import ShardState
 
 extension LoopCore {
     /// `CLUSTER` and its subcommands (Redis Cluster specification; redis.io command pages).
-    ///
-    /// Topology replies cover every slot and name each range's leader, or the last one while there is
-    /// none. Followers are not listed: one process leads some shards and follows others.
     mutating func cluster(_ request: borrowing Request, for index: SessionIndex, now: Moment)
         throws(CommandError)
     {
         let own = ownID(for: index)
         switch (text(request[1]).uppercased(), request.count) {
-        case ("SLOTS", 2): writeSlots()
-        case ("SHARDS", 2): writeShards()
-        case ("NODES", 2): services.connections.writer.verbatim(nodeLines(as: own, now: now))
-        case ("INFO", 2): services.connections.writer.verbatim(clusterInfo())
+        case ("SLOTS", 2): topology(for: index).writeSlots(into: &services.connections.writer)
+        case ("SHARDS", 2): topology(for: index).writeShards(into: &services.connections.writer)
+        case ("NODES", 2):
+            services.connections.writer.verbatim(topology(for: index).nodeLines(as: own, now: now))
+        case ("INFO", 2): services.connections.writer.verbatim(topology(for: index).info)
         case ("MYID", 2): services.connections.writer.bulk(own.clusterName)
         case ("MYSHARDID", 2):
-            services.connections.writer.bulk(own.clusterName)
+            services.connections.writer.bulk(
+                (topology(for: index).master(of: own) ?? own).clusterName)
         case ("LINKS", 2): writeLinks()
-        case ("REPLICAS", 3), ("SLAVES", 3): try writeReplicas(text(request[2]))
+        case ("REPLICAS", 3), ("SLAVES", 3):
+            try topology(for: index).writeReplicas(
+                of: text(request[2]), as: own, now: now, into: &services.connections.writer)
         case ("HELP", 2):
             CommandReplies.help(
                 request, from: CommandTable.standard, into: &services.connections.writer)
@@ -95,153 +96,19 @@ extension LoopCore {
         return Primary.id(ofLoop: services.settings.loopIndex, of: node)
     }
 
-    private var primaries: [Primary] {
-        services.cluster.directory.nodes.keys.flatMap { services.cluster.primaries(on: $0) }
+    /// Whether a request for the slot map waits for an election. Clients retry without a pause, and would soon give up.
+    mutating func holdsSlotMap(_ request: borrowing Request, for index: SessionIndex, now: Moment)
+        -> Bool
+    {
+        ["SLOTS", "SHARDS", "NODES"].contains(text(request[1]).uppercased())
+            && failoverRouting.holds(
+                index, for: services.cluster.directory.shards.keys, as: .leader(.directory),
+                now: now, services)
     }
 
-    /// Every node shows as a master, as it leads some shards, and followers are not listed.
-    private mutating func writeReplicas(_ name: String) throws(CommandError) {
-        guard primaries.contains(where: { $0.id.clusterName == name })
-        else {
-            throw CommandError("ERR Unknown node \(name)")
-        }
-        services.connections.writer.array(0)
-    }
-
-    /// A range of slots, and where clients are sent for it.
-    private struct ServedRange {
-        var slots: ClosedRange<UInt16>
-        var group: GroupID
-        var primary: Primary
-    }
-
-    private var servedRanges: [ServedRange] {
-        var ranges: [ServedRange] = []
-        for (group, record) in services.cluster.directory.shards {
-            let leader =
-                services.cluster.leaders[group]?.leader
-                ?? services.cluster.leaders[group]?.lastLeader
-            guard
-                let primary = services.cluster.primary(
-                    of: group, on: leader ?? record.preferredLeader)
-            else { continue }
-            for slots in services.cluster.directory.slots(of: group) {
-                ranges.append(ServedRange(slots: slots, group: group, primary: primary))
-            }
-        }
-        return ranges.sorted { $0.slots.lowerBound < $1.slots.lowerBound }
-    }
-
-    private mutating func writeSlots() {
-        let ranges = servedRanges
-        services.connections.writer.array(ranges.count)
-        for range in ranges {
-            services.connections.writer.array(3)
-            services.connections.writer.integer(Int(range.slots.lowerBound))
-            services.connections.writer.integer(Int(range.slots.upperBound))
-            services.connections.writer.array(4)
-            services.connections.writer.bulk(range.primary.address.host)
-            services.connections.writer.integer(Int(range.primary.address.port))
-            services.connections.writer.bulk(range.primary.id.clusterName)
-            services.connections.writer.map(0)
-        }
-    }
-
-    private mutating func writeShards() {
-        let ranges = servedRanges
-        let groups = services.cluster.directory.shards.keys
-        services.connections.writer.array(groups.count)
-        for group in groups {
-            let own = ranges.filter { $0.group == group }
-            services.connections.writer.map(2)
-            services.connections.writer.bulk("slots")
-            services.connections.writer.array(own.count * 2)
-            for range in own {
-                services.connections.writer.integer(Int(range.slots.lowerBound))
-                services.connections.writer.integer(Int(range.slots.upperBound))
-            }
-            services.connections.writer.bulk("nodes")
-            services.connections.writer.array(own.isEmpty ? 0 : 1)
-            if let primary = own.first?.primary { writeShardNode(primary) }
-        }
-    }
-
-    private mutating func writeShardNode(_ primary: Primary) {
-        services.connections.writer.map(7)
-        services.connections.writer.bulk("id")
-        services.connections.writer.bulk(primary.id.clusterName)
-        services.connections.writer.bulk("port")
-        services.connections.writer.integer(Int(primary.address.port))
-        services.connections.writer.bulk("ip")
-        services.connections.writer.bulk(primary.address.host)
-        services.connections.writer.bulk("endpoint")
-        services.connections.writer.bulk(primary.address.host)
-        services.connections.writer.bulk("role")
-        services.connections.writer.bulk("master")
-        services.connections.writer.bulk("replication-offset")
-        services.connections.writer.integer(0)
-        services.connections.writer.bulk("health")
-        services.connections.writer.bulk(isAbsent(primary.node.id) ? "fail" : "online")
-    }
-
-    private func isAbsent(_ node: NodeID) -> Bool { services.cluster.absentNodes.contains(node) }
-
-    private func nodeLines(as own: NodeID, now: Moment) -> String {
-        let ranges = servedRanges
-        var lines = ""
-        for primary in primaries {
-            let (id, isSelf) = (primary.id, primary.id == own)
-            let isAbsent = isAbsent(primary.node.id)
-            let flags = isSelf ? "myself,master" : isAbsent ? "master,fail" : "master"
-            let heardAt = isSelf || isAbsent ? 0 : now.wallMilliseconds
-            var line =
-                "\(id.clusterName) \(primary.address.host):\(primary.address.port)@\(primary.node.peer.port) \(flags) - 0 "
-                + "\(heardAt) \(services.cluster.directory.epoch) "
-                + (isAbsent ? "disconnected" : "connected")
-            for range in ranges where range.primary.id == id {
-                let slots = range.slots
-                line +=
-                    slots.count == 1
-                    ? " \(slots.lowerBound)" : " \(slots.lowerBound)-\(slots.upperBound)"
-            }
-            lines += line + "\n"
-        }
-        // The cluster port has the keys of all loops. As a replica, tools don't count them twice.
-        if let first = services.cluster.primaries(on: own).first, first.id != own {
-            lines +=
-                "\(own.clusterName) \(first.node.cluster.host):\(first.node.cluster.port)@\(first.node.peer.port) "
-                + "myself,slave \(first.id.clusterName) 0 0 \(services.cluster.directory.epoch) connected\n"
-        }
-        return lines
-    }
-
-    private func clusterInfo() -> String {
-        let ledCount = services.cluster.directory.shards.keys.count {
-            services.cluster.leaders[$0]?.leader != nil
-        }
-        let hasAllLeaders =
-            services.cluster.directory.isFormed
-            && ledCount == services.cluster.directory.shards.count
-        let served = servedRanges.reduce(0) { $0 + $1.slots.count }
-        let okay = servedRanges.reduce(0) {
-            $0 + (services.cluster.leaders[$1.group]?.leader == nil ? 0 : $1.slots.count)
-        }
-        var leading: [NodeID] = []
-        for range in servedRanges where !leading.contains(range.primary.id) {
-            leading.append(range.primary.id)
-        }
-        let lines = [
-            "cluster_state:\(hasAllLeaders ? "ok" : "fail")", "cluster_slots_assigned:\(served)",
-            "cluster_slots_ok:\(okay)", "cluster_slots_pfail:0",
-            "cluster_slots_fail:\(served - okay)",
-            "cluster_known_nodes:\(primaries.count)",
-            "cluster_size:\(leading.count)",
-            "cluster_current_epoch:\(services.cluster.directory.epoch)",
-            "cluster_my_epoch:\(services.cluster.directory.epoch)",
-            "cluster_stats_messages_sent:0", "cluster_stats_messages_received:0",
-            "total_cluster_links_buffer_limit_exceeded:0",
-        ]
-        return lines.joined(separator: "\r\n") + "\r\n"
+    private func topology(for index: SessionIndex) -> TopologyReplies {
+        TopologyReplies(
+            ReplicaListing(for: index, subscribers, services), failoverRouting, services)
     }
 }
 

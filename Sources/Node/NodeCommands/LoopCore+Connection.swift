@@ -21,6 +21,8 @@ extension LoopCore {
             // Each of these goes through all slots: sixteen slots take as long as one byte of text.
             services.executor.workInTurn += SlotID.count / 16
             return isStandaloneClient
+                || command != .flushdb
+                    && ReplicaReads.mirrorsLeader(for: index, subscribers, services)
                 ? runOverCluster(command, request, row: row, from: index, now: now)
                 : runOverNode(command, request, from: index, now: now)
         case .flushall, .info, .wait, .waitaof, .save, .bgsave, .lastsave:
@@ -37,6 +39,8 @@ extension LoopCore {
         case .memory: return memory(request, from: index, now: now)
         case .cluster where !isStandaloneClient && isAboutKeysInSlot(request):
             return keysInSlot(request, from: index, now: now)
+        case .cluster where !isStandaloneClient:
+            if holdsSlotMap(request, for: index, now: now) { return .wait(.leader(.directory)) }
         case .watch: return watch(request, row: row, from: index, now: now)
         case .backupShard, .backupRead, .backupWrite:
             return backUp(command, request, row: row, for: requester, now: now)

@@ -69,9 +69,10 @@ package struct Session: ~Copyable, Sendable {
     /// Whether requests are forwarded to the leaders of their shards, and never answered `MOVED`: those of the
     /// plain listener.
     package let isStandaloneClient: Bool
-    /// Whether other loops or nodes may do what it asks for (``Forwarding``). For clients of the cluster listener, only
-    /// other loops of this node do.
-    package let usesForwarding: Bool
+    /// Whether other loops or nodes may do what it asks for (``Forwarding``).
+    package private(set) var usesForwarding: Bool
+    /// Whether other nodes may: for a standalone client, and for a cluster client that has read from a follower.
+    package private(set) var forwardsToPeers: Bool
     /// Whether it is a client of this loop.
     package let hasSocket: Bool
     /// Whether it has come by its loop's own port: what concerns all keys or subscribers of a node then concerns the loop's.
@@ -174,6 +175,7 @@ package struct Session: ~Copyable, Sendable {
             usesForwarding = true
             subrequests = Subrequests()
         }
+        forwardsToPeers = isStandaloneClient
         hasSocket = if case .client = origin { true } else { false }
         seesOneLoop = if case .client(.loop, _) = origin { true } else { false }
         database = .sharded
@@ -202,7 +204,7 @@ package struct Session: ~Copyable, Sendable {
 
     /// Whether a request that was certainly not done is sent again, instead of answered.
     package var isForwarded: Bool {
-        if case .channel = origin { true } else { isStandaloneClient }
+        if case .channel = origin { true } else { forwardsToPeers }
     }
 
     /// Whether every reply has been written.
@@ -241,6 +243,12 @@ package struct Session: ~Copyable, Sendable {
         guard var changed = client.take() else { return }
         change(&changed)
         client = changed
+    }
+
+    package mutating func beginForwardingToPeers() {
+        precondition(
+            hasSocket && hasNoPendingReplies, "forwarded requests could overtake pending ones")
+        (usesForwarding, forwardsToPeers) = (true, true)
     }
 
     /// The channel goes on with the next attempt.
@@ -340,6 +348,10 @@ package struct ClientState: Sendable {
     package var libraryName: [UInt8] = []
     package var libraryVersion: [UInt8] = []
     package var isReadOnly = false
+    /// When a request other than a read was last answered with `MOVED`.
+    package var writeRedirectedAt: Instant?
+    /// The time of the last failover after which it was made to reload its slot map.
+    package var reloadPromptedFor: Instant?
     package var isEvictionExempt = false
     package var login = Login.initial
     package var speaksTLS = false

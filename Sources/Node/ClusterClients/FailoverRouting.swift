@@ -1,0 +1,64 @@
+import Primitives
+import Sessions
+import ShardState
+
+/// Keeps cluster clients away from a failed leader: it delays replies that would name one, and finds a detour around a node that is cut off.
+struct FailoverRouting {
+    /// How long a failover may delay replies. Without a quorum they must become prompt again.
+    private static let holdMilliseconds = 3000
+
+    /// When a client first met each shard without a reachable leader, and in which term.
+    private var outages = SortedMap<GroupID, (since: Instant, term: Term)>()
+    /// The peers that have refused a connection since their link was last up.
+    private var stopped: [NodeID] = []
+
+    mutating func note(_ node: NodeID, isStopped: Bool) {
+        stopped.removeAll { $0 == node }
+        if isStopped { stopped.append(node) }
+    }
+
+    /// Whether a reply that names the leaders of `groups` should wait for an election.
+    mutating func holds(
+        _ index: SessionIndex, for groups: [GroupID], as reason: WaitReason, now: Moment,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        var isElecting = false
+        for group in groups {
+            guard let entry = services.cluster.leaders[group], entry.lastLeader != nil,
+                entry.leader.map({ stopped.contains($0) || !services.isLinked(to: $0) }) ?? true
+            else {
+                outages[group] = nil
+                continue
+            }
+            let since =
+                outages[group].flatMap { $0.term == entry.term ? $0.since : nil } ?? now.boot
+            outages[group] = (since, entry.term)
+            if now.boot.milliseconds(since: since) < Self.holdMilliseconds { isElecting = true }
+        }
+        return isElecting && !services.isCutOff
+            && services.connections.waitedMilliseconds(index, for: reason, now: now)
+                < services.settings.parkMilliseconds
+    }
+
+    /// Where a node that is cut off sends a leaderless shard's clients: to a replica that may know the leader.
+    ///
+    /// - Returns: `nil` if too many replicas have stopped for there to be one.
+    func detour(for group: GroupID, _ services: borrowing LoopServices) -> NodeID? {
+        guard services.isCutOff, let entry = services.cluster.leaders[group], entry.leader == nil,
+            let last = entry.lastLeader,
+            let replicas = services.cluster.directory.shards[group]?.replicas
+        else { return nil }
+        let own = services.cluster.nodeID
+        let others = replicas.map(\.node).filter { $0 != own && !stopped.contains($0) }
+        guard others.count > replicas.count / 2 else { return nil }
+        return others.contains(last) ? last : others[Int(group.rawValue) % others.count]
+    }
+}
+
+extension LoopServices {
+    var isCutOff: Bool { connections.isolation != nil }
+
+    func isLinked(to node: NodeID) -> Bool {
+        node == settings.nodeID || outbox.bulkLinks[node] != nil
+    }
+}

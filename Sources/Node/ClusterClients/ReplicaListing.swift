@@ -1,0 +1,47 @@
+import Primitives
+import PubSub
+import Sessions
+import ShardState
+
+/// Which followers a connection sees as replicas (docs/internals/requests.md, "Cluster topology replies").
+///
+/// A follower answers `READONLY` reads only if it is listed. Otherwise a client with an outdated slot map would never be corrected.
+enum ReplicaListing {
+    case leadersOnly
+    /// Those of the last slot, while one node leads all shards. The client then knows whom to ask if that node fails.
+    case contacts
+    /// Those of every shard, so a node appears in both roles.
+    case perShard
+    /// Those of the cluster's only shard. Each node has one role, as in Redis Cluster.
+    case perNode
+
+    init(
+        for index: SessionIndex, _ subscribers: borrowing Subscribers,
+        _ services: borrowing LoopServices
+    ) {
+        let library = ClientLibrary(services.connections[index].client)
+        if services.connections[index].client?.isReadOnly != true {
+            self = library == .redisPy ? .contacts : .leadersOnly
+        } else if subscribers.listens(index)
+            || services.cluster.directory.level < ApplyLevel.listedReplicas
+        {
+            // Only a leader tracks a cluster client's keys.
+            self = .leadersOnly
+        } else {
+            let isSingleShard = services.cluster.directory.shards.count == 1
+            switch library {
+            case .goRedis: self = isSingleShard ? .perNode : .perShard
+            // Even a single shard may split.
+            case .redisPy: self = .contacts
+            case .glide: self = .leadersOnly
+            case .other: self = isSingleShard ? .perNode : .leadersOnly
+            }
+        }
+    }
+
+    var coversAllSlots: Bool { self == .perShard || self == .perNode }
+
+    func covers(_ slot: SlotID) -> Bool {
+        coversAllSlots || self == .contacts && slot.rawValue == SlotID.count - 1
+    }
+}
