@@ -2,19 +2,26 @@
 import collections
 import contextlib
 import dataclasses
+import itertools
 import os
 import pathlib
 import random
 import re
 import signal
 import subprocess
+import sys
 import time
 
 import harness
 from library_loads import module, python
 
+
+def asynchronous(app: str) -> tuple[list[str], ...]:
+    return tuple([sys.executable, "-c", f"import journal, {app}; journal.run({app}.{role}())"] for role in ("producer", "worker"))
+
+
 # The producer and the worker. Process counts are fixed, since the defaults grow with the machine.
-LIBRARIES = {
+QUEUES = {
     "Celery": (python("celery_jobs", "producer()"), module("celery -A celery_jobs worker --concurrency 2")),
     "Sidekiq": (["ruby", "sidekiq_jobs.rb"], ["sidekiq", "--require", "./sidekiq_jobs.rb"]),
     "RQ": (python("rq_jobs", "producer()"), python("rq_jobs", "worker()")),
@@ -23,6 +30,15 @@ LIBRARIES = {
     "Dramatiq": (python("dramatiq_jobs", "producer()"), module("dramatiq dramatiq_jobs --processes 1")),
     "arq": (python("arq_jobs", "producer()"), module("arq arq_jobs.Worker")),
 }
+# These producers wait for each job's result.
+CALLERS = {
+    "Celery-results": (python("celery_results", "producer()"), module("celery -A celery_results worker --concurrency 2")),
+    "Docket": asynchronous("docket_results"),
+    "FastStream": asynchronous("faststream_results"),
+}
+# These workers are subscribers, which must get the messages in order.
+BROADCASTS = {"python-socketio": asynchronous("socketio_messages"), "Channels": asynchronous("channels_messages")}
+LIBRARIES = QUEUES | CALLERS | BROADCASTS
 LOGGED_ERROR = re.compile(r"^.*(?:\bERROR\b|\bCRITICAL\b|[Cc]ould not connect|Connection.* lost).*|^[\w.]*(?:Error|Exception)\b.*", re.MULTILINE)
 CHILD_ENDED = re.compile(r"exited with|Worker \d+ died|exited unexpectedly|terminated unexpectedly")
 # A job is lost if its worker has been idle for this long. BullMQ takes up to 60 s to recover a stalled job.
@@ -34,15 +50,19 @@ class Outcome:
     accepted: int
     lost: int
     duplicates: int
+    # Messages that arrived after a later one. Jobs have no order.
+    reordered: int
     # Raised by the producer's call.
     exceptions: int
+    # Calls of the producer that timed out.
+    hangs: int
     ended_workers: int
-    # Error lines in the worker's log.
+    # Error lines in the logs of the worker and the producer.
     logged_errors: list[str]
 
     @property
     def is_clean(self):
-        return not (self.lost or self.duplicates or self.exceptions or self.ended_workers or self.logged_errors)
+        return not (self.lost or self.duplicates or self.reordered or self.exceptions or self.hangs or self.ended_workers or self.logged_errors)
 
 
 class Application:
@@ -82,7 +102,10 @@ class Application:
 
     def outcome(self):
         accepted, ran, log = self.jobs("accepted"), self.jobs("ran"), (self.path / "worker.log").read_text(errors="replace")
-        return Outcome(len(accepted), len(accepted - ran), ran.total() - len(ran), len(self.jobs("raised")),
+        log += (self.path / "producer.log").read_text(errors="replace")
+        arrivals = list(map(int, ran)) if self.name in BROADCASTS else []
+        reordered = sum(number < highest for number, highest in zip(arrivals, itertools.accumulate(arrivals, max), strict=True))
+        return Outcome(len(accepted), len(accepted - ran), ran.total() - len(ran), reordered, len(self.jobs("raised")), len(self.jobs("hung")),
                        self.restarts + len(CHILD_ENDED.findall(log)), LOGGED_ERROR.findall(log))
 
 

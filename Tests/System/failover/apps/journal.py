@@ -1,11 +1,15 @@
 """What the applications share: the server's address, the producer's loop, and a journal file that is independent of the server.
 
-Its lines are `accepted 7` (enqueueing job 7 returned), `raised 7` (it raised) and `ran 7` (a worker executed it)."""
+Its lines are `accepted 7` (the producer's call for job or message 7 returned), `raised 7`, `hung 7` (it timed out) and `ran 7`
+(a worker executed or received it)."""
+import asyncio
 import itertools
+import logging
 import os
 import pathlib
 import time
 import traceback
+from collections.abc import Awaitable, Callable, Coroutine
 
 import redis
 
@@ -15,6 +19,11 @@ DATABASE = int(os.environ["FAILOVER_DATABASE"])
 URL = os.environ["FAILOVER_URL"]
 SENTINELS = [("127.0.0.1", int(port)) for port in os.environ["FAILOVER_SENTINELS"].split()]
 MASTER = "jobs"
+# The duration of a job with a result: long enough that most faults find its caller waiting.
+CALL_SECONDS = 0.3
+HANG_SECONDS = 30
+# A message that is not counted.
+PROBE = -1
 
 
 def master(package=redis, **options):
@@ -37,7 +46,31 @@ def produce(enqueue):
         try:
             enqueue(number)
             note("accepted", number)
-        except Exception:
+        except Exception as error:
             traceback.print_exc()
-            note("raised", number)
+            note("hung" if isinstance(error, TimeoutError) else "raised", number)
         time.sleep(float(os.environ["FAILOVER_INTERVAL"]))
+
+
+def run(main: Coroutine[None, None, None]) -> None:
+    """Runs a producer or worker whose library leaves it to the application to configure logging."""
+    logging.basicConfig()
+    asyncio.run(main)
+
+
+async def echo(number: int) -> int:
+    work(number)
+    await asyncio.sleep(CALL_SECONDS)
+    return number
+
+
+async def produce_async(send: Callable[[int], Awaitable[object]]) -> None:
+    loop = asyncio.get_running_loop()
+    await asyncio.to_thread(
+        produce, lambda number: asyncio.run_coroutine_threadsafe(asyncio.wait_for(send(number), HANG_SECONDS), loop).result())
+
+
+async def wait_for_subscriber(send: Callable[[int], Awaitable[object]]) -> None:
+    while f"ran {PROBE}\n" not in (FOLDER / "journal").read_text():
+        await send(PROBE)
+        await asyncio.sleep(CALL_SECONDS)
