@@ -1,0 +1,29 @@
+// usage: go-redis-5 sentinel|standalone|cluster HOST:PORT...
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+
+	"gopkg.in/redis.v5"
+)
+
+func main() {
+	var client redis.Cmdable
+	switch addresses := os.Args[2:]; os.Args[1] {
+	case "sentinel":
+		client = redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: addresses})
+	case "cluster":
+		client = redis.NewClusterClient(&redis.ClusterOptions{Addrs: addresses})
+	default:
+		client = redis.NewClient(&redis.Options{Addr: addresses[0]})
+	}
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		if count, err := client.Incr(lines.Text()).Result(); err != nil {
+			fmt.Printf("%q\n", err)
+		} else {
+			fmt.Println(count)
+		}
+	}
+}
