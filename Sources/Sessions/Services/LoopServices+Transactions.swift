@@ -162,6 +162,9 @@ extension LoopServices {
         (context.isReplyKept, executor.isForOnceOnly) = (true, isDiscarding)
         run(queued, of: request, on: machine, &context, for: session)
         (context.isReplyKept, executor.isForOnceOnly) = (false, false)
+        // Only the client's replica counts lookups, and storing the replies is none.
+        let lookups = isDiscarding ? (0, 0) : (context.report.hits, context.report.misses)
+        defer { (context.report.hits, context.report.misses) = lookups }
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
             once.keep(reply.buffer.span.extracting(start...), to: request, in: &keyspace, &context)
         }
@@ -171,7 +174,6 @@ extension LoopServices {
         }
         connections.writer.version = version
         if isDiscarding {
-            (context.report.hits, context.report.misses) = (0, 0)
             connections.writer.dropReply()
             connections.writer.begin(version: version, isDiscarding: true)
         }
