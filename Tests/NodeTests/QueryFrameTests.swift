@@ -47,6 +47,7 @@ import Testing
         var notice = RedirectNotice(target: 1)
         notice.keys = [[2], [3, 4]]
         let paused = QueryResult.pause(PauseReport(version: 7, drainedShards: [GroupID(1)]))
+        let sample = CounterSample(loop: 1, run: 2, counts: ExecutionCounts(report))
         let pairs: [(PeerQuery, QueryResult)] = [
             (.pause(.hold(id: 1, .all)), paused), (.pause(.unpause(version: 2)), paused),
             (.pause(.begin(hold: 1, version: 2, .writes, milliseconds: 3)), paused),
@@ -54,6 +55,7 @@ import Testing
             (.monitorLines(poller: 1), .encoded(Array("+1.0 [0 a:1]\r\n".utf8))),
             (.denials, .encoded(denials.encoded(firstID: 1, now: Self.now.boot))),
             (.invalidate(notice), .count(1)),
+            (.counterSamples(withCalls: true), .counterSamples([sample])),
             (.keyspace, .keyspace(keyspace)), (.logSyncs, .logSyncs([sync])),
             (.clientList(filter), .clients([ClientLine(id: 1, text: "id=1")])),
             (.killClients(filter), .count(1)), (.unblock(id: 1, isError: true), .count(1)),
@@ -66,7 +68,10 @@ import Testing
             TLSPolicy([.init("tls-auth-clients", "yes")]).map { [(.tlsPolicy($0), .count(1))] }
             ?? []
         return (pairs + policies).map { ($0, $1, $1) }
-            + [(.scriptDenials, .encoded(encoded), .denials(denials))]
+            + [
+                (.scriptDenials, .encoded(encoded), .denials(denials)),
+                (.nodeMemory, .nodeMemory(NodeMemory(report)), .report(report)),
+            ]
     }
 
     /// The header of a loop's first query (kind 1), or of its answer (kind 3).
@@ -128,6 +133,11 @@ import Testing
         case .report(let report):
             for row in report.calls?.rows ?? [] {
                 _ = LatencyBuckets.percentile(100, of: row.buckets)
+            }
+        case .counterSamples(let samples):
+            var ledger = CounterLedger()
+            for sample in samples {
+                ledger.record([sample], of: ComponentRig.node, withCalls: true)
             }
         case .slowEntries(let log):
             let ids = log.merged(count: 9).map(\.id)

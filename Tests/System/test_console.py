@@ -10,6 +10,7 @@ import subprocess
 import threading
 import time
 
+import proxies
 from disks import disks, obstacle
 from harness import MARTLET, OPTIONS, ROOT, Closed, LocalCluster, RawClient, Skip, Suite, client_of, cluster, folder, wait_until
 
@@ -98,6 +99,37 @@ def healthy(nodes, browser, _disk):
 
 def rows(console, section):
     return [row.split("\t") for row in console.page.locator(f"#{section} tbody tr").all_inner_texts()]
+
+
+@suite.test
+def proxy_traffic(nodes, browser, _disk):
+    """a proxy is listed while it runs, and its requests are part of the throughput"""
+    console = Console(browser, nodes.nodes[0])
+
+    def mute_nodes(route):
+        answer = route.fetch()
+        history = answer.json()
+        for node in history["nodes"]:
+            node["requests"] = [0] * len(node["requests"])
+        route.fulfill(response=answer, json=history)
+
+    def is_idle():
+        return console.page.locator("#requests .accent").all_inner_texts() == ["0 now"]
+
+    console.page.route("**/history", mute_nodes)
+    console.wait(is_idle, "no throughput")
+    with proxies.running(nodes) as proxy, proxy.connect() as client:
+        def is_shown():
+            client.run("GET", "key:1")
+            return not is_idle() and [(row[1], row[2], row[3] != "0") for row in rows(console, "proxies")] == [("127.0.0.1", "1", True)]
+
+        console.wait(is_shown, "the proxy's requests")
+        console.page.set_viewport_size({"width": 390, "height": 844})
+        assert console.page.evaluate("document.documentElement.scrollWidth") == 390
+    console.wait(lambda: console.page.is_hidden("#proxies"), "that the proxy is gone")
+    assert not console.faults, console.faults
+    console.page.unroute_all(behavior="wait")
+    console.page.close()
 
 
 @suite.test
@@ -262,7 +294,7 @@ def main():
     from playwright.sync_api import sync_playwright
     with folder() as path, contextlib.ExitStack() as stack:
         reason = obstacle(path)
-        nodes = LocalCluster(path / "cluster", 3)
+        nodes = LocalCluster(path / "cluster", 3, [proxies.SECRET])
         disk = None
         if reason is None:
             (disk,) = stack.enter_context(disks(path, [nodes.path / "node-3" / "data"], megabytes=1500))

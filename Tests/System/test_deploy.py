@@ -9,6 +9,7 @@ import urllib.request
 import yaml
 
 import alerts
+import proxies
 from certificates import Authority
 from harness import ROOT, Skip, Suite, cluster, folder
 
@@ -133,8 +134,8 @@ def metrics(nodes):
 
 
 def main():
-    # Some metrics are only there with TLS.
-    with folder() as path, cluster(1, Authority(path).settings("allowed")) as nodes:
+    # Some metrics are only there with TLS or proxies.
+    with folder() as path, cluster(1, [*Authority(path).settings("allowed"), proxies.SECRET]) as nodes:
         nodes.wait_ready()
         suite.check_all(nodes)
     suite.end()

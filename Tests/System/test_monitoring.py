@@ -1,0 +1,180 @@
+"""INFO, the status and the metrics stay true through a proxy and through failures."""
+import contextlib
+import json
+import re
+import subprocess
+
+import pytest
+
+import harness
+import proxies
+from harness import wait_until
+from messages import Client
+from proxies import metric
+
+SETTINGS = (proxies.SECRET, "journal.segment-size=4mb", "node.loops=2", harness.ROUND_ROBIN, "cluster.shards=3",
+            "limits.max-memory=64mb")
+DATABASES = range(16)
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3, SETTINGS) as nodes:
+        nodes.wait_ready()
+        nodes.wait_balanced()
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def sidecars(nodes):
+    with proxies.running(nodes, "proxy.timeout=60s") as first, proxies.running(nodes, "proxy.timeout=60s") as second:
+        yield first, second
+
+
+@pytest.fixture
+def clients(nodes, sidecars):
+    """One of each proxy, then one of each event loop of node 1."""
+    nodes.wait_ready()
+    ports = [proxy.port for proxy in sidecars] + [nodes.nodes[0]["plain_port"]] * 2
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(Client(port)) for port in ports]
+        for client in clients:
+            expect(lambda: followers(client), 2)
+        yield clients
+
+
+def expect(read, wanted):
+    wait_until(lambda: read() == wanted, 20, lambda: f"{read()} is {wanted}")
+
+
+def info(client, *sections):
+    return dict(line.split(":", 1) for line in client.ask("INFO", *sections).split("\r\n") if ":" in line)
+
+
+def followers(client):
+    return int(info(client, "replication")["connected_slaves"])
+
+
+def work(client):
+    """Raises each of `counters` by one in every database."""
+    for database in DATABASES:
+        client.ok("SELECT", database)
+        client.ok("SET", "k", "v")
+        assert [client.ask("GET", "k"), client.ask("STRLEN", "absent")] == ["v", 0]
+        assert client.ask("LPUSH", "k", 1).startswith("-WRONGTYPE")
+
+
+def counters(client):
+    fields = info(client, "all")
+    names = "keyspace_hits keyspace_misses cmdstat_get cmdstat_strlen errorstat_WRONGTYPE".split()
+    histogram = client.ask("LATENCY", "HISTOGRAM", "get")
+    return [int(re.search(r"\d+", fields.get(name, "0"))[0]) for name in names] + [histogram[1][1] if histogram else 0]
+
+
+def after(rounds):
+    return [rounds * len(DATABASES)] * 6
+
+
+def reset(clients, by):
+    def is_reset():
+        by.ok("CONFIG", "RESETSTAT")
+        return all(counters(client) == after(0) for client in clients)
+
+    wait_until(is_reset, 20, "all counters are 0")
+
+
+def test_proxy_traffic_counts_once(nodes, sidecars, clients):
+    def totals(name):
+        return [metric(node, f"martlet_{name}") for node in nodes.nodes]
+
+    def received():
+        return sum(metric(proxy.admin, "martlet_proxy_requests_total") for proxy in sidecars)
+
+    direct = totals("requests_total")
+    for client in clients[:2]:
+        work(client)
+    assert received() >= 2 * 5 * len(DATABASES)
+    expect(lambda: totals("proxied_requests_total"), [received()] * 3)
+    assert totals("requests_total") == direct
+    expect(lambda: totals("proxied_clients"), [2] * 3)
+
+    def is_shown():
+        work(clients[0])
+        topology, history = (json.loads(harness.admin(nodes.nodes[1], path)[1]) for path in ("/topology", "/history"))
+        status = subprocess.check_output(
+            [harness.MARTLET, "cluster", "status", "--connect", f"127.0.0.1:{nodes.nodes[1]['admin_port']}"], text=True)
+        return ([proxy["requests"] > 0 for proxy in topology["proxies"]] == [True, False]
+                and any(history.get("proxies", {}).get("requests", []))
+                and re.search(r"^PROXY .*\n\w+ +127.0.0.1 +1 +[1-9]\d* +0$", status, re.MULTILINE))
+
+    wait_until(is_shown, 20, "the status and the history show the busy proxy")
+
+
+def test_proxy_shows_the_memory_of_a_node(nodes, clients):
+    client = clients[0]
+    client.ask("SETRANGE", "large", 8 << 20, "x")
+    wait_until(lambda: int(info(client, "memory")["used_memory"]) > 8 << 20, 20, "the value shows")
+    fields = info(client, "memory")
+    assert 8 << 20 < int(fields["martlet_database_memory"]) <= int(fields["used_memory"]) < 20 << 20
+    assert int(fields["used_memory"]) <= int(fields["used_memory_peak"])
+    assert int(fields["maxmemory"]) == 64 << 20 and re.fullmatch("node-[123]", fields["martlet_memory_node"])
+    client.ok("CONFIG", "SET", "maxmemory", "48mb")
+    assert client.info("maxmemory") == 48 << 20
+    client.ask("DEL", "large")
+    wait_until(lambda: client.info("used_memory") < 8 << 20, 20, "the value is freed")
+
+
+@pytest.mark.parametrize("resetter", [0, 3])
+def test_reset_reaches_all_nodes_and_proxies(clients, resetter):
+    work(clients[0])
+    reset(clients, clients[resetter])
+    work(clients[1])
+    for client in clients:
+        expect(lambda: counters(client), after(1))
+
+
+def test_once_counts_on_one_replica(nodes, clients):
+    reset(clients, clients[0])
+    for client in clients[1:3]:
+        for database in DATABASES:
+            client.ok("SELECT", database)
+            client.ok("MULTI")
+            client.ask("ONCE", f"once-{id(client)}", "PX", 600_000)
+            client.ask("TYPE", "absent")
+            client.ask("EVAL", "return redis.call('LLEN', 'absent')", 0)
+            assert client.ask("EXEC") == ["OK", "none", 0]
+            # Tells the followers that the transaction is committed.
+            client.ok("SET", "k", "v")
+        assert client.ask("WAITAOF", 1, 2, 0) == [1, 2]
+    assert sum(metric(node, "martlet_keyspace_misses_total") for node in nodes.nodes) == 4 * len(DATABASES)
+    assert sum(metric(node, 'martlet_commands_total{command="llen"}') or 0 for node in nodes.nodes) == 2 * len(DATABASES)
+
+
+@pytest.mark.parametrize(("fail", "recover", "number"), [("pause", "resume", 2), ("kill", "restart", 3)])
+def test_failure_of_a_peer(nodes, clients, fail, recover, number):
+    nodes.wait_leads(number)
+    reset(clients, clients[2])
+    work(clients[0])
+    # The last client's event loop is not asked before the failure.
+    for client in clients[:3]:
+        expect(lambda: counters(client), after(1))
+    assert metric(nodes.nodes[number - 1], "martlet_keyspace_hits_total") > 0
+    with contextlib.ExitStack() as stack:
+        getattr(nodes, fail)(number)
+        try:
+            assert [counters(client) for client in clients] == [after(1)] * 4
+            for client in clients:
+                expect(lambda: followers(client), 1)
+            clients[0].ok("SET", "k", "v")
+            assert clients[0].ask("WAIT", followers(clients[0]), 0) == 1
+            late = stack.enter_context(Client(stack.enter_context(proxies.running(nodes)).port))
+            assert counters(late) == after(0)
+        finally:
+            getattr(nodes, recover)(number)
+        nodes.wait_ready()
+        for client in (*clients, late):
+            expect(lambda: followers(client), 2)
+        assert [counters(client) for client in (*clients, late)] == [after(1)] * 4 + [after(0)]
+        nodes.wait_leads(number)
+        work(clients[0])
+        expect(lambda: [counters(client) for client in (*clients, late)], [after(2)] * 4 + [after(1)])
