@@ -2,7 +2,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from harness import Closed, LocalCluster, RawClient, wait_until
+from harness import LocalCluster, RawClient, wait_until
 
 ADDRESS = ("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
 Node = dict[str, Any]
@@ -10,6 +10,14 @@ Node = dict[str, Any]
 
 def connect(node: Node) -> RawClient:
     return RawClient("127.0.0.1", node["sentinel_port"], 60)
+
+
+def standalone(node: Node) -> RawClient:
+    return RawClient("127.0.0.1", node["plain_port"], 60)
+
+
+def replica(node: Node) -> RawClient:
+    return RawClient("127.0.0.1", node["replica_port"], 60)
 
 
 def strings(reply: bytes) -> list[str]:
@@ -22,13 +30,12 @@ def fields(reply: bytes) -> dict[str, str]:
     return dict(zip(words[::2], words[1::2], strict=True))
 
 
-def master_port(node: Node) -> int | None:
-    """None if the sentinel knows no live master."""
-    with connect(node) as client:
-        try:
-            return int(strings(client.run(*ADDRESS))[1])
-        except Closed:
-            return None
+def live_replicas(client: RawClient) -> list[int]:
+    """The ports of the replicas that a sentinel reports as up."""
+    words = strings(client.run("SENTINEL", "REPLICAS", "mymaster"))
+    pairs = list(zip(words[::2], words[1::2], strict=True))
+    ports, flags = ([value for name, value in pairs if name == wanted] for wanted in ("port", "flags"))
+    return sorted(int(port) for port, flag in zip(ports, flags, strict=True) if flag == "slave")
 
 
 def agreed_master(nodes: LocalCluster, without: Sequence[Node] = ()) -> Node:
@@ -38,7 +45,7 @@ def agreed_master(nodes: LocalCluster, without: Sequence[Node] = ()) -> Node:
 
     def named_by(node: Node) -> str | None:
         with connect(node) as client:
-            master = fields(client.run("SENTINEL", "MASTERS"))
+            master = fields(client.run("SENTINEL", "MASTER", "mymaster"))
         is_settled = master["config-epoch"] != "0" and int(master["num-other-sentinels"]) == len(nodes.nodes) - 1
         return master["port"] if is_settled and master["flags"] == "master" else None
 

@@ -8,19 +8,46 @@ import time
 from collections.abc import Iterator
 
 import pytest
+import redis
 
 from certificates import Authority
 from harness import (CALM, MARTLET, Closed, LocalCluster, RawClient, can_bind, cluster, end_process, folder,
                      redis_server, request, wait_until)
-from sentinels import ADDRESS, agreed_master, connect, fields, master_port, strings
+from sentinels import ADDRESS, agreed_master, connect, fields, live_replicas, replica, standalone, strings
 
 SMALL = ("cluster.shards=3",)
+FAILOVER = ("SENTINEL", "FAILOVER", "mymaster")
+# As published by the Redis Sentinel 7.0 that replaced a hung master.
+FAILOVER_EVENTS = """\
++sdown master mymaster {old}
++odown master mymaster {old} #quorum 2/2
++new-epoch {epoch}
++try-failover master mymaster {old}
++vote-for-leader {id} {epoch}
++elected-leader master mymaster {old}
++failover-state-select-slave master mymaster {old}
++selected-slave {new_replica} @ mymaster {old}
++failover-state-send-slaveof-noone {new_replica} @ mymaster {old}
++failover-state-wait-promotion {new_replica} @ mymaster {old}
+-role-change {new_replica} @ mymaster {old} new reported role is master
++promoted-slave {new_replica} @ mymaster {old}
++failover-state-reconf-slaves master mymaster {old}
++slave-reconf-sent {third_replica} @ mymaster {old}
++slave-reconf-inprog {third_replica} @ mymaster {old}
++slave-reconf-done {third_replica} @ mymaster {old}
+-odown master mymaster {old}
++failover-end master mymaster {old}
++switch-master mymaster {old} {new}
++slave {third_replica} @ mymaster {new}
++slave {old_replica} @ mymaster {new}
++sdown {old_replica} @ mymaster {new}
+"""
 COMPARED = """
     ping; ping a; ping a b; role; role a; get a; select 0; sentinel; sentinel nothing; sentinel master; sentinel masters a
     sentinel masters; SENTINEL Master mymaster; sentinel master other; sentinel master MYMASTER; sentinel myid
     sentinel get-master-addr-by-name mymaster; sentinel get-master-addr-by-name other; sentinel get-master-addr-by-name
     sentinel sentinels mymaster; sentinel sentinels other; sentinel replicas mymaster; sentinel slaves mymaster
-    sentinel replicas other; sentinel ckquorum mymaster; sentinel ckquorum other; sentinel|masters
+    sentinel replicas other; sentinel ckquorum mymaster; sentinel ckquorum other; sentinel|masters; sentinel failover; sentinel failover other
     info sentinel; info nothing; hello; hello 4; hello x; hello 2 nothing; auth; auth a; auth default a; auth a b; auth a b c
     client; client nothing; client getname; client setname é; client setname app; client getname; unsubscribe; subscribe
     subscribe +switch-master; subscribe +switch-master; psubscribe *; ping; ping a; role; sentinel masters; get a
@@ -29,22 +56,28 @@ COMPARED = """
 
 
 @contextlib.contextmanager
-def redis_sentinels(count: int, *lines: str) -> Iterator[RawClient]:
+def redis_sentinels(count: int, *lines: str, replicas: int = 0) -> Iterator[RawClient]:
     """Real sentinels of one Redis; yields a connection to the last."""
-    with redis_server() as (master, _), folder() as path, contextlib.ExitStack() as stack:
+    with redis_server("--repl-diskless-sync-delay", "0") as (master, _), folder() as path, contextlib.ExitStack() as stack:
+        for _ in range(replicas):
+            port, _ = stack.enter_context(redis_server("--replicaof", "127.0.0.1", str(master)))
+            with RawClient("127.0.0.1", port) as client:
+                wait_until(lambda: b"link_status:up" in client.run("INFO"), 10, "the Redis replica is in sync")
         for port in range(master + 1, master + 1 + count):
             file = path / f"{port}.conf"
             file.write_text("\n".join([f"port {port}", "bind 127.0.0.1",
                                        f"sentinel monitor mymaster 127.0.0.1 {master} 2", *lines, ""]))
             stack.callback(end_process, subprocess.Popen(["redis-server", file, "--sentinel"], stdout=subprocess.DEVNULL))
             wait_until(lambda: not can_bind(port), 10, "Redis Sentinel listens")
-        yield stack.enter_context(RawClient("127.0.0.1", port))
+        client = stack.enter_context(RawClient("127.0.0.1", port))
+        wait_until(lambda: not replicas or len(live_replicas(client)) == replicas, 10, "Redis Sentinel finds the replicas")
+        yield client
 
 
 def normalized(reply: bytes) -> bytes:
     """Masks ids, ports and times."""
     reply = re.sub(rb"[0-9a-f]{40}|(?<=127.0.0.1:)\d+|(?<=\nid\r\n:)\d+", b"#", reply)
-    varying = rb"(port|127.0.0.1|last-[a-z-]+|link-pending-commands|-milliseconds|-refresh|-time|config-epoch)"
+    varying = rb"(port|127.0.0.1|last-[a-z-]+|link-pending-commands|-milliseconds|-refresh|-time|-offset|config-epoch)"
     return re.sub(varying + rb"\r\n\$\d+\r\n\d+\r\n", rb"\1 #", reply)
 
 
@@ -57,11 +90,13 @@ def compare(ours: RawClient, theirs: RawClient, commands: str) -> None:
 def calm() -> Iterator[LocalCluster]:
     with cluster(3, CALM + SMALL) as nodes:
         agreed_master(nodes)
+        with connect(nodes.nodes[0]) as client:
+            wait_until(lambda: len(live_replicas(client)) == 2, 10, "the replicas are listed")
         yield nodes
 
 
 def test_replies_match_redis_sentinel(calm):
-    with redis_sentinels(3) as theirs, connect(calm.nodes[0]) as ours:
+    with redis_sentinels(3, replicas=2) as theirs, connect(calm.nodes[0]) as ours:
         wait_until(lambda: strings(theirs.run("SENTINEL", "SENTINELS", "mymaster")).count("sentinel") == 2, 10,
                    "the Redis sentinels find each other")
         for version in 2, 3:
@@ -90,9 +125,47 @@ def test_invalid_requests_end_the_connection(calm, data):
         assert client.reply().startswith(b"-ERR Protocol error") and client.is_closed(30)
 
 
-def test_failover_says_how_to_move_the_master(calm):
-    with connect(calm.nodes[0]) as client:
-        assert b"restart its node" in client.run("SENTINEL", "FAILOVER", "mymaster")
+def test_the_replica_port_answers_like_a_redis_replica(calm):
+    master = agreed_master(calm)
+    with redis_sentinels(1, replicas=1) as sentinel, RawClient("127.0.0.1", live_replicas(sentinel)[0]) as theirs:
+        with replica(next(node for node in calm.nodes if node != master)) as ours:
+            compare(ours, theirs, """hello; get a; set a 1; del a; blpop a 0; getex a; flushall; function flush; publish a b; dbsize
+                multi; get a; incr a; exec; multi; get a; eval return(1) 0; exec; eval return(redis.call('get','a')) 0
+                script load return(2); evalsha a 0; fcall a 0; select 3; set a 1; reset; set a 1; hello 3; set a 1""")
+            assert strings(ours.run("ROLE")) == ["slave", "127.0.0.1", f":{master['plain_port']}", "connected", ":0"]
+            assert {"role:slave", f"master_port:{master['plain_port']}", "master_link_status:up"} < set(strings(ours.run("INFO")))
+            write = "redis.call('set', 'a', 1)"
+            for call in ("EVAL", write, 0), ("evalsha", strings(ours.run("SCRIPT", "LOAD", write))[0], 0):
+                assert b"Write commands are not allowed" in ours.run(*call)
+                assert b"Write commands are not allowed" in [ours.run(*words) for words in (["MULTI"], call, ["EXEC"])][-1]
+            assert ours.run("EXISTS", "a") == b":0\r\n"
+
+
+def test_replicas_see_every_acknowledged_write(calm):
+    with contextlib.ExitStack() as stack:
+        writers, readers = ([stack.enter_context(port(node)) for node in calm.nodes] for port in (standalone, replica))
+        assert all(b"role:master" in writer.run("INFO", "replication") for writer in writers)
+        for number in range(100):
+            assert writers[number % 3].run("SET", "fresh", number) == b"+OK\r\n"
+            assert [strings(reader.run("GET", "fresh")) for reader in readers] == [[str(number)]] * 3
+    sentinel = redis.Sentinel([("127.0.0.1", calm.nodes[0]["sentinel_port"])])
+    master = agreed_master(calm)
+    assert {port for _, port in sentinel.discover_slaves("mymaster")} == {node["replica_port"] for node in calm.nodes if node != master}
+    with sentinel.slave_for("mymaster") as reader:
+        assert reader.get("fresh") == b"99" and reader.role()[0] == b"slave"
+
+
+def test_failover_moves_the_master_and_closes_nothing(calm):
+    for node in calm.nodes:
+        old = agreed_master(calm)
+        with connect(node) as client, connect(node) as subscriber, standalone(old) as remaining:
+            subscriber.run("PSUBSCRIBE", "*")
+            client.send_raw(request(FAILOVER) + request(ADDRESS))
+            assert client.reply() == b"+OK\r\n"
+            assert int(strings(client.reply())[1]) == agreed_master(calm)["plain_port"] != old["plain_port"]
+            channels = [line.split()[0] for line in FAILOVER_EVENTS.splitlines() if "down " not in line]
+            assert [strings(subscriber.reply())[2] for _ in channels] == channels
+            assert remaining.run("SET", "stays", 1) == b"+OK\r\n"
 
 
 def test_subscriptions_are_limited(calm):
@@ -111,30 +184,84 @@ def test_a_stopping_master_is_replaced_for_good(calm):
     assert agreed_master(calm)["number"] == new["number"]
 
 
-def test_a_hung_master_is_replaced_and_a_minority_names_none():
-    with cluster(3, SMALL) as nodes:
+def test_a_hung_master_is_replaced_with_the_events_of_redis_sentinel():
+    with cluster(3, [*SMALL, "sentinel.master-name=mymaster,other"]) as nodes:
         old = agreed_master(nodes)
-        first, second = (node for node in nodes.nodes if node["number"] != old["number"])
-        with connect(first) as by_name, connect(second) as by_pattern:
+        first, second = (node for node in nodes.nodes if node != old)
+        with connect(first) as by_name, connect(second) as by_pattern, standalone(first) as bystander:
+            wait_until(lambda: len(live_replicas(by_pattern)) == 2, 10, "the replicas are listed")
+            own_id = strings(by_pattern.run("SENTINEL", "MYID"))[0]
+            epoch = int(fields(by_pattern.run("SENTINEL", "MASTER", "other"))["config-epoch"]) + 1
             by_name.run("SUBSCRIBE", "+switch-master")
             by_pattern.run("HELLO", 3)
-            by_pattern.run("PSUBSCRIBE", "+s*")
+            by_pattern.run("PSUBSCRIBE", "*")
             nodes.pause(old["number"])
-            events = [f"mymaster 127.0.0.1 {old['plain_port']} 127.0.0.1 {node['plain_port']}" for node in (first, second)]
-            assert by_name.reply() in [request(["message", "+switch-master", event]) for event in events]
-            assert by_pattern.reply() in [b">" + request(["pmessage", "+s*", "+switch-master", event])[1:] for event in events]
-        last = agreed_master(nodes, without=[old])
-        nodes.kill((second if last["number"] == first["number"] else first)["number"])
-        wait_until(lambda: master_port(last) is None, 10, "an isolated master stops naming itself")
-        with connect(last) as client:
-            begin = time.monotonic()
-            client.send_raw(request(["SENTINEL", "MASTERS"]) + request(["PING"]))
-            assert fields(client.reply())["flags"] == "s_down,master" and client.reply() == b"+PONG\r\n"
-            # A lower bound holds on any machine.
-            assert time.monotonic() - begin > 0.7, "the answer was not held"
-            assert client.run("SENTINEL", "CKQUORUM", "mymaster").startswith(b"-NOQUORUM")
-            with pytest.raises(Closed):
-                client.run(*ADDRESS)
+            new = agreed_master(nodes, without=[old])
+            roles = {"old": old, "new": new, "third": second if new == first else first}
+            names = {role: f"127.0.0.1 {node['plain_port']}" for role, node in roles.items()}
+            names |= {f"{role}_replica": "slave 127.0.0.1:{0} 127.0.0.1 {0}".format(node["replica_port"]) for role, node in roles.items()}
+            for name in "mymaster", "other":
+                assert by_name.reply() == request(["message", "+switch-master", f"{name} {names['old']} {names['new']}"])
+            events = (" ".join(words[2:]) for words in map(strings, iter(by_pattern.reply, None)) if "other" not in words[3])
+            expected = FAILOVER_EVENTS.format(**names, epoch=epoch, id=own_id).splitlines()
+            assert [next(events) for _ in expected] == expected
+            with connect(second) as client:
+                assert live_replicas(client) == [roles["third"]["replica_port"]]
+            assert any(event.startswith("+sdown sentinel") for event in events)
+            nodes.resume(old["number"])
+            assert expected[-1].replace("+sdown", "-sdown") in events
+            assert bystander.run("SET", "a", 1) == b"+OK\r\n"
+
+
+def test_a_master_without_a_successor_is_not_named(calm):
+    master = agreed_master(calm)
+    last, other = (node for node in calm.nodes if node != master)
+    with connect(last) as client:
+        calm.kill(other["number"])
+        calm.kill(master["number"])
+        wait_until(lambda: b"status=sdown" in client.run("INFO"), 10, "the master is down")
+        begin = time.monotonic()
+        client.send_raw(request(["SENTINEL", "MASTERS"]) + request(["PING"]))
+        assert fields(client.reply())["flags"] == "s_down,master" and client.reply() == b"+PONG\r\n"
+        # A lower bound holds on any machine.
+        assert time.monotonic() - begin > 0.7, "the answer was not held"
+        with connect(last) as asking, pytest.raises(Closed):
+            asking.run(*ADDRESS)
+        wait_until(lambda: client.run("SENTINEL", "CKQUORUM", "mymaster").startswith(b"-NOQUORUM"), 10, "the quorum is lost")
+    calm.start()
+
+
+@pytest.mark.parametrize("is_protected", [True, False])
+def test_acl_users_and_the_right_to_fail_over(is_protected):
+    settings = [*SMALL, "security.password=data", *["sentinel.password=watch"] * is_protected]
+    with cluster(1, settings) as nodes, standalone(nodes.nodes[0]) as admin, connect(nodes.nodes[0]) as client:
+        admin.run("AUTH", "data")
+        assert client.run(*FAILOVER).startswith(b"-NOAUTH" if is_protected else b"-NOPERM")
+        assert client.run("AUTH", "default", "watch") == b"+OK\r\n" and client.run(*FAILOVER).startswith(b"-NOPERM")
+        assert admin.run("ACL", "SETUSER", "app", "on", ">secret") == b"+OK\r\n"
+        assert client.run("AUTH", "app", "watch").startswith(b"-WRONGPASS")
+        assert {"AUTH", "app", "sentinel|failover"} < set(strings(admin.run("ACL", "LOG")))
+        assert client.run("HELLO", 3, "AUTH", "app", "secret").startswith(b"%")
+        for rules, may_discover, may_fail_over in [
+                ("-@all", False, False), ("+@all", True, True), ("-@dangerous", False, False), ("+sentinel|masters", True, False),
+                ("-@all +sentinel|failover", False, True), ("+sentinel -sentinel|failover", True, False), ("(+@admin)", True, True)]:
+            assert admin.run("ACL", "SETUSER", "app", *rules.split()) == b"+OK\r\n"
+            assert client.run("SENTINEL", "MASTERS").startswith(b"*" if may_discover or not is_protected else b"-NOPERM"), rules
+            assert client.run(*FAILOVER).startswith(b"-NOGOODSLAVE" if may_fail_over else b"-NOPERM"), rules
+        assert admin.run("ACL", "SETUSER", "app", "+sentinel|nothing").startswith(b"-ERR")
+        admin.run("ACL", "SETUSER", "app", "+subscribe", "resetchannels", "&+sdown")
+        assert client.run("SUBSCRIBE", "+sdown").startswith(b">")
+        assert client.run("SUBSCRIBE", "+odown").startswith(b"-NOPERM" if is_protected else b">")
+        admin.run("ACL", *(["SETUSER", "app", "resetchannels"] if is_protected else ["DELUSER", "app"]))
+        with pytest.raises(Closed):
+            client.run("PING")
+
+
+def test_every_master_name_is_listed():
+    with cluster(1, [*SMALL, "sentinel.master-name=jobs,cache"]) as nodes, redis.Redis(port=nodes.nodes[0]["sentinel_port"]) as client:
+        assert {name: master["port"] for name, master in client.sentinel_masters().items()} == dict.fromkeys(
+            ["jobs", "cache"], nodes.nodes[0]["plain_port"])
+        assert client.role() == [b"sentinel", [b"jobs", b"cache"]] and client.info()["master1"]["name"] == "cache"
 
 
 def test_name_password_tls_and_advertised_addresses(tmp_path):
@@ -172,14 +299,16 @@ def test_an_older_local_cluster_keeps_its_ports():
     with cluster(1, SMALL) as nodes:
         port, file = nodes.nodes[0]["sentinel_port"], nodes.path / "local.json"
         state = json.loads(file.read_text())
-        del state["hasSentinel"]
+        del state["hasSentinel"], state["hasReplicaPorts"]
         file.write_text(json.dumps(state))
         nodes.restart(1)
-        assert nodes.nodes[0]["sentinel_port"] is None and can_bind(port)
+        assert nodes.nodes[0]["sentinel_port"] is None and can_bind(port) and nodes.nodes[0]["replica_port"] is None
 
 
-@pytest.mark.parametrize("address, complaint", [("127.0.0.1:6379", "another port than listen.plain"),
-                                                ("0.0.0.0:26379", "advertise.sentinel")])
-def test_contradictory_settings_are_refused(address, complaint):
-    done = subprocess.run([MARTLET, "serve", "--check", f"--listen.sentinel={address}"], capture_output=True, text=True)
+@pytest.mark.parametrize("setting, complaint", [
+    ("listen.sentinel=127.0.0.1:6379", "another port than listen.plain"), ("listen.sentinel=0.0.0.0:26379", "advertise.sentinel"),
+    ("listen.replica=127.0.0.1:6379", "another port than listen.plain"), ("listen.replica=0.0.0.0:6380", "without a password"),
+    *((f"sentinel.master-name={names}", "different names") for names in ("a,a", "a,", "a b", "[]"))])
+def test_contradictory_settings_are_refused(setting, complaint):
+    done = subprocess.run([MARTLET, "serve", "--check", f"--{setting}"], capture_output=True, text=True)
     assert done.returncode != 0 and complaint in done.stderr
