@@ -1,4 +1,5 @@
 """Queries for the Sentinel ports of a local cluster."""
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -22,7 +23,7 @@ def replica(node: Node) -> RawClient:
 
 def strings(reply: bytes) -> list[str]:
     """The scalar values of a reply, without its structure."""
-    return [line for line in reply.decode().splitlines() if line[:1] not in "*%>$"]
+    return [line for line in reply.decode().splitlines() if not re.fullmatch(r"[*%>$]-?\d+", line)]
 
 
 def fields(reply: bytes) -> dict[str, str]:
