@@ -20,7 +20,7 @@ extension Setting {
             "proxy.lossy-channels", .optionalText(\.proxyLossyChannels),
             """
             On a proxy: glob patterns, separated by spaces, or "off". Subscribers of these channels stay connected \
-            through a failover, although they may miss messages. The default names Celery's and RQ's control channels.
+            through a long outage, although they may miss messages. The default names Celery's and RQ's control channels.
             """),
     ]
 

@@ -146,7 +146,8 @@ import Testing
             var work = 0
             let channel = word(from: "a*", upTo: 2, &generator)
             _ = audience.send(
-                .message, detail: 0, channel: channel.span, text: channel.span, work: &work)
+                .message, detail: 0, channel: channel.span, text: channel.span, isLogged: false,
+                work: &work)
             var receiver = FeedEnd(group: GroupID(1), attempt: attempt)
             for (_, news) in audience.takeNews() {
                 let records = receiver.receive(news)

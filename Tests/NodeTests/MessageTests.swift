@@ -8,9 +8,11 @@ import Topology
 @Suite("Messages, events and tracking") struct MessageTests {
     private let rig: ClusterRig
 
-    init() throws {
+    init() throws { try self.init(level: ApplyLevel.newest) }
+
+    private init(level: UInt16) throws {
         rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
-        rig.link()
+        rig.link(applyLevel: level)
         rig.advance(milliseconds: 300)
     }
 
@@ -46,13 +48,13 @@ import Topology
         rig.advance(milliseconds: 4000)
     }
 
-    @Test("a message takes no entry, and reaches no node without subscribers")
-    func notLogged() {
+    @Test("a message takes an entry, and reaches no node without subscribers")
+    func logged() {
         let subscriber = client(["SUBSCRIBE", "b"])
         let before = rig.inspect(0)?.appliedIndex
         #expect(ask("PUBLISH", "b", "x") == ":1\r\n")
         #expect(rig.take(subscriber) == message("b", "x"))
-        #expect(rig.inspect(0)?.appliedIndex == before)
+        #expect(rig.inspect(0)?.appliedIndex == before?.next)
         #expect((0..<3).map { rig.counters($0).receivedMessages } == [0, 0, 1])
     }
 
@@ -90,14 +92,14 @@ import Topology
     func isolatedLeader() {
         let subscriber = client(["SUBSCRIBE", "b"], node: 0)
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
-        for number in 0..<10 {
+        for number in 0..<22 {
             _ = rig.run([["SUBSCRIBE", "{b}\(number)"]], on: rig.connect(0, .plain))
             rig.advance(milliseconds: 400)
         }
         #expect(rig.isClosed(subscriber))
     }
 
-    @Test("a gap behind held messages disconnects an unconfirmed subscriber")
+    @Test("a feed resumes behind the held messages of an unconfirmed subscriber")
     func gapBehindHeld() {
         rig.lead(2, group: 2)
         rig.advance(milliseconds: 3000)
@@ -108,7 +110,10 @@ import Topology
         _ = ask("PUBLISH", "b", "lost", node: 0)
         rig.deliversBulk = { _, to in to != 2 }
         _ = ask("PUBLISH", "b", "later", node: 0)
-        #expect(rig.isClosed(subscriber))
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 1000)
+        let expected = ["held", "lost", "later"].map { resp(["pmessage", "*", "b", $0]) }
+        #expect(rig.take(subscriber).hasSuffix(":1\r\n" + expected.joined()))
     }
 
     @Test("a new leader repeats what it has sent before a subscriber's node came to it")
@@ -124,19 +129,27 @@ import Topology
         #expect(!rig.isClosed(subscriber))
     }
 
-    @Test("a subscriber gets nothing behind a message that was lost")
+    @Test("a message that is lost between nodes is sent again")
     func lostChunk() {
         let (subscriber, other) = (client(["SUBSCRIBE", "b"]), client(["SSUBSCRIBE", "a"]))
         rig.deliversBulk = { _, to in to != 2 }
         #expect(ask("PUBLISH", "b", "lost") == ":1\r\n")
         rig.deliversBulk = { _, _ in true }
         _ = ask("PUBLISH", "b", "next")
-        #expect(rig.take(subscriber) == "")
-        #expect(rig.isClosed(subscriber) && !rig.isClosed(other))
+        rig.advance(milliseconds: 50)
+        #expect(rig.take(subscriber) == message("b", "lost") + message("b", "next"))
+        #expect(!rig.isClosed(subscriber) && !rig.isClosed(other))
     }
 
-    @Test("the death of a home disconnects its subscribers and those of patterns, and no others")
-    func death() {
+    @Test("during an upgrade, a transfer loses nothing and a crash hides no gap")
+    func belowLoggedMessages() throws {
+        for check in [Self.handOver, Self.death, Self.committedAndLost, Self.committedAndSent] {
+            check(try Self(level: ApplyLevel.loggedMessages - 1))()
+        }
+    }
+
+    /// The death of a home disconnects its subscribers and those of patterns, and no others.
+    private func death() {
         rig.lead(1, group: 2)
         let clients = [["SUBSCRIBE", "b"], ["PSUBSCRIBE", "x*"], ["SSUBSCRIBE", "a"]].map {
             client($0)
@@ -180,10 +193,8 @@ import Topology
         #expect(rig.take(subscriber) == message("a", "1") + message("a", "2"))
     }
 
-    @Test(
-        "when a leader dies with the message of a committed script, its subscribers are disconnected"
-    )
-    func committedAndLost() {
+    /// When a leader dies with the message of a committed script, its subscribers are disconnected.
+    private func committedAndLost() {
         rig.lead(1, group: 2)
         let subscriber = client(["SSUBSCRIBE", "a"])
         rig.deliversBulk = { from, _ in from != 0 }
@@ -313,18 +324,6 @@ import Topology
             ], on: reader)
         #expect(replies.hasSuffix("+OK\r\n+OK\r\n"))
         #expect(rig.run([["XLEN", "s"]], on: reader).hasSuffix(":0\r\n" + invalidation(of: "s")))
-    }
-
-    @Test("without a lease a message takes an entry, and is counted all the same")
-    func withoutLease() throws {
-        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
-        rig.link()
-        let subscriber = rig.connect(2, .plain)
-        _ = rig.run([["SUBSCRIBE", "b"]], on: subscriber)
-        let before = rig.inspect(0)?.appliedIndex
-        #expect(rig.run([["PUBLISH", "b", "x"]], on: rig.connect(1, .plain)) == ":1\r\n")
-        #expect(rig.take(subscriber) == message("b", "x"))
-        #expect(rig.inspect(0)?.appliedIndex == before?.next)
     }
 
     @Test("a client that waits in BLPOP gets its invalidations")

@@ -179,16 +179,30 @@ import Testing
         #expect(rig.run(words("INCR n"), on: client) == ":2\r\n")
     }
 
-    @Test("a PUBLISH that is cut off answers 0, and its subscribers are disconnected")
-    func publish() throws {
+    @Test("a PUBLISH that is cut off is delivered once", arguments: Loss.allCases)
+    func publish(loss: Loss) throws {
         let rig = try makeRig()
+        let subscriber = rig.connect(2, .plain)
+        _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
+        #expect(
+            run(words("PUBLISH news x"), on: rig.connect(1, .plain), of: rig, losing: loss)
+                .hasPrefix(":"))
+        #expect(rig.take(subscriber) == resp(["message", "news", "x"]))
+    }
+
+    @Test(
+        "during an upgrade, a PUBLISH that is cut off answers 0, and its subscribers are disconnected"
+    )
+    func unloggedPublish() throws {
+        let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
         let (publisher, subscriber) = (rig.connect(1, .plain), rig.connect(0, .plain))
         _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
         rig.deliversBulk = { _, _ in false }
         #expect(rig.run(words("PUBLISH news lost"), on: publisher).isEmpty)
         rig.unlink(0)
         rig.deliversBulk = { _, _ in true }
-        rig.link()
+        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
         #expect(rig.take(publisher) == ":0\r\n")
         #expect(rig.isClosed(subscriber))
     }

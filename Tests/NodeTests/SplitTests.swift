@@ -241,13 +241,30 @@ import Topology
         #expect(heard == ["one", "two", "three"] && !rig.isClosed(subscriber))
     }
 
+    @Test("a feed that misses a split resumes at the parent's next leader, and then at the child")
+    func resumedSubscriber() throws {
+        let rig = try Self.rig()
+        let (publisher, subscriber) = (rig.connect(0), rig.connect(2, .plain))
+        _ = rig.run([["SSUBSCRIBE", "{c}"]], on: subscriber)
+        rig.deliversBulk = { from, _ in from != 0 }
+        _ = rig.run([["SPUBLISH", "{c}", "one"]], on: publisher)
+        Self.split(rig)
+        _ = rig.run([["SPUBLISH", "{c}", "two"]], on: publisher)
+        rig.advance(milliseconds: 2500)
+        rig.crash(0)
+        rig.unlink(0)
+        rig.advance(milliseconds: 3000)
+        #expect(
+            rig.take(subscriber) == ["one", "two"].map { resp(["smessage", "{c}", $0]) }.joined())
+    }
+
     @Test("a subscriber whose node doesn't learn of the split is disconnected")
     func deafSubscriber() throws {
-        let rig = try Self.rig()
+        let rig = try Self.rig { $0.unknownMilliseconds = 5000 }
         let client = rig.connect(2, .plain)
         _ = rig.run([["SUBSCRIBE", "{c}"]], on: client)
         Self.splitUnheard(rig)
-        rig.advance(milliseconds: 2200)
+        rig.advance(milliseconds: 5200)
         #expect(rig.isClosed(client))
     }
 

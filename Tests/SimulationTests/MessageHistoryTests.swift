@@ -97,7 +97,12 @@ private func subscriber(
     func gap() {
         #expect(!isRight(inTurn, subscriber([1, 2])))
         #expect(isRight(inTurn, subscriber([1, 2], from: 15)))
-        #expect(!isRight(inTurn, subscriber([0, 2], from: 35)))
+        #expect(!isRight(inTurn, subscriber([0, 2], from: 15)))
+    }
+
+    @Test("a message that was answered before SUBSCRIBE is not delivered") func stale() {
+        #expect(isRight(inTurn, subscriber([0, 1, 2], from: 15)))
+        #expect(!isRight(inTurn, subscriber([0, 1, 2], from: 25)))
     }
 
     @Test("a transaction that gave up waiting for the home is owed only in the end")

@@ -181,14 +181,14 @@ def by_channel(events):
     return dict(found)
 
 
-def write_everywhere(nodes, keys):
+def write_everywhere(nodes, keys, numbers=(1, 2, 3)):
     """Sets the keys in all 16 databases, through each node in turn; returns the events."""
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(connect(nodes, number)) for number in (1, 2, 3)]
+        clients = [stack.enter_context(connect(nodes, number)) for number in numbers]
         for index, key in enumerate(keys):
             for database in range(16):
-                clients[index % 3].ok("SELECT", database)
-                clients[index % 3].ok("SET", key, 1)
+                clients[index % len(clients)].ok("SELECT", database)
+                clients[index % len(clients)].ok("SET", key, 1)
     return [(f"__keyevent@{database}__:set", key) for key in keys for database in range(16)]
 
 
@@ -271,7 +271,7 @@ def cluster_client(nodes):
 
 @three.test
 def leader_stops(nodes):
-    """when a leader is stopped a subscriber stays and misses nothing; when it is killed the subscriber is disconnected"""
+    """when a leader is stopped or killed, a subscriber stays and misses nothing"""
     assert databases_at(nodes, 3)
     with connect(nodes, 1) as subscriber:
         subscriber.subscribe("__keyevent@*__:set", command="psubscribe")
@@ -282,7 +282,8 @@ def leader_stops(nodes):
         assert by_channel(read_until(subscriber, expected)) == by_channel(expected)
         assert databases_at(nodes, 2)
         nodes.kill(2)
-        assert subscriber.rest() == []
+        expected = write_everywhere(nodes, ["killed"], (1,))
+        assert by_channel(read_until(subscriber, expected)) == by_channel(expected)
 
 
 with cluster(1, ["durability=periodic"]) as nodes, redis_server() as (port, _), contextlib.ExitStack() as stack:

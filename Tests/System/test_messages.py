@@ -358,12 +358,12 @@ class Publisher(threading.Thread):
         self.stop.set()
         self.join()
 
-    def check(self, messages, is_whole):
-        """The messages are the accepted ones, or the first of them, with perhaps some uncertain ones between."""
+    def check(self, messages):
+        """The messages are the accepted ones, with perhaps some uncertain ones between."""
         numbers = [int(message[-1]) for message in messages if message[-2] == self.channel]
         assert numbers == sorted(set(numbers)), f"twice or out of order: {numbers}"
         certain = [number for number in numbers if number not in self.uncertain]
-        expected = self.accepted if is_whole else self.accepted[:len(certain)]
+        expected = self.accepted
         assert certain and certain == expected, f"{self.channel}: these differ: {sorted(set(certain) ^ set(expected))}"
 
 
@@ -393,13 +393,13 @@ def home_is_stopped(nodes):
         for publisher in publishers:
             publisher.finish()
         for subscriber, index in subscribers:
-            publishers[index].check(all_until_end(nodes, first, subscriber, channels[index]), is_whole=True)
+            publishers[index].check(all_until_end(nodes, first, subscriber, channels[index]))
         assert all_until_end(nodes, first, sharded, channels[0], "SPUBLISH") == []
 
 
 @suite.test
 def home_is_lost(nodes):
-    """when a home is killed, or silent, its subscribers are disconnected without a gap, and those of other homes stay"""
+    """when a home is killed, or silent, subscribers stay connected and miss nothing"""
     hub, first, second = roles(nodes)
     lost, kept = names_at(nodes, hub, "lost")[0], names_at(nodes, second, "kept")[0]
     with contextlib.ExitStack() as stack:
@@ -413,12 +413,11 @@ def home_is_lost(nodes):
         # Each of the two clusters meets one of the faults.
         (nodes.pause if loops_of(nodes) == 1 else nodes.kill)(hub)
         stack.callback(nodes.local, "kill", hub, check=False)
-        got = [subscriber.rest() for subscriber in concerned]
         for publisher in publishers:
             publisher.finish()
-        for messages in got:
-            publishers[0].check(messages, is_whole=False)
-        publishers[1].check(all_until_end(nodes, first, other, kept, "SPUBLISH"), is_whole=True)
+        for subscriber in concerned:
+            publishers[0].check(all_until_end(nodes, first, subscriber, lost))
+        publishers[1].check(all_until_end(nodes, first, other, kept, "SPUBLISH"))
         again = stack.enter_context(connect(nodes, second)).subscribe(lost)
         assert all_until_end(nodes, first, again, lost) == []
 

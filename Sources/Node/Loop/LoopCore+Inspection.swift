@@ -202,6 +202,7 @@ extension LoopCore {
 extension LoopCore {
     /// - `DEBUG POISON key`: an entry of the key's shard that ends each process that applies it.
     /// - `DEBUG SPOIL key`: sets the key in the state of this node's replica alone.
+    /// - `DEBUG PLANT name`: turns on a ``NodeFault`` in the connection's event loop, to test a checker.
     mutating func debug(
         _ request: borrowing Request, row: Int, for requester: Requester, now: Moment
     ) -> Disposition {
@@ -212,9 +213,21 @@ extension LoopCore {
             )
         }
         let action = text(request[1]).uppercased()
+        if action == "PLANT", request.count == 3, let fault = NodeFault(rawValue: text(request[2]))
+        {
+            services.settings.fault = fault
+            for shard in replicas.shards.indices {
+                replicas.shards[shard].local.audience.fault = fault
+            }
+            let reply = services.connections.beginReply(to: requester)
+            services.connections.writer.ok()
+            services.endReply(reply)
+            return .executed
+        }
         guard action == "POISON" || action == "SPOIL", request.count == 3 else {
             return services.refuse(
-                requester, CommandError("ERR DEBUG takes POISON key or SPOIL key"))
+                requester,
+                CommandError("ERR DEBUG takes POISON key or SPOIL key, or PLANT with a known bug"))
         }
         let location = KeyLocation(sharded: SlotID(key: request[2]))
         guard let shard = replicas.shard(of: location.slot) else {

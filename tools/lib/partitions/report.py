@@ -59,6 +59,7 @@ class Report:
         return "\n".join([
             *lines, "",
             f"operations       {outcome['done']:,} done, {outcome['refused']:,} refused, {outcome['unknown']:,} unknown",
+            *([f"messages         {outcome['deliveries']:,} delivered"] if outcome.get("deliveries") else []),
             f"-UNCERTAIN       {sum(n for (_, text), n in self.answers.errors.items() if text.startswith('UNCERTAIN')):,} replies",
             f"longest pause    {self.pause.seconds:.1f} s without a confirmed write while a majority could talk, "
             f"at {self.pause.begin:.1f} s",

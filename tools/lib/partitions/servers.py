@@ -96,7 +96,7 @@ class Martlet:
     # Whether a node that reaches no majority stops to lead.
     needs_majority = True
 
-    def __init__(self, hosts, durability, moves_copies=False):
+    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False):
         self.hosts, self.shards_per_node = hosts, 3
         # Short waits, so that copies move within a run: also those of a node that another fault keeps away.
         copies = ["--cluster.replicas", 3, "--cluster.join-delay", "1s", "--cluster.leave-delay", "1s",
@@ -110,6 +110,7 @@ class Martlet:
                 "--listen.peer", f"{address}:{PEER_PORT}", "--listen.admin", f"127.0.0.1:{ADMIN_PORT}",
                 "--cluster.secret", "0123456789abcdef", "--cluster.seeds", seeds,
                 *(copies if moves_copies else ["--cluster.replicas", min(len(hosts), 7)]), "--durability", durability,
+                *(["--security.debug-commands=true"] if allows_debug else []),
                 # So small that old files are used again, and snapshots taken, within a minute.
                 "--journal.segment-size", "1mb", "--journal.snapshot-after", "1mb"])]
 

@@ -9,7 +9,7 @@ import time
 import containers
 import disks
 from harness import MARTLET, end_process, folder, wait_until
-from partitions import network, schedule
+from partitions import network, schedule, subscribers
 from partitions.answers import Answers
 from partitions.faults import FAULTS
 from partitions.servers import CLUSTER_PORT, PLAIN_PORT, TARGETS, WELL_SECONDS, Host, clock_library, compiler
@@ -192,29 +192,39 @@ class Workload:
                 f"martlet workload ended with status {self.process.returncode}: {self.complaints()}") from None
 
 
-def run(count, seconds, seed, target, durability, faults, kinds=None, only_cluster=False, tell=print, keep=None, **lengths):
+def run(count, seconds, seed, target, durability, faults, kinds=None, only_cluster=False, tell=print, keep=None, bug=None, **lengths):
     """A whole run. Returns the world as it was, the workload's verdict, and what clients got.
 
     The nodes' logs and the whole history stay in the folder `keep`, if there is one. `lengths` are those of `schedule.plan`.
     """
     options = {"moves_copies": True} if any(FAULTS[name].moves_copies for name in faults) else {}
+    if bug:
+        options["allows_debug"] = True
     with contextlib.nullcontext(keep) if keep else folder() as path, world(path, count, target, durability, **options) as made:
         planned = schedule.plan(seed, seconds, count, faults, **lengths)
         workload = Workload(made.target, seed, path, kinds, only_cluster)
+        traffic = None
         try:
             workload.wait_busy()
+            if made.target.has_plain_port and not only_cluster:
+                traffic = subscribers.start(made.target.addresses(), bug)
             made.start = time.monotonic()
             made.play(planned, seconds, workload, tell)
             made.heal()
             made.wait_well()
             made.end = time.monotonic()
-            if options:
+            if "moves_copies" in options:
                 made.shard_count = made.target.shard_count()
                 tell(f"{len(made.renewed)} nodes have left and joined again, and there are {made.shard_count} shards")
             tell("all faults are over and the cluster is well: every key is read once more")
+            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults) if traffic else []
             outcome = workload.settle(seconds)
+            outcome["violations"] += [{"text": text, "history": []} for text in wrong]
+            outcome["deliveries"] = sum(len(each.texts) for each in traffic.subscriptions) if traffic else 0
             made.revive()   # notes who has ended meanwhile
             with open(workload.file) as lines:
                 return made, outcome, Answers(lines, made.start, made.end - made.start, count)
         finally:
+            if traffic:
+                traffic.close()
             end_process(workload.process)

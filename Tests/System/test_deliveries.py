@@ -1,0 +1,48 @@
+"""Subscribers stay connected and miss nothing while nodes are killed and paused."""
+import contextlib
+
+import pytest
+
+import harness
+import proxies
+from deliveries import CHANNEL, DATABASE, NEVER, Message, Subscription, Traffic, violations
+from messages import connect, slot_leaders
+
+
+@pytest.mark.parametrize("runs, complaint", [
+    (["abc", "abc"], None), (["ab"], None), (["abxc"], None), (["ac"], "missed"), (["abbc"], "twice"), (["bac"], "after a later"),
+    (["axb", "ab"], "another subscriber")])
+def test_the_checker(runs, complaint):
+    messages = {text: Message(CHANNEL, sent, sent + 0.5) for sent, text in enumerate("abc", 1)} | {"x": Message(CHANNEL, 1)}
+    found = violations(messages, [Subscription(("host", 1), 0, 9, list(run)) for run in runs])
+    assert (complaint in found[0]) if complaint else not found
+
+
+@pytest.mark.parametrize("loops", [1, 2])
+def test_subscribers_of_a_proxy_notice_no_failover(loops):
+    with harness.cluster(3, (proxies.SECRET, f"node.loops={loops}")) as nodes, proxies.running(nodes) as proxy:
+        nodes.wait_ready()
+        with contextlib.closing(Traffic([("127.0.0.1", proxy.port)], publishers=50)) as traffic:
+            slots = (0, DATABASE * 1024) if loops == 1 else (DATABASE * 1024, 0)
+            for slot, (begin, end) in zip(slots, ((nodes.kill, nodes.restart), (nodes.pause, nodes.resume)), strict=True):
+                traffic.wait_for_more()
+                leader = slot_leaders(nodes)(slot)
+                begin(leader)
+                traffic.wait_for_more(1000)
+                end(leader)
+                nodes.wait_ready()
+            assert traffic.finish() == []
+    assert [each.closed for each in traffic.subscriptions] == [NEVER]
+    assert all(message.acknowledged < NEVER for message in traffic.messages.values())
+
+
+def test_a_cluster_client_pipelines_its_messages():
+    with harness.cluster(1) as nodes, connect(nodes, 1) as subscriber, connect(nodes, 1, "cluster") as publisher:
+        nodes.wait_ready()
+        subscriber.subscribe("news")
+        before = proxies.metric(nodes.nodes[0], "martlet_entries_applied_total")
+        publisher.send_raw(b"".join(harness.request(["PUBLISH", "news", number]) for number in range(1000)))
+        assert [publisher.next() for _ in range(1000)] == [1] * 1000
+        assert [int(subscriber.next()[2]) for _ in range(1000)] == list(range(1000))
+        assert 0 < proxies.metric(nodes.nodes[0], "martlet_entries_applied_total") - before < 200
+        assert "cmdstat_publish:calls=1000," in publisher.ask("INFO", "commandstats")
