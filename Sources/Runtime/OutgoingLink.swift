@@ -160,6 +160,8 @@ final class OutgoingLink {
             if error.isRefused, now < probingUntil {
                 shell.needsEndOfTurn = true
                 shell.core.linkRefused(by: peer.node, now: shell.eventTime())
+            } else if error.isRefused {
+                shell.core.noteStop(of: peer.node, now: shell.eventTime())
             }
             return
         }

@@ -132,12 +132,12 @@ def test_redis_py_survives_the_kill_of_its_only_startup_node(shards):
                 assert sorted(await asyncio.gather(asyncio.to_thread(client.incr, keys[0]), other.incr(keys[0]))) == [1, 2]
             assert list(client.scan_iter()) == [keys[0].encode()]
 
-    with cluster(shards, "raft.heartbeat=250ms", *harness.CALM) as nodes:
+    with cluster(shards, "raft.heartbeat=250ms", "raft.election-timeout=1s") as nodes:
         asyncio.run(run(leader_first(nodes)[0]))
 
 
 def test_go_redis_reads_through_a_kill_and_is_prompted_to_reload():
-    with cluster(6, *harness.CALM) as nodes:
+    with cluster(6, "raft.election-timeout=1s") as nodes:
         wait_listed(nodes)
         victim, survivor, _ = nodes.nodes
         lost, kept = keys_led_by(victim)[0], keys_led_by(survivor)[0]
@@ -148,11 +148,13 @@ def test_go_redis_reads_through_a_kill_and_is_prompted_to_reload():
             assert reader.run("INCR", kept) == b":1\r\n"
             kill(victim)
             assert reader.run("STRLEN", lost) == b":1\r\n"
+            harness.wait_until(lambda: all(victim["cluster_port"] not in ports for ports in slot_map(survivor).values()), 10, "elections")
             harness.wait_until(lambda: client.run("GET", kept) == moved(kept, survivor), 5, "a redirection to the same node")
             for key in set(keys_led_by(survivor)) - {lost, kept}:
                 pipeline.send_raw(harness.request(("INCR", key)) * 2)
-                assert [pipeline.reply(), pipeline.reply(), client.run("INCR", key), other.run("INCR", key)] == [
-                    b":%d\r\n" % count for count in (1, 2, 3, 4)]
+                assert [pipeline.reply(), pipeline.reply(), other.run("INCR", key)] == [b":1\r\n", b":2\r\n", b":3\r\n"]
+            # The stop and the last election prompt once each.
+            assert sum(client.run("GET", key).startswith(b"-") for key in keys_led_by(survivor)) <= 1
 
 
 def test_a_node_without_a_quorum_redirects_unless_its_peers_have_stopped():

@@ -12,6 +12,8 @@ struct FailoverRouting {
     /// The peers that have refused a connection since their link was last up.
     private var stopped: [NodeID] = []
 
+    func isStopped(_ node: NodeID) -> Bool { stopped.contains(node) }
+
     mutating func note(_ node: NodeID, isStopped: Bool) {
         stopped.removeAll { $0 == node }
         if isStopped { stopped.append(node) }
@@ -40,11 +42,20 @@ struct FailoverRouting {
                 < services.settings.parkMilliseconds
     }
 
+    /// The node to name in `MOVED`. An event loop without the shard's replica may know of a `leader` that has long stopped.
+    func destination(for group: GroupID, leader: NodeID?, _ services: borrowing LoopServices)
+        -> NodeID?
+    {
+        if let leader, !(services.isCutOff && isStopped(leader)) { return leader }
+        return detour(for: group, services)
+    }
+
     /// Where a node that is cut off sends a leaderless shard's clients: to a replica that may know the leader.
     ///
     /// - Returns: `nil` if too many replicas have stopped for there to be one.
     func detour(for group: GroupID, _ services: borrowing LoopServices) -> NodeID? {
-        guard services.isCutOff, let entry = services.cluster.leaders[group], entry.leader == nil,
+        guard services.isCutOff, let entry = services.cluster.leaders[group],
+            entry.leader.map(isStopped) ?? true,
             let last = entry.lastLeader,
             let replicas = services.cluster.directory.shards[group]?.replicas
         else { return nil }

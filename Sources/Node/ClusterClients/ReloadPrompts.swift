@@ -4,7 +4,7 @@ import RESP
 import Sessions
 import ShardState
 
-/// Makes go-redis reload its slot map after a node has lost all its shards, by redirecting one request per connection to this very node.
+/// Makes go-redis reload its slot map after a node has stopped or lost all its shards, by redirecting one request per connection to this very node.
 ///
 /// A failed node can't redirect, and go-redis would keep dialing it until its periodic reload. Only a request that came alone is
 /// redirected, so pipelines keep their order.
@@ -14,10 +14,12 @@ struct ReloadPrompts {
     /// A request has four attempts, each on any pooled connection. So that prompts can't use them up, a slot is prompted once in this
     /// time, and at first only by its shard's event loop.
     private static let spacingMilliseconds = 250
+    /// A shard that left a node longer than this before its departure was moved for another reason.
+    private static let failoverMilliseconds = 3000
 
     private var seenChangeCount = 0
-    private var leaders = SortedMap<GroupID, (present: NodeID, former: NodeID?)>()
-    /// The nodes that lead nothing any more.
+    private var leaders = SortedMap<GroupID, (present: NodeID, former: NodeID?, since: Instant)>()
+    /// The nodes that have stopped, or lead nothing any more.
     private var departed: [NodeID] = []
     private var departedAt = Instant.zero
     private var recentSlots = SortedMap<UInt16, Instant>()
@@ -34,15 +36,17 @@ struct ReloadPrompts {
         for group in cluster.directory.shards.keys {
             let former = leaders[group]?.present
             guard let leader = cluster.leaders[group]?.leader, leader != former else { continue }
-            leaders[group] = (leader, former)
+            leaders[group] = (leader, former, now)
             if let former { deposed.append(former) }
         }
         let leading = leaders.values.map(\.present)
         departed.removeAll { leading.contains($0) }
-        for node in deposed where !leading.contains(node) && !departed.contains(node) {
-            departed.append(node)
-            departedAt = now
-        }
+        for node in deposed where !leading.contains(node) { depart(node, now: now) }
+    }
+
+    /// Prompts ahead of the election, before all of a client's workers are stuck dialing. The reload then waits for the new leaders.
+    mutating func noteStop(of node: NodeID, now: Instant) {
+        if leaders.values.contains(where: { $0.present == node }) { depart(node, now: now) }
     }
 
     /// Redirects the request that has arrived, if its client may still have a departed node in its slot map.
@@ -54,7 +58,8 @@ struct ReloadPrompts {
             let group = services.cluster.directory.shard(of: slot), let leader = leaders[group],
             leader.present == services.settings.nodeID,
             // A client that has found the new leader has reloaded, and this may be its request's last attempt.
-            !departed.contains(where: { $0 == leader.former }),
+            departedAt.milliseconds(since: leader.since) >= Self.failoverMilliseconds
+                || !departed.contains(where: { $0 == leader.former }),
             services.cluster.loop(of: group) == services.settings.loopIndex
                 || now.milliseconds(since: departedAt) >= 4 * Self.spacingMilliseconds,
             recentSlots[slot.rawValue].map({
@@ -69,6 +74,11 @@ struct ReloadPrompts {
         services.connections[index].hasArrived = false
         services.statistics.redirections += 1
         _ = services.refuse(Requester(index), CommandError(text))
+    }
+
+    private mutating func depart(_ node: NodeID, now: Instant) {
+        if !departed.contains(node) { departed.append(node) }
+        departedAt = now
     }
 
     private static func hasLoneKeyedRequest(

@@ -426,8 +426,17 @@ extension LoopCore {
 
     /// The consensus link to a node broke, and the node has refused a new connection: its process has probably ended.
     package mutating func linkRefused(by node: NodeID, now: Moment) {
-        failoverRouting.note(node, isStopped: true)
+        noteStop(of: node, now: now)
         replicas.suspect(node, now: now, using: &services)
+    }
+
+    /// A node has refused a connection, so cluster clients should avoid it.
+    package mutating func noteStop(of node: NodeID, now: Moment) {
+        guard services.cluster.directory.nodes[node] != nil, !failoverRouting.isStopped(node) else {
+            return
+        }
+        failoverRouting.note(node, isStopped: true)
+        reloadPrompts.noteStop(of: node, now: now.boot)
     }
 
     /// The bulk link to a node has taken all frames, as ``LoopEffect/tellWhenSent(_:)`` has asked.

@@ -476,8 +476,8 @@ extension LoopCore {
     ) -> Disposition {
         if refuseForwarded(requester) { return .accepted }
         guard
-            let node = replicas.otherLeader(of: group, by: services.cluster)
-                ?? failoverRouting.detour(for: group, services),
+            let node = failoverRouting.destination(
+                for: group, leader: replicas.otherLeader(of: group, by: services.cluster), services),
             let text = services.cluster.movedError(slot, to: node)
         else { return waitForLeader(group, for: requester, now: now) }
         if failoverRouting.holds(

@@ -27,7 +27,7 @@ package struct LoopCore: ~Copyable {
     var followerReads = FollowerReads()
     private var readIndexResponder = ReadIndexResponder()
     var failoverRouting = FailoverRouting()
-    private var reloadPrompts = ReloadPrompts()
+    var reloadPrompts = ReloadPrompts()
     var gathers = ScatterGather()
     var deferredParts: [DeferredPart] = []
     var peerQueries = PeerQueries()
