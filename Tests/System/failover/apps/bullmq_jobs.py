@@ -27,3 +27,4 @@ def producer():
     with asyncio.Runner() as runner:
         queue = bullmq.Queue("jobs", options())
         journal.produce(lambda number: runner.run(queue.add("job", {"number": number})))
+        runner.run(queue.close())
