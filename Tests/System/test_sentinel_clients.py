@@ -1,6 +1,6 @@
 """Real Sentinel clients, with default options, through a crash of the master.
 
-Each program in clients/sentinel keeps one client. For each input line it increments that key, and prints the result or the error.
+Each program in clients/counters keeps one client. For each input line it increments that key, and prints the result or the error.
 """
 import contextlib
 import os
@@ -15,20 +15,20 @@ import pytest
 from harness import cluster, end_process, wait_until
 from sentinels import agreed_master
 
-PROGRAMS = pathlib.Path(__file__).parent / "clients/sentinel"
+PROGRAMS = pathlib.Path(__file__).parent / "clients/counters"
 GOPATH = pathlib.Path("/usr/share/gocode")
 
 
 def commands(scratch: pathlib.Path) -> dict[str, list[str | pathlib.Path]]:
     if not all(map(shutil.which, ["ruby", "php", "go"])) or not (GOPATH / "src/gopkg.in/redis.v5").exists():
         pytest.skip("needs tools/setup --extended")
-    subprocess.run(["go", "build", "-o", scratch / "go-redis", PROGRAMS / "go-redis.go"], check=True,
+    subprocess.run(["go", "build", "-o", scratch / "go-redis", PROGRAMS / "go-redis-5.go"], check=True,
                    env={**os.environ, "GO111MODULE": "off", "GOPATH": str(GOPATH), "GOCACHE": str(scratch / "cache")})
-    found = {"redis-py": [sys.executable, PROGRAMS / "python.py"], "ruby-redis": ["ruby", PROGRAMS / "ruby-redis.rb"],
-             "predis": ["php", PROGRAMS / "predis.php"], "go-redis": [scratch / "go-redis"]}
+    found = {"redis-py": [sys.executable, PROGRAMS / "python.py", "redis"], "ruby-redis": ["ruby", PROGRAMS / "ruby.rb", "redis"],
+             "predis": ["php", PROGRAMS / "php.php", "predis"], "go-redis": [scratch / "go-redis"]}
     # Debian does not package Jedis.
     if classpath := os.environ.get("JEDIS_CLASSPATH"):
-        found["jedis"] = ["java", "-cp", classpath, PROGRAMS / "JedisClient.java"]
+        found["jedis"] = ["java", "-cp", classpath, PROGRAMS / "JedisCounter.java"]
     return found
 
 
@@ -51,12 +51,12 @@ def test_clients_follow_the_master(tmp_path):
     with cluster(3, ["cluster.shards=3"]) as nodes, contextlib.ExitStack() as stack:
         master = agreed_master(nodes)
         # The first sentinel in this list dies with the master.
-        ports = [str(node["sentinel_port"]) for node in sorted(nodes.nodes, key=lambda node: node != master)]
+        addresses = [f"127.0.0.1:{node['sentinel_port']}" for node in sorted(nodes.nodes, key=lambda node: node != master)]
         clients, before = {}, {}
         for name, command in programs.items():
             # go-redis 5 panics if it reconnects to a dying sentinel and the new connection is reset before it has resubscribed.
-            order = ports[::-1] if name == "go-redis" else ports
-            clients[name] = subprocess.Popen([*command, *order], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            order = addresses[::-1] if name == "go-redis" else addresses
+            clients[name] = subprocess.Popen([*command, "sentinel", *order], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
             stack.callback(end_process, clients[name])
             before[name], _ = increment(name, clients[name])
         nodes.kill(master["number"])
