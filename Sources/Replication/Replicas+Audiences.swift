@@ -95,7 +95,9 @@ extension Replicas {
         let hadShardedStreams = shards[shard].loan?.summary.hasShardedStreams ?? false
         hasAudience = true
         local.audience.receive(
-            chunk, from: address, isLeader: shards[shard].isLeader, now: now.boot
+            chunk, from: address, isLeader: shards[shard].isLeader,
+            hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader
+                && shards[shard].raft.hasLease(now: now), now: now.boot
         ) { key in
             // The entries of a sharded stream are in other shards.
             guard let machine else { return !hadShardedStreams }
@@ -106,14 +108,35 @@ extension Replicas {
     }
 
     /// Hands out what the audiences are to be sent.
-    package mutating func takeNews() -> [(address: Audience.Address, chunk: FeedChunk)] {
+    package mutating func takeNews(now: Moment, using services: inout LoopServices) -> [(
+        address: Audience.Address, chunk: FeedChunk
+    )] {
         var news: [(address: Audience.Address, chunk: FeedChunk)] = []
         hasAudience = false
         for shard in shards.indices where shards[shard].local.audience.isThere {
             hasAudience = true
+            if shards[shard].local.audience.holdsChanges {
+                confirmChanges(of: shard, now: now, using: &services)
+            }
             news += shards[shard].local.audience.takeNews()
         }
         return news
+    }
+
+    private mutating func confirmChanges(
+        of shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let local = shards[shard].local
+        guard shards[shard].isLeader, local.audience.term == shards[shard].raft.term else { return }
+        var next: UInt64?
+        if local.audience.needsRound {
+            switch confirmLeadership(of: shard, now: now, using: &services) {
+            case .now: next = 0
+            case .afterRound(let round): next = round
+            case .notReady, .notLeader: return
+            }
+        }
+        local.audience.releaseChanges(confirmedRound: shards[shard].confirmedRound, next: next)
     }
 
     // MARK: Writes

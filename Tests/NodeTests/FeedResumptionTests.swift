@@ -113,6 +113,25 @@ import Topology
                 + "*3\r\n$11\r\nunsubscribe\r\n$1\r\nc\r\n:0\r\n")
     }
 
+    @Test("a deposed leader confirms no subscription, which would bring earlier messages")
+    func deposedLeader() {
+        let early = client(["SUBSCRIBE", "c"], node: 0)
+        rig.delivers = { from, to, _ in from != 0 && to != 0 }
+        rig.advance(milliseconds: 1900)
+        publish("before")
+        let late = rig.connect(0, .plain)
+        #expect(rig.run([["SUBSCRIBE", "c"]], on: late).isEmpty)
+        rig.delivers = { _, _, _ in true }
+        advance(1000)
+        #expect(rig.take(early) == messages("before") && rig.take(late).hasSuffix(":1\r\n"))
+    }
+
+    @Test("without leases, a heartbeat round confirms a subscription") func withoutLeases() throws {
+        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
+        rig.link()
+        #expect(rig.run([["SUBSCRIBE", "c"]], on: rig.connect(2, .plain)).hasSuffix(":1\r\n"))
+    }
+
     @Test("past the retention, a subscriber is disconnected and gets nothing behind the gap")
     func retention() {
         let subscriber = client(["SUBSCRIBE", "c"])

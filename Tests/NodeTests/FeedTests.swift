@@ -142,7 +142,9 @@ import Testing
             guard var chunk = sender.takeChunk() else { continue }
             chunk.bytes[Int(generator.next() % UInt64(chunk.bytes.count))] = UInt8(
                 truncatingIfNeeded: generator.next())
-            audience.receive(chunk, from: address, isLeader: true, now: .zero) { _ in true }
+            audience.receive(chunk, from: address, isLeader: true, hasLease: true, now: .zero) {
+                _ in true
+            }
             var work = 0
             let channel = word(from: "a*", upTo: 2, &generator)
             _ = audience.send(

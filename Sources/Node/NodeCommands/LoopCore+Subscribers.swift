@@ -429,7 +429,7 @@ extension LoopCore {
             aimFeeds(onlyClosed: true, now: now)
         }
         if subscribers.feeds.hasUnsent { sendWishes(now: now) }
-        let news = replicas.hasAudience ? replicas.takeNews() : []
+        let news = replicas.hasAudience ? replicas.takeNews(now: now, using: &services) : []
         for (address, chunk) in news { send(chunk, to: address, now: now) }
         subscribers.sendInvalidations(using: &services)
         if subscribers.monitors.areLocal { subscribers.showScriptCalls(now: now, using: &services) }

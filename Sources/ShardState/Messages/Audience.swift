@@ -141,10 +141,11 @@ package struct Audience {
     ///   - chunk: The chunk.
     ///   - address: The loop.
     ///   - isLeader: Whether the replica leads.
+    ///   - hasLease: Whether no other replica can lead.
     ///   - now: The time.
     ///   - canTrack: Whether all changes of what a key stands for are made in this shard.
     package mutating func receive(
-        _ chunk: FeedChunk, from address: Address, isLeader: Bool, now: Instant,
+        _ chunk: FeedChunk, from address: Address, isLeader: Bool, hasLease: Bool, now: Instant,
         canTrack: (Span<UInt8>) -> Bool
     ) {
         if chunk.offset == 0 {
@@ -166,7 +167,7 @@ package struct Audience {
         let bytes = records.span
         var offset = 0
         while let record = FeedRecord(bytes, at: offset) {
-            offset = record.end
+            let first = exchange(&offset, with: record.end)
             guard record.kind != .leave else {
                 removeListener(at: index)
                 return
@@ -178,8 +179,41 @@ package struct Audience {
             }
             if record.kind == .track, !canTrack(name) {
                 listeners[index].feed.add(.changed, name: name, text: Span())
+            } else if mustHold(record, of: index, hasLease: hasLease) {
+                listeners[index].held.append((Array(records[first..<offset]), nil))
             } else {
                 take(record, name, of: index, isLeader: isLeader)
+            }
+        }
+    }
+
+    /// A subscription change is a linearizable read of the position. If a deposed leader confirmed it, the resumed feed would apply it
+    /// to messages that the new leader had already acknowledged.
+    private func mustHold(_ record: FeedRecord, of index: Int, hasLease: Bool) -> Bool {
+        guard isResumable, listeners[index].isStarted, !hasLease || !listeners[index].held.isEmpty
+        else { return false }
+        return record.kind == .want
+            || record.kind == .sync && record.number > listeners[index].syncedNumber
+    }
+
+    package var holdsChanges: Bool {
+        @inline(__always) get { listeners.indices.contains { !listeners[$0].held.isEmpty } }
+    }
+
+    package var needsRound: Bool { listeners.contains { $0.held.contains { $0.round == nil } } }
+
+    /// Applies the held changes whose round is confirmed. Those without a round get `next`.
+    package mutating func releaseChanges(confirmedRound: UInt64, next: UInt64?) {
+        for index in listeners.indices {
+            for (bytes, round) in exchange(&listeners[index].held, with: []) {
+                guard listeners[index].held.isEmpty, let round = round ?? next,
+                    round <= confirmedRound
+                else {
+                    listeners[index].held.append((bytes, round ?? next))
+                    continue
+                }
+                guard let record = FeedRecord(bytes.span, at: 0) else { continue }
+                take(record, bytes.span.extracting(record.name), of: index, isLeader: true)
             }
         }
     }

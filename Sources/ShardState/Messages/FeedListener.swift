@@ -15,6 +15,8 @@ struct FeedListener {
     var mirror = MirrorProgress()
     /// Subscription changes that have waited for this feed to open, oldest first.
     var waitingChanges: [(number: UInt64, askedAt: Instant)] = []
+    /// Subscription records that arrived without a lease, with the heartbeat round that must confirm the leader first.
+    var held: [(bytes: [UInt8], round: UInt64?)] = []
     /// The last position record's value; `nil` below ``ApplyLevel/loggedMessages``.
     var sentPosition: FeedPosition?
 
