@@ -94,6 +94,11 @@ package struct Subscribers: ~Copyable {
         listens(index) && clients[index].isSubscribed
     }
 
+    /// Whether no monitor, subscription change or tracking state depends on the client's next `PUBLISH`.
+    package func ignoresMessages(of index: SessionIndex) -> Bool {
+        changes.isEmpty && !monitors.areThere && !listens(index)
+    }
+
     /// Whether rights allow all that a client is subscribed to.
     package func mayGoOn(_ index: SessionIndex, by rights: Rights) -> Bool {
         !listens(index)

@@ -110,6 +110,11 @@ extension Replicas {
         _ payload: Span<UInt8>, _ operations: [PendingOperation], on machine: StateMachine,
         _ meter: inout ApplyMeter, using services: inout LoopServices
     ) -> Int {
+        if services.executor.table.rows[row].isMessage {
+            return runMessages(
+                row, &ahead, of: &applying, payload, operations, on: machine, &meter,
+                using: &services)
+        }
         if ahead.peek()?.note.command.tagging == EntryPayload.Tagging.none {
             return runEqualWrites(
                 areTagged: false, row, &ahead, of: &applying, payload, operations, on: machine,
@@ -174,6 +179,50 @@ extension Replicas {
             }
             services.connections.endReplyInPlace(reply, into: &services.outbox)
             services.executor.workInTurn += applying.context.report.work
+            meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
+        }
+        return applying.number &- firstNumber
+    }
+
+    /// The same for messages, which change no key and so need not care who listens to keys.
+    @inline(never)
+    private func runMessages(
+        _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
+        of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
+        _ operations: [PendingOperation], on machine: StateMachine, _ meter: inout ApplyMeter,
+        using services: inout LoopServices
+    ) -> Int {
+        guard services.settings.takesShortWay, !services.executor.calls.timesEach,
+            let kind = services.executor.table.heard[row].message?.kind
+        else { return 0 }
+        let (firstNumber, hasClients) = (applying.number, applying.batch != nil)
+        let local = shards[applying.shard].local
+        if hasClients { services.executor.calls.begin() }
+        while !meter.isSpent, let (parsed, next) = ahead.peek(), next.plainRow == row,
+            parsed.byteCount <= briefByteCount,
+            !hasClients || operations[applying.operation].isWrite,
+            machine.slots.serves(next.command.location.slot)
+        {
+            ahead.skip(1)
+            applying.begin(next.command)
+            let tag = applying.takeTag(of: next.command, in: payload)
+            let request = ahead.request(parsed, in: payload.extracting(next.command.request))
+            let count = local.send(
+                .message, kind, channel: request[1], text: request[2],
+                work: &services.executor.workInTurn)
+            let reply = services.connections.beginReplyInPlace(
+                hasClients ? operations[applying.operation].ticket : nil, tag: tag)
+            services.connections.writer.integer(count)
+            if hasClients {
+                applying.operation &+= 1
+                services.countCall(
+                    row, request.bytes, of: reply.recipient, hasFailed: false,
+                    sharesReading: applying.number < applying.commandCount)
+            }
+            if tag.isSet {
+                shards[applying.shard].keepReceipt(services.connections.writer, for: tag)
+            }
+            services.connections.endReplyInPlace(reply, into: &services.outbox)
             meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
         }
         return applying.number &- firstNumber

@@ -266,7 +266,7 @@ package struct ForwardedAhead {
 /// A command of an entry that is about to be run.
 struct CommandAhead {
     var command = EntryPayload.Command(location: .none, kind: .request, request: 0..<0)
-    /// Its row, if it is known to be a ``DispatchTable/Row/isPlainWrite``; else -1.
+    /// Its row, if it is known to be a ``DispatchTable/Row/isPlainWrite`` or a message; else -1.
     var plainRow: Int16 = -1
 }
 

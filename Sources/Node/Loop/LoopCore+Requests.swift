@@ -226,6 +226,12 @@ extension LoopCore {
                     usedByteCount += PipelineRuns.forward(
                         &ahead, in: rest.extracting(droppingFirst: usedByteCount), of: index,
                         now: now, &replicas, &forwarding, &services)
+                } else if case .accepted = disposition, services.connections[index].isPublishing,
+                    subscribers.ignoresMessages(of: index)
+                {
+                    usedByteCount += PipelineRuns.publish(
+                        &ahead, row: hints.row, in: rest.extracting(droppingFirst: usedByteCount),
+                        of: index, now: now, &replicas, &forwarding, &services)
                 }
             } else if let done = parseAndExecute(
                 rest, by: parser, of: index, slot: hints.slot, now: now)

@@ -122,6 +122,69 @@ enum PipelineRuns {
         return run.byteCount
     }
 
+    /// Logs or forwards the `PUBLISH` requests that follow an accepted one, whose command is `row`, in a standalone client's pipeline.
+    ///
+    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
+    @inline(never)
+    static func publish(
+        _ ahead: inout RequestsAhead<RequestHints>, row: Int16, in bytes: Span<UInt8>,
+        of index: SessionIndex, now: Moment, _ replicas: inout Replicas,
+        _ forwarding: inout Forwarding, _ services: inout LoopServices
+    ) -> Int {
+        let location = KeyLocation(sharded: ChannelOwners.hubSlot)
+        let shard = replicas.shard(of: location.slot)
+        guard services.settings.takesShortWay, row >= 0,
+            services.executor.table.heard[Int(row)].message == .publish,
+            services.channelOwners.usesHub, services.connections[index].hasSocket,
+            services.connections[index].isStandaloneClient,
+            services.connections[index].rights == nil,
+            services.connections[index].muting.isIdle,
+            services.connections.replyWaitReason(of: index) == nil,
+            let group = services.cluster.channelHub,
+            let target = replicas.target(of: group, hostedAs: shard, now: now, services)
+        else { return 0 }
+        let limit =
+            services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+        let byteLimit = min(
+            services.settings.limits.writeByteCount, services.settings.partByteCount)
+        var run = RequestRun(database: location.database, isWrite: true)
+        while run.count < limit, let (parsed, hints) = ahead.peek(after: run.count),
+            hints.row == row,
+            run.byteCount + Int(parsed.byteCount) < byteLimit
+        {
+            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: run.byteCount))
+            guard request.count == 3, !PartitionKey.isOne(request[1]) else { break }
+            run.append(slot: location.slot, byteCount: request.bytes.count)
+        }
+        guard run.count > 0 else { return 0 }
+        let requests = bytes.extracting(first: run.byteCount)
+        if case .here = target, let shard {
+            guard replicas.hasCertainRoom(shard, for: run.byteCount, services) else { return 0 }
+            let first = ReplyTicket(
+                session: services.connections.reference(to: index),
+                sequence: services.connections[index].replies.next,
+                version: services.connections[index].version)
+            var (operation, end) = (
+                PendingOperation(ticket: first, location: location, row: row), 0
+            )
+            for item in 0..<run.count {
+                let start = exchange(&end, with: end + run[item].byteCount)
+                operation.ticket.sequence = services.connections[index].replies.append()
+                replicas.take(
+                    requests.extracting(start..<end), as: operation, on: shard, using: &services)
+            }
+            forwarding.noteRunHere(run, requests, from: first, of: group, using: services)
+        } else if !forwarding.send(
+            run, requests, of: index, to: group, at: target, now: now, using: &services)
+        {
+            return 0
+        }
+        ahead.skip(run.count)
+        services.statistics.commands += run.count
+        services.connections[index].publishedEnd = services.connections[index].replies.next
+        return run.byteCount
+    }
+
     /// Serves a client's simple reads from shards that this event loop leads, or from the follower that has their read index. The client must
     /// have no pending replies.
     ///

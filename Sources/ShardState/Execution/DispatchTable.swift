@@ -80,6 +80,8 @@ package struct DispatchTable: Sendable {
         package var alwaysBlocks = false
         /// One flag for both, so that routing tests other commands only once.
         package var isScriptOrFlush = false
+        /// Whether it is `PUBLISH` or `SPUBLISH`.
+        package var isMessage = false
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         package var onlyLoggedCount: Int16 = 0
 
@@ -282,6 +284,7 @@ package struct DispatchTable: Sendable {
                 runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
                 differsByReplica: repliesOfOneReplica.contains(command.fullName)))
         rows[rows.count - 1].isScriptOrFlush = runsScript || command.name == "flushdb"
+        rows[rows.count - 1].isMessage = message?.isPublishing == true
         rows[rows.count - 1].alwaysBlocks = command.block?.isMandatory == true
         rows[rows.count - 1].isBudgeted =
             runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)

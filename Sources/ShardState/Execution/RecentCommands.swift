@@ -14,7 +14,7 @@ package struct RecentCommands {
         package var isSimple = false
         /// See ``RequestHints/isSimpleRead``.
         package var isSimpleRead = false
-        /// Whether it is a ``DispatchTable/Row/isPlainWrite`` with the right count.
+        /// Whether it is a ``DispatchTable/Row/isPlainWrite``, or a message, with the right count.
         package var isPlainWrite = false
         /// Whether its one key is the first argument, and no stream's.
         package var hasPlainKey = false
@@ -120,6 +120,7 @@ package struct RecentCommands {
         last.facts.isSimple = table.rows[row].isSimple
         last.facts.isSimpleRead = table.rows[row].isPlainRead && last.facts.isSimple
         last.facts.isPlainWrite = table.rows[row].isPlainWrite
+        if table.rows[row].isMessage { last.facts.isPlainWrite = true }
         if table.rows[row].isSimple { last.facts.hasPlainKey = !table.rows[row].isOfStreams }
     }
 }

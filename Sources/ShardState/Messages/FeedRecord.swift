@@ -143,6 +143,8 @@ package struct FeedEnd {
     package let group: GroupID
     package let attempt: UInt32
     private var unsent: [UInt8] = []
+    /// The size of the last chunk, as an estimate for the next.
+    private var lastByteCount = 0
     private var sentByteCount: UInt64 = 0
     /// The beginning of a record whose rest has not come.
     private var partial: [UInt8] = []
@@ -157,6 +159,7 @@ package struct FeedEnd {
         _ kind: FeedRecord.Kind, detail: UInt8 = 0, number: UInt64 = 0, name: Span<UInt8>,
         text: Span<UInt8>
     ) {
+        if unsent.isEmpty { unsent.reserveCapacity(min(lastByteCount, 64 << 10)) }
         FeedRecord.append(kind, detail: detail, number: number, name: name, text: text, to: &unsent)
     }
 
@@ -173,7 +176,7 @@ package struct FeedEnd {
         guard !unsent.isEmpty else { return nil }
         let chunk = FeedChunk(group: group, attempt: attempt, offset: sentByteCount, bytes: unsent)
         sentByteCount += UInt64(unsent.count)
-        unsent = []
+        (lastByteCount, unsent) = (unsent.count, [])
         return chunk
     }
 
