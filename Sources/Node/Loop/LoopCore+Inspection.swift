@@ -2,6 +2,7 @@ import Commands
 package import Consensus
 import Forwarding
 import Keyspace
+import NodeProtocol
 package import Primitives
 import PubSub
 import RESP
