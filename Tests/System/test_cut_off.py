@@ -5,6 +5,7 @@ import socket
 import pytest
 
 from harness import Closed, admin, can_bind, cluster, wait_until
+from messages import next_reply
 from sentinels import agreed_master, connect, replica, standalone, strings
 
 
@@ -56,6 +57,21 @@ def test_clients_are_sent_away_until_the_peers_return():
         agreed_master(nodes)
         with standalone(node) as client:
             assert client.run("INCR", "counter") == b":2\r\n"
+
+
+def test_databases_that_still_have_a_leader_keep_their_clients():
+    with cluster(3, ["cluster.shards=3", "cluster.replicas=1"]) as nodes, contextlib.ExitStack() as stack:
+        master = agreed_master(nodes)
+        node, other = (node for node in nodes.nodes if node != master)
+        clients = [stack.enter_context(standalone(node)) for _ in range(16)]
+        for database, client in enumerate(clients):
+            assert client.run("SELECT", database) == client.run("SET", "a", 1) == b"+OK\r\n"
+        nodes.kill(master["number"])
+        nodes.kill(other["number"])
+        assert clients[0].is_closed(30)
+        for client in clients[1:]:
+            client.send("INCR", "a")
+        assert {next_reply(client) for client in clients[1:]} == {b":2\r\n", b"closed"}
 
 
 def test_a_node_that_starts_alone_is_no_master():

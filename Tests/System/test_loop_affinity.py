@@ -11,7 +11,7 @@ import harness
 import proxies
 from certificates import Authority
 from harness import request, wait_until
-from messages import Client
+from messages import Client, next_reply
 
 SETTINGS = (*harness.CALM, proxies.SECRET, "durability=periodic", "journal.segment-size=1mb")
 # A client migrates on this socket read after SELECT.
@@ -259,5 +259,6 @@ def test_hung_peers_affect_all_loops_alike(connect):
             assert observer.ask("CLIENT", "UNBLOCK", number) == 0
             for reader in readers:
                 reader.send("GET", "absent")
-            # A leader's lease may still hold.
-            assert {reader.next() for reader in readers} - {None} == {"-CLUSTERDOWN The cluster is down"}
+            # A leader's lease may still hold, and the node may find itself cut off before a request times out.
+            failures = {next_reply(reader) for reader in readers} - {b"$-1\r\n", b"_\r\n"}
+            assert failures and failures <= {b"-CLUSTERDOWN The cluster is down\r\n", b"closed"}

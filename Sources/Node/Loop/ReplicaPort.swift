@@ -12,6 +12,7 @@ enum ReplicaPort {
     {
         guard services.connections[requester.session].isOnReplicaPort,
             services.executor.table.commands[row].flags.contains(.write)
+                || services.executor.table.commands[row].name == "backup.write"
         else { return nil }
         return services.refuse(
             requester, CommandError("READONLY You can't write against a read only replica."))
