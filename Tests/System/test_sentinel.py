@@ -134,7 +134,7 @@ def test_the_replica_port_answers_like_a_redis_replica(calm):
                 script load return(2); evalsha a 0; fcall a 0; select 3; set a 1; reset; set a 1; hello 3; set a 1""")
             assert strings(ours.run("ROLE")) == ["slave", "127.0.0.1", f":{master['plain_port']}", "connected", ":0"]
             assert {"role:slave", f"master_port:{master['plain_port']}", "master_link_status:up"} < set(strings(ours.run("INFO")))
-            assert ours.run("BACKUP.WRITE", 0, "x").startswith(b"-READONLY")
+            assert ours.run("BACKUP.WRITE", 0, "a", 0, "x").startswith(b"-READONLY")
             write = "redis.call('set', 'a', 1)"
             for call in ("EVAL", write, 0), ("evalsha", strings(ours.run("SCRIPT", "LOAD", write))[0], 0):
                 assert b"Write commands are not allowed" in ours.run(*call)
