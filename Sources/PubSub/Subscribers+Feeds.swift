@@ -293,6 +293,15 @@ extension Subscribers {
                 members += changes.lateSubscribers(of: group) { $0 == .pattern && $1 == pattern }
             }
             disconnect(missing: members, using: &services)
+        case .eventsLost:
+            let concerned = topics(of: group, services.cluster).filter { kind, name, _ in
+                (kind == .channel && EventChannel.isOne(name.span)
+                    || kind == .pattern && EventChannel.mayMatch(pattern: name))
+                    && !services.settings.lossyChannels.contains(name.span)
+            }
+            disconnect(
+                missing: concerned.flatMap { startedMembers($0.kind, $0.name, in: group) },
+                using: &services)
         case .changed:
             let database = DatabaseID(rawValue: record.detail) ?? .sharded
             invalidate(name, in: database, of: group, writer: record.number, using: &services)

@@ -46,3 +46,25 @@ def test_a_cluster_client_pipelines_its_messages():
         assert [int(subscriber.next()[2]) for _ in range(1000)] == list(range(1000))
         assert 0 < proxies.metric(nodes.nodes[0], "martlet_entries_applied_total") - before < 200
         assert "cmdstat_publish:calls=1000," in publisher.ask("INFO", "commandstats")
+
+
+def test_pipelined_messages_stay_inside_their_transaction():
+    with harness.cluster(1) as nodes, connect(nodes, 1) as subscriber, connect(nodes, 1) as publisher:
+        nodes.wait_ready()
+        subscriber.subscribe("news")
+        commands = [*[["PUBLISH", "news", "sent"]] * 9, ["MULTI"], *[["PUBLISH", "news", "discarded"]] * 9, ["DISCARD"]]
+        publisher.send_raw(b"".join(map(harness.request, commands)))
+        assert [publisher.next() for _ in commands] == [*[1] * 9, "OK", *["QUEUED"] * 9, "OK"]
+        publisher.ask("PUBLISH", "news", "end")
+        assert [subscriber.next()[2] for _ in range(10)] == [*["sent"] * 9, "end"]
+
+
+def test_too_many_notifications_disconnect_only_their_subscribers():
+    with harness.cluster(1) as nodes, connect(nodes, 1) as events, connect(nodes, 1) as other, connect(nodes, 1) as client:
+        nodes.wait_ready()
+        client.ok("CONFIG", "SET", "notify-keyspace-events", "E$")
+        events.subscribe("__key*", command="psubscribe")
+        other.subscribe("news").subscribe("new*", command="psubscribe")
+        client.ask("EVAL", "for i = 1, 200010 do redis.call('SET', 'key', i) end", 0)
+        assert events.rest() == []
+        assert client.ask("PUBLISH", "news", "text") == 2

@@ -274,6 +274,9 @@ extension LoopCore {
         now: Moment
     ) -> (Disposition, byteCount: Int)? {
         var frame = RequestFrame()
+        // The limits for clients don't apply to what the node itself sends, such as a batch of relayed messages.
+        let parser =
+            services.connections[index].hasSocket ? parser : RequestParser(limits: .unlimited)
         do throws(RequestError) {
             switch try parser.parse(
                 bytes, resuming: &services.connections[index].partial, into: &frame)

@@ -135,7 +135,8 @@ enum PipelineRuns {
         let shard = replicas.shard(of: location.slot)
         guard services.settings.takesShortWay, row >= 0,
             services.executor.table.heard[Int(row)].message == .publish,
-            services.channelOwners.usesHub, services.connections[index].hasSocket,
+            services.channelOwners.usesHub, services.connections[index].isOrdinary,
+            services.connections[index].publishedEnd == services.connections[index].replies.next,
             services.connections[index].isStandaloneClient,
             services.connections[index].rights == nil,
             services.connections[index].muting.isIdle,

@@ -82,8 +82,18 @@ package struct Audience {
         (term, isNewTerm) = (nil, false)
     }
 
-    /// Ends all feeds, since they have missed something.
-    mutating func dropListeners() {
+    /// Has the subscribers of keyspace events disconnected. Older releases can only be made to disconnect all subscribers.
+    mutating func tellLostEvents() {
+        guard !isResumable else {
+            if !loggedClasses.isEmpty {
+                backlog.advance()
+                backlog.append(.eventsLost, detail: 0, name: Span(), text: Span())
+            }
+            for index in listeners.indices where listeners[index].isStarted {
+                listeners[index].feed.add(.eventsLost)
+            }
+            return
+        }
         countVersion = 0
         while !listeners.isEmpty { end(listeners.count - 1, before: nil) }
         backlog.dropThroughEntry()

@@ -77,6 +77,7 @@ struct FeedListener {
                 send(position.previous)
                 feed.add(.effective, number: changes.removeFirst().number)
             }
+            if record.kind == .eventsLost { return feed.add(.eventsLost) }
             guard let kind = record.kind, kind != .split else {
                 return sendSplit(slot: bytes.extracting(record.name), at: position)
             }

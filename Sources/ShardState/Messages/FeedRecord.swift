@@ -93,6 +93,8 @@ package struct FeedRecord {
         case position = 29
         /// The ``waiting`` changes up to `number` apply to the messages that follow.
         case effective = 30
+        /// A request had too many keyspace events to send.
+        case eventsLost = 31
     }
 
     package static let headerByteCount = 18

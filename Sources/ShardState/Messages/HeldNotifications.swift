@@ -34,7 +34,7 @@ package struct HeldNotifications {
         to audience: inout Audience, in database: DatabaseID, work: inout Int
     ) {
         if events.count > Self.limit {
-            audience.dropListeners()
+            audience.tellLostEvents()
         } else {
             audience.tell(events, in: database, work: &work)
         }

@@ -154,6 +154,11 @@ package enum EventChannel {
         name.extracting(first: 5).isSame(as: beginning.span)
     }
 
+    /// Whether a pattern's literal beginning allows it to match one.
+    package static func mayMatch(pattern: [UInt8]) -> Bool {
+        zip(pattern.prefix { !"*?[\\".utf8.contains($0) }, beginning).allSatisfy(==)
+    }
+
     /// The channel whose messages are the events of a key.
     package static func of(key: [UInt8], in database: DatabaseID) -> [UInt8] {
         beginning + "space@\(database.number ?? 0)__:".utf8 + key
