@@ -430,15 +430,6 @@ extension LoopCore {
         replicas.suspect(node, now: now, using: &services)
     }
 
-    /// A node has refused a connection, so cluster clients should avoid it.
-    package mutating func noteStop(of node: NodeID, now: Moment) {
-        guard services.cluster.directory.nodes[node] != nil, !failoverRouting.isStopped(node) else {
-            return
-        }
-        failoverRouting.note(node, isStopped: true)
-        reloadPrompts.noteStop(of: node, now: now.boot)
-    }
-
     /// The bulk link to a node has taken all frames, as ``LoopEffect/tellWhenSent(_:)`` has asked.
     package mutating func linkIsFree(to node: NodeID, now: Moment) {
         services.outbox.linkIsFree(to: node)
@@ -541,22 +532,6 @@ extension LoopCore {
     mutating func followShards(now: Moment) {
         replicas.followDirectory(now: now, using: &services)
         subscribers.followSlots(now: now.boot, using: &services)
-    }
-
-    /// Standalone clients that came before the directory was known may be in another database 0 than the cluster has.
-    /// Until then nothing was done for them.
-    private mutating func moveClients(from former: DatabaseID, to present: DatabaseID) {
-        guard former != present else { return }
-        for index in services.connections.indices
-        where services.connections[index].isOpen && services.connections[index].hasSocket
-            && services.connections[index].isStandaloneClient
-            && services.connections[index].database == former
-        {
-            services.connections[index].database = present
-            if services.connections[index].transaction.isOpen {
-                services.connections[index].transaction.fail()
-            }
-        }
     }
 
     /// Takes work from another event loop of this node.

@@ -373,4 +373,20 @@ extension LoopCore {
             return services.refuse(requester, error)
         }
     }
+
+    /// Standalone clients that came before the directory was known may be in another database 0 than the cluster has.
+    /// Until then nothing was done for them.
+    mutating func moveClients(from former: DatabaseID, to present: DatabaseID) {
+        guard former != present else { return }
+        for index in services.connections.indices
+        where services.connections[index].isOpen && services.connections[index].hasSocket
+            && services.connections[index].isStandaloneClient
+            && services.connections[index].database == former
+        {
+            services.connections[index].database = present
+            if services.connections[index].transaction.isOpen {
+                services.connections[index].transaction.fail()
+            }
+        }
+    }
 }
