@@ -71,6 +71,13 @@ extension NodeSettings {
                     "the address at which others reach listen.\(listener.name)")
             }
         }
+        if let replicaAdvertise, let plainListen,
+            replicaAdvertise == plainAdvertise ?? advertised(plainListen)
+        {
+            refuse(
+                "advertise.replica", "", "\(replicaAdvertise)",
+                "another address than the standalone port's")
+        }
         if let metricsListen {
             for other in listeners where collide(metricsListen, other.listen) {
                 refuse(

@@ -135,6 +135,9 @@ def test_the_replica_port_answers_like_a_redis_replica(calm):
             assert strings(ours.run("ROLE")) == ["slave", "127.0.0.1", f":{master['plain_port']}", "connected", ":0"]
             assert {"role:slave", f"master_port:{master['plain_port']}", "master_link_status:up"} < set(strings(ours.run("INFO")))
             assert ours.run("BACKUP.WRITE", 0, "a", 0, "x").startswith(b"-READONLY")
+            assert all(b"whole cluster" in ours.run(*words) for words in (("CLIENT", "PAUSE", 1), ("SCRIPT", "FLUSH")))
+            port = str(ours.socket.getpeername()[1])
+            assert strings(ours.run("CONFIG", "GET", "port"))[1] == port and f"tcp_port:{port}" in strings(ours.run("INFO"))
             write = "redis.call('set', 'a', 1)"
             for call in ("EVAL", write, 0), ("evalsha", strings(ours.run("SCRIPT", "LOAD", write))[0], 0):
                 assert b"Write commands are not allowed" in ours.run(*call)

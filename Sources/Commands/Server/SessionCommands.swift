@@ -9,7 +9,7 @@ enum SessionCommands {
             "Agrees on the protocol's version, and may authenticate and name the connection.",
             since: "6.0.0", group: .connection, complexity: "O(1)",
             flags: [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy],
-            differs: "`role` is always `master`, and `id` equals `CLIENT ID`.",
+            differs: "`role` is as in `ROLE`, and `id` equals `CLIENT ID`.",
             body: .session(.hello)),
         Command(
             "AUTH [username]@6.0.0 password", "Authenticates the connection.",
@@ -183,7 +183,7 @@ enum SessionCommands {
             since: "1.0.0", group: .server, complexity: "Depends on the subcommand.",
             flags: [.admin, .noScript, .loading, .stale], arity: -2,
             differs: """
-                Supports none of Redis's subcommands. `POISON key` and `SPOIL key` inject faults \
+                Supports none of Redis's subcommands. `POISON key`, `SPOIL key` and `PLANT bug` inject faults \
                 if `security.debug-commands` is enabled.
                 """,
             body: .session(.debug)),

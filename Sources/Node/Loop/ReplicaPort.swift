@@ -10,12 +10,26 @@ enum ReplicaPort {
     static func refuseWrite(row: Int, for requester: Requester, _ services: inout LoopServices)
         -> Disposition?
     {
-        guard services.connections[requester.session].isOnReplicaPort,
-            services.executor.table.commands[row].flags.contains(.write)
-                || services.executor.table.commands[row].name == "backup.write"
+        guard services.connections[requester.session].isOnReplicaPort else { return nil }
+        if services.executor.table.rows[row].isPlainRead { return nil }
+        let name = services.executor.table.commands[row].fullName
+        // On a Redis replica these stay local.
+        if ["client|pause", "client|unpause", "script|flush"].contains(name) {
+            return services.refuse(
+                requester,
+                CommandError(
+                    "ERR '\(name)' acts on the whole cluster: send it to the standalone port"))
+        }
+        guard services.executor.table.commands[row].flags.contains(.write) || name == "backup.write"
         else { return nil }
         return services.refuse(
             requester, CommandError("READONLY You can't write against a read only replica."))
+    }
+
+    /// The advertised port, for a client that is connected to it.
+    static func port(of index: SessionIndex, _ services: borrowing LoopServices) -> UInt16? {
+        guard services.connections[index].isOnReplicaPort else { return nil }
+        return services.cluster.directory.sentinels.replicaPorts[services.settings.nodeID]?.port
     }
 
     /// The `_RO` variant of a script call; `nil` for other requests. A replica runs a script until its first write.

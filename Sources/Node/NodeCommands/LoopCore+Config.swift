@@ -58,7 +58,8 @@ extension LoopCore {
         case "cluster-enabled": return "no"
         case "port":
             let node = services.cluster.directory.nodes[services.settings.nodeID]
-            return node.map { "\($0.plain.port)" }
+            let port = ReplicaPort.port(of: index, services)
+            return node.map { "\(port ?? $0.plain.port)" }
         default: return nil
         }
     }

@@ -41,6 +41,7 @@ extension LoopCore {
                     isStandaloneClient: services.connections[index].isStandaloneClient,
                     database: services.connections[index].database, now: now)
                 if wish.takes("replication") { wish.role = .report(to: index, &services) }
+                wish.replicaPort = ReplicaPort.port(of: index, services)
                 return run(.report(wish), for: index, now: now)
             case .scan:
                 let scan = try ScanRequest(parsing: request)

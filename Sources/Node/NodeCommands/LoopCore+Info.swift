@@ -49,7 +49,9 @@ extension LoopCore {
         section.add("run_id", services.settings.nodeID.clusterName)
         if let node = services.cluster.directory.nodes[services.settings.nodeID] {
             section.add("martlet_node_name", node.addresses.name)
-            section.add("tcp_port", wish.isStandaloneClient ? node.plain.port : node.cluster.port)
+            section.add(
+                "tcp_port",
+                wish.isStandaloneClient ? wish.replicaPort ?? node.plain.port : node.cluster.port)
         }
         if let address = services.settings.proxyListener { section.add("tcp_port", address.port) }
         section.add("server_time_usec", now.wallMilliseconds * 1000)

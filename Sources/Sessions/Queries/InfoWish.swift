@@ -16,6 +16,8 @@ package struct InfoWish: Sendable {
     /// The one that the client has selected.
     package var database: DatabaseID
     package var role = ReportedRole.master
+    /// Set for a client of the replica port.
+    package var replicaPort: UInt16?
 
     package init(
         _ request: borrowing Request, isStandaloneClient: Bool, database: DatabaseID, now: Moment
