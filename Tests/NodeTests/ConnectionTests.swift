@@ -224,6 +224,7 @@ import Testing
     @Test("waiting for something else does not count as waiting for a leader")
     func parkTimes() throws {
         let rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 2000 }
+        rig.link(applyLevel: ApplyLevel.first)
         let client = rig.connect(0)
         // The write stays open for longer than a request may wait for a leader.
         rig.delivers = { from, to, _ in from != 0 && to != 0 }

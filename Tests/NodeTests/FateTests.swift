@@ -81,6 +81,7 @@ import Testing
             settings.applyBatchCommandCount = 1
             settings.parkMilliseconds = 20_000
         }
+        rig.link(applyLevel: ApplyLevel.first)
         let writer = rig.connect(0)
         for number in 0..<50 {
             #expect(rig.run([["SET", "{b}\(number)", "v"]], on: writer) == "+OK\r\n")

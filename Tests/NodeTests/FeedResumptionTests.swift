@@ -38,7 +38,8 @@ import Topology
 
     private func client(_ commands: [String]..., node: Int = 3) -> ClusterRig.Client {
         let client = rig.connect(node, .plain)
-        #expect(!rig.run(commands, on: client).contains("-"))
+        #expect(
+            !rig.run(commands, on: client).split(separator: "\r\n").contains { $0.first == "-" })
         return client
     }
 

@@ -268,6 +268,7 @@ import Testing
 
     @Test("hand leaderships over, at once, and get none while full") func handover() throws {
         let rig = try cluster()
+        rig.link(applyLevel: ApplyLevel.first)
         rig.setDisk(of: 0, isFull: true)
         let client = rig.connect(0)
         _ = fill(rig, on: client)

@@ -21,6 +21,7 @@ import Testing
     }
 
     @Test("move with their leader, and are done once") func moves() {
+        rig.link(applyLevel: ApplyLevel.first)
         let client = rig.connect(0)
         #expect(rig.run([["INCR", "{b}"]], on: client) == ":1\r\n")
         rig.lead(1, group: 1)
@@ -35,6 +36,7 @@ import Testing
     }
 
     @Test("can be asked of a replica that doesn't lead") func replicas() {
+        rig.link(applyLevel: ApplyLevel.first)
         rig.lead(1, group: 1)
         let before = rig.stateHash(0)
         #expect(rig.run([["DEBUG", "SPOIL", "{b}7"]], on: rig.connect(0)) == "+OK\r\n")

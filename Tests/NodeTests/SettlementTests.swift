@@ -150,10 +150,11 @@ import Testing
     }
 
     @Test(
-        "a SUBSCRIBE that waits for a hung leader is disconnected only if it has missed a message",
+        "during an upgrade, a SUBSCRIBE that waits for a hung leader gets its successor's messages",
         arguments: ["SUBSCRIBE news", "PSUBSCRIBE new?"])
     func lateSubscription(command: String) throws {
-        let rig = try makeRig()
+        let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
         let (early, late, quiet) = (
             rig.connect(1, .plain), rig.connect(1, .plain), rig.connect(1, .plain)
         )
@@ -164,7 +165,7 @@ import Testing
         rig.advance(milliseconds: 1000)
         #expect(rig.run(words("PUBLISH news missed"), on: rig.connect(2, .plain)) == ":0\r\n")
         rig.advance(milliseconds: 1500)
-        #expect(rig.isClosed(late))
+        #expect(!rig.isClosed(late) && rig.take(late).hasSuffix("missed\r\n"))
         #expect(!rig.isClosed(quiet) && rig.take(quiet).hasSuffix("quiet\r\n:1\r\n"))
     }
 

@@ -273,6 +273,7 @@ import Testing
     @Test("on the cluster listener another node's key is refused when it is queued")
     func moved() throws {
         let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.first)
         let client = rig.connect(1)
         #expect(rig.run([["WATCH", "k"]], on: client).hasPrefix("-MOVED "))
         #expect(rig.run([["MULTI"], ["GET", "k"]], on: client).hasPrefix("+OK\r\n-MOVED "))
@@ -282,6 +283,7 @@ import Testing
     @Test("a leader lost before EXEC is told to the client, and nothing has run")
     func lostLeader() throws {
         let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.first)
         let client = rig.connect(0)
         _ = rig.run([["MULTI"], ["SET", "k", "1"]], on: client)
         for group: UInt32 in [1, 2] { rig.lead(1, group: group) }
