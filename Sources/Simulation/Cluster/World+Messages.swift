@@ -25,6 +25,7 @@ extension World {
         }
 
         for _ in 0..<2 { failOver(messages) }
+        if plan.seed.isMultiple(of: 5) { outlastResumption() }
 
         beginTrouble()
         run(until: now + SimulationPlan.messageTroubleDuration)
@@ -113,6 +114,13 @@ extension World {
         }
         run(until: now + 2 * outage)
         messages.failingNode = nil
+    }
+
+    /// Isolates a node for so long that its feeds give up, which no random fault does.
+    private func outlastResumption() {
+        let outage = deliveryBound.inTrouble + deliveryBound.resumption
+        isolate(someNode(), for: outage)
+        run(until: now + outage + .seconds(2))
     }
 
     private func split(count: Int) {
