@@ -81,13 +81,13 @@ import Testing
             settings.applyBatchCommandCount = 1
             settings.parkMilliseconds = 20_000
         }
-        rig.link(applyLevel: ApplyLevel.first)
         let writer = rig.connect(0)
         for number in 0..<50 {
             #expect(rig.run([["SET", "{b}\(number)", "v"]], on: writer) == "+OK\r\n")
         }
         for node in 0..<3 { rig.crash(node) }
         for node in 0..<3 { try rig.start(node) }
+        rig.link(applyLevel: ApplyLevel.first)
         let readers = (0..<3).map { rig.connect($0) }
         for reader in readers { #expect(rig.run([["GET", "{b}49"]], on: reader) == "") }
         rig.advance(milliseconds: 3000)
