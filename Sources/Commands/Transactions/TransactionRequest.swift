@@ -172,9 +172,11 @@ extension [UInt8] {
     /// Appends a word that holds a queued command or its reply.
     package mutating func append(_ kind: TransactionRequest.Queued, _ bytes: Span<UInt8>) {
         append(header: "$", Int64(bytes.count + 1))
-        append(kind.mark)
-        append(copying: bytes)
-        appendLineEnd()
+        append(addingCapacity: bytes.count + 3) { word in
+            word.append(kind.mark)
+            word.append(copying: bytes)
+            word.append(littleEndian: lineEnd)
+        }
     }
 
     /// Appends a word that takes the place of a queued command's `word`. `ONCE` still recognizes the command.
@@ -191,7 +193,7 @@ extension [UInt8] {
         append(littleEndian: index)
         append(wasPresent ? 1 : 0)
         append(contentsOf: key)
-        appendLineEnd()
+        append(littleEndian: lineEnd)
     }
 
     /// Appends the beginning of an `EXEC` for a shard: so many words of watched keys and queued commands follow.
@@ -199,17 +201,17 @@ extension [UInt8] {
         _ name: TransactionRequest.Name, slot: SlotID, watchedCount: Int, queuedCount: Int
     ) {
         append(header: "*", Int64(2 + watchedCount + queuedCount))
-        append(contentsOf: firstWords[name.place])
-        append(littleEndian: slot.rawValue)
-        append(littleEndian: UInt32(watchedCount))
-        appendLineEnd()
-    }
-
-    private mutating func appendLineEnd() {
-        append(UInt8(ascii: "\r"))
-        append(UInt8(ascii: "\n"))
+        let first = firstWords[name.place]
+        append(addingCapacity: first.count + 8) { words in
+            words.append(copying: first.span)
+            words.append(littleEndian: slot.rawValue)
+            words.append(littleEndian: UInt32(watchedCount))
+            words.append(littleEndian: lineEnd)
+        }
     }
 }
+
+private var lineEnd: UInt16 { 0x0A0D }
 
 /// What each request begins with, up to its word of numbers; by ``TransactionRequest/Name/place``.
 private let firstWords = TransactionRequest.Name.allCases.map { name in

@@ -290,8 +290,11 @@ extension LoopCore {
             return disposition
         }
         if !services.connections[index].transaction.isMade {
-            let replies = answer(
-                services.connections[index].transaction.nodeCommands, of: index, now: now)
+            let replies =
+                services.connections[index].transaction.nodeCommands.isEmpty
+                ? []
+                : answer(
+                    services.connections[index].transaction.nodeCommands, of: index, now: now)
             services.connections[index].transaction.makeRequest(replies: replies)
             if let error = review(transactionOf: index, now: now) {
                 scriptCache.note(.refused, of: index)

@@ -193,7 +193,7 @@ package struct Transaction: Sendable {
         made.append(
             requestName, slot: location.slot, watchedCount: watchedCount,
             queuedCount: commandCount)
-        made.append(copying: watched.span)
+        if watchedCount > 0 { made.append(copying: watched.span) }
         made.append(commands, with: replies, to: nodeCommands)
         request = made
         commands.removeAll(keepingCapacity: true)
