@@ -13,11 +13,13 @@ import select
 import socket
 import sys
 import time
+from types import SimpleNamespace
 
+from deliveries import Subscription
 from harness import LONG, OPTIONS, ROOT, Suite, folder, wait_until
 
 sys.path.append(str(ROOT / "tools/lib"))
-from partitions import network, schedule, servers, world  # noqa: E402
+from partitions import network, schedule, servers, subscribers, world  # noqa: E402
 from partitions.faults import FAULTS  # noqa: E402
 from partitions.report import Report  # noqa: E402
 
@@ -247,6 +249,16 @@ def same_schedule():
     assert {name for name, *_ in told(1)} == set(FAULTS) - {"remove", "split"}
 
 
+def late_departure():
+    """a node that leaves long after its removal was requested may close its subscribers, but not once it has joined again"""
+    def fault(name, node, begin, end):
+        return begin, end, schedule.Planned(name, SimpleNamespace(node=node, is_asked=True), begin, end)
+    traffic = SimpleNamespace(addresses=range(NODES), subscriptions=[Subscription((network.address_of(5), 6379), 0, 35)])
+    faults = [fault("remove", 5, 14, 20), fault("isolate", 4, 26, 30)]
+    assert not subscribers.needless_disconnects(traffic, faults, [(36, 5)])
+    assert subscribers.needless_disconnects(traffic, faults, [(22, 5)])
+
+
 def long_run():
     """faults come and go for long, and every answer is right"""
     seed = random.randrange(100000)
@@ -299,6 +311,7 @@ def main():
         suite.skip_all(reason)
     whole = Suite("partitions")
     whole.test(same_schedule)
+    whole.test(late_departure)
     if LONG:
         whole.test(long_run)
     else:

@@ -27,8 +27,17 @@ def start(hosts: Sequence[str], bug: str | None) -> Traffic:
                    spawn=functools.partial(network.on_host, network.CLIENTS), greeting=greeting)
 
 
-def needless_disconnects(traffic: Traffic, faults: Sequence[tuple[float, float, Planned]]) -> list[str]:
-    """Subscribers that lost their connection although at most one other node had a fault."""
+def needless_disconnects(traffic: Traffic, faults: Sequence[tuple[float, float, Planned]],
+                         departures: Sequence[tuple[float, int]]) -> list[str]:
+    """Subscribers that lost their connection although at most one other node had a fault.
+
+    The schedule only requests a removal. It lasts until the node has left, as `departures` records.
+    """
+    def removal_end(begin: float, end: float, entry: Planned) -> float:
+        left = (moment for moment, node in departures if node == entry.fault.node and moment >= begin)
+        return max(end, min(left, default=NEVER if entry.fault.is_asked else end))
+
+    faults = [(begin, removal_end(begin, end, entry) if entry.name == "remove" else end, entry) for begin, end, entry in faults]
     found = []
     for subscription in traffic.subscriptions:
         if NEVER in (subscription.confirmed, subscription.closed) or len(traffic.addresses) < 3:

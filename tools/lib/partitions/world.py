@@ -42,6 +42,8 @@ class World:
         self.active = []
         # The nodes that have left the cluster and were started empty, in their order.
         self.renewed = []
+        # The same as (time, node).
+        self.departures = []
         # At the end of a run in which copies move.
         self.shard_count = None
         self.is_over = threading.Event()
@@ -85,6 +87,7 @@ class World:
             if statuses and not any(host.number in entry.fault.down() for entry in self.active):
                 if min(statuses) >= 0 and host.was_removed():
                     self.renewed.append(host.number)
+                    self.departures.append((time.monotonic(), host.number))
                     shutil.rmtree(host.disk.point / "data")
                 else:
                     self.ends += [(time.monotonic(), host.number, status) for status in statuses]
@@ -217,7 +220,7 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
                 made.shard_count = made.target.shard_count()
                 tell(f"{len(made.renewed)} nodes have left and joined again, and there are {made.shard_count} shards")
             tell("all faults are over and the cluster is well: every key is read once more")
-            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults) if traffic else []
+            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults, made.departures) if traffic else []
             outcome = workload.settle(seconds)
             outcome["violations"] += [{"text": text, "history": []} for text in wrong]
             outcome["deliveries"] = sum(len(each.texts) for each in traffic.subscriptions) if traffic else 0
