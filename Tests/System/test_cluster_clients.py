@@ -122,6 +122,14 @@ def test_redis_py_sees_each_key_once(single_shard, strategy):
         assert client.dbsize(target_nodes=client.ALL_NODES) == len(keys)
 
 
+def test_redis_py_keeps_a_primary_that_loses_only_the_last_slot(single_shard):
+    leader, follower, _ = (node["cluster_port"] for node in single_shard)
+    with redis.RedisCluster("127.0.0.1", leader) as client:
+        assert len(client.get_nodes()) == 3
+        client.nodes_manager.move_slot(redis.exceptions.MovedError(f"16383 127.0.0.1:{follower}"))
+        assert {node.port for node in client.get_primaries()} == {leader, follower}
+
+
 @pytest.mark.parametrize("shards", [1, 6])
 def test_redis_py_survives_the_kill_of_its_only_startup_node(shards):
     async def run(victim):

@@ -8,7 +8,7 @@ import ShardState
 /// A follower answers `READONLY` reads only if it is listed. Otherwise a client with an outdated slot map would never be corrected.
 enum ReplicaListing {
     case leadersOnly
-    /// Those of the last slot, while one node leads all shards. The client then knows whom to ask if that node fails.
+    /// In an extra row, while one node leads all shards. The client then knows whom to ask if that node fails.
     case contacts
     /// Those of every shard, so a node appears in both roles.
     case perShard
@@ -40,8 +40,4 @@ enum ReplicaListing {
     }
 
     var coversAllSlots: Bool { self == .perShard || self == .perNode }
-
-    func covers(_ slot: SlotID) -> Bool {
-        coversAllSlots || self == .contacts && slot.rawValue == SlotID.count - 1
-    }
 }

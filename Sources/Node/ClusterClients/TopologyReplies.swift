@@ -56,9 +56,9 @@ struct TopologyReplies {
         if listing == .contacts, let last = ranges.last, !last.followers.isEmpty,
             ranges.allSatisfy({ $0.primary.node.id == last.primary.node.id })
         {
-            let (first, slot) = (last.slots.lowerBound, last.slots.upperBound)
-            rows.removeLast()
-            if first < slot { rows.append((first...slot - 1, [last.primary])) }
+            // redis-py learns the nodes of a repeated slot, but routes by its first row. It would demote the leader of all shards
+            // after a MOVED to a replica in that row.
+            let slot = last.slots.upperBound
             rows.append((slot...slot, [last.primary] + last.followers))
         }
         writer.array(rows.count)

@@ -361,7 +361,7 @@ extension LoopCore {
         if case .node = target, !services.connections[requester.session].isStandaloneClient,
             isWrite
                 || !ReplicaReads.accepts(
-                    location.slot, of: group, from: requester.session, now: now.boot, subscribers,
+                    group, from: requester.session, now: now.boot, subscribers,
                     services)
         {
             return redirect(

@@ -225,7 +225,7 @@ extension LoopCore {
         guard !isWrite, requester.sequence == nil, !services.connections[index].forwardsToPeers,
             services.executor.table.rows[row].kind.concernsShard,
             ReplicaReads.accepts(
-                location.slot, of: group, from: index, now: now.boot, subscribers, services)
+                group, from: index, now: now.boot, subscribers, services)
         else {
             return redirect(
                 slot: location.slot, group: group, isRead: !isWrite, for: requester, now: now)

@@ -11,11 +11,11 @@ enum ReplicaReads {
     private static let redirectedMilliseconds = 1000
 
     static func accepts(
-        _ slot: SlotID, of group: GroupID, from index: SessionIndex, now: Instant,
+        _ group: GroupID, from index: SessionIndex, now: Instant,
         _ subscribers: borrowing Subscribers, _ services: borrowing LoopServices
     ) -> Bool {
         guard services.connections[index].client?.isReadOnly == true,
-            ReplicaListing(for: index, subscribers, services).covers(slot),
+            ReplicaListing(for: index, subscribers, services).coversAllSlots,
             services.cluster.isReplicatedHere(group)
         else { return false }
         guard let since = services.connections[index].client?.writeRedirectedAt else { return true }
