@@ -108,6 +108,11 @@ package final class LocalShardState {
         storedAudience.send(kind, detail: topic.rawValue, channel: channel, text: text, work: &work)
     }
 
+    /// Publishes a write's keyspace events.
+    func tell(_ events: [KeyEvents.Event], in database: DatabaseID, work: inout Int) {
+        storedAudience.tell(events, in: database, work: &work)
+    }
+
     /// Publishes a request's messages, or their first slice.
     package func publish(_ messages: consuming [LoggedMessage], work: inout Int) {
         precondition(unpublished.isEmpty, "a request overtakes \(unpublished.count) messages")

@@ -68,3 +68,20 @@ def test_too_many_notifications_disconnect_only_their_subscribers():
         client.ask("EVAL", "for i = 1, 200010 do redis.call('SET', 'key', i) end", 0)
         assert events.rest() == []
         assert client.ask("PUBLISH", "news", "text") == 2
+
+
+@pytest.mark.parametrize("classes", ["Ex", "Egx"])
+def test_a_write_that_finds_its_key_expired_causes_one_event(classes):
+    with harness.cluster(1) as nodes, connect(nodes, 1) as events, connect(nodes, 1) as client:
+        nodes.wait_ready()
+        client.ok("CONFIG", "SET", "notify-keyspace-events", classes)
+        events.subscribe("__keyevent@0__:expired")
+        script = "local count = redis.call('INCR', KEYS[1]) redis.call('PEXPIRE', KEYS[1], 1, 'NX') return count"
+        for _ in range(50):
+            client.ok("SET", "key", 1, "PX", 1)
+            while client.ask("EVAL", script, 1, "key") != 1:
+                pass
+            while client.ask("INCR", "key") != 1:
+                pass
+        client.ok("SET", "end", 1, "PX", 1)
+        assert list(iter(lambda: events.next()[2], "end")) == ["key"] * 100

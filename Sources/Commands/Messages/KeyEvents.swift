@@ -34,6 +34,8 @@ package struct KeyEvents {
         var isChanged = false
     }
 
+    private static let onlyKey = [0]
+
     private let rule: KeyEventRule
     private let now: Int64
     /// Each once, sorted.
@@ -51,6 +53,12 @@ package struct KeyEvents {
     ) {
         (self.rule, self.now) = (rule, now)
         if case .none = rule { return }
+        if let index = positions.onlyIndex(in: request) {
+            let name = request.copy(index)
+            keys = [Key(name: name, before: facts(of: name, in: keyspace))]
+            (named, lastKeyIndex) = (Self.onlyKey, index)
+            return
+        }
         let indices = positions.indices(in: request) ?? []
         let names = indices.map { request.copy($0) }
         for name in names.sorted(by: { $0.lexicographicallyPrecedes($1) })
@@ -70,7 +78,12 @@ package struct KeyEvents {
     ) -> [Event] {
         if case .trim = rule, let key = named.first { keys[key].isChanged = true }
         keyspace.changes.forEach { _, key in
-            if let index = position(of: [UInt8](copying: key)) { keys[index].isChanged = true }
+            if keys.count == 1 {
+                let name = keys[0].name
+                if key.isSame(as: name.span) { keys[0].isChanged = true }
+            } else if let index = position(of: [UInt8](copying: key)) {
+                keys[index].isChanged = true
+            }
         }
         for index in keys.indices where keys[index].isChanged {
             keys[index].after = facts(of: keys[index].name, in: keyspace)
@@ -126,7 +139,7 @@ package struct KeyEvents {
     // MARK: Rules
 
     private mutating func applyRule(to request: borrowing Request) {
-        let changed = named.filter { keys[$0].isChanged }
+        let changed = keys.allSatisfy(\.isChanged) ? named : named.filter { keys[$0].isChanged }
         guard let first = changed.first, let last = named.last else { return }
         switch rule {
         case .none: break

@@ -35,6 +35,10 @@ package struct EventClasses: OptionSet, Sendable {
         !isDisjoint(with: [.byKey, .byEvent]) && !subtracting([.byKey, .byEvent]).isEmpty
     }
 
+    /// Whether only `expired` and `evicted` are selected.
+    package var areOnlyRemovals: Bool { isSubset(of: Self.removals) }
+    private static let removals = Self("KExe")
+
     /// In the order in which Redis shows them; `A` stands for those.
     private static let all = "g$lshzxetd"
     /// Of these, Redis doesn't show the first beside an `A`.

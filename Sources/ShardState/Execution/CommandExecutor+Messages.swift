@@ -124,7 +124,16 @@ extension CommandExecutor {
         guard let body = table.bodies[row].write else {
             preconditionFailure("a write without a body")
         }
-        let (wantsEvents, database) = (machine.interest.wantsEvents, context.database)
+        let database = context.database
+        var wantsEvents = machine.interest.wantsEvents
+        // Replicas build events without subscribers too. With these classes, only a write to an expired key causes one.
+        if wantsEvents, machine.interest.eventClasses.areOnlyRemovals,
+            let key = table.rows[row].keys.onlyIndex(in: request)
+        {
+            machine.withKeyspace(of: database) {
+                wantsEvents = $0.locate(request[key], now: context.now).hasEnded
+            }
+        }
         guard wantsEvents || machine.interest.wantsKeys else {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)
         }
@@ -158,9 +167,10 @@ extension CommandExecutor {
         machine.withKeyspace(of: database) { keyspace in
             let told = events.take()?.events(after: request, in: keyspace) ?? []
             tell(told, to: listener, of: machine, in: database)
+            guard machine.interest.wantsKeys else { return }
             if let listener {
                 listener.audience.note(keyspace.changes, in: database)
-            } else if machine.interest.wantsKeys {
+            } else {
                 machine.heldNotifications.add(keyspace.changes)
             }
         }
@@ -186,7 +196,7 @@ extension CommandExecutor {
         guard let listener else {
             return machine.heldNotifications.add(events, of: machine.interest.eventClasses)
         }
-        listener.audience.tell(events, in: database, work: &workInTurn)
+        listener.tell(events, in: database, work: &workInTurn)
     }
 
     private func misses(

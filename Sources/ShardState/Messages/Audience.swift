@@ -40,6 +40,8 @@ package struct Audience {
     /// Keys that the present write has changed.
     private var changedKeys: [(database: DatabaseID, key: [UInt8])] = []
     package var hasChangedKeys: Bool { @inline(__always) get { !changedKeys.isEmpty } }
+    /// Empty between events; only its capacity is reused.
+    private var channelBuffer: [UInt8] = []
     package var fault: NodeFault?
     /// Grows with each change of the subscriber counts; 0 until a loop mirrors them.
     private var countVersion: UInt64 = 0
@@ -349,21 +351,20 @@ package struct Audience {
             let classes = isLogged ? loggedClasses : eventClasses
             guard classes.contains(event.eventClass), isLogged || term != nil else { continue }
             if fault == .eventLeftOut, event.name == "del" { continue }
-            var messages: [(channel: [UInt8], text: [UInt8])] = []
-            if classes.contains(.byKey) {
-                messages.append(
-                    (EventChannel.of(key: event.key, in: database), Array(event.name.utf8)))
-            }
-            if classes.contains(.byEvent) {
-                messages.append((EventChannel.of(event: event.name, in: database), event.key))
-            }
-            for (channel, text) in messages {
+            let (key, name) = (event.key, Array(event.name.utf8))
+            func send(_ prefixes: [[UInt8]], _ subject: [UInt8], _ text: [UInt8]) {
+                var channel = exchange(&channelBuffer, with: [])
+                channel += prefixes[database.number ?? 0]
+                channel += subject
                 work += workOfEvent
-                _ = send(
+                _ = self.send(
                     .event, detail: database.rawValue, channel: channel.span, text: text.span,
-                    isLogged: isLogged,
-                    work: &work)
+                    isLogged: isLogged, work: &work)
+                channel.removeAll(keepingCapacity: channel.count <= 1024)
+                channelBuffer = channel
             }
+            if classes.contains(.byKey) { send(EventChannel.keyPrefixes, key, name) }
+            if classes.contains(.byEvent) { send(EventChannel.eventPrefixes, name, key) }
         }
     }
 

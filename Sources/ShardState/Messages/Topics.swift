@@ -159,15 +159,9 @@ package enum EventChannel {
         zip(pattern.prefix { !"*?[\\".utf8.contains($0) }, beginning).allSatisfy(==)
     }
 
-    /// The channel whose messages are the events of a key.
-    package static func of(key: [UInt8], in database: DatabaseID) -> [UInt8] {
-        beginning + "space@\(database.number ?? 0)__:".utf8 + key
-    }
-
-    /// The channel whose messages are the keys of an event.
-    package static func of(event: String, in database: DatabaseID) -> [UInt8] {
-        beginning + "event@\(database.number ?? 0)__:\(event)".utf8
-    }
+    /// By database number: what precedes a key, or an event's name, in a channel.
+    static let keyPrefixes = (0...UInt8.max).map { Array("__keyspace@\($0)__:".utf8) }
+    static let eventPrefixes = (0...UInt8.max).map { Array("__keyevent@\($0)__:".utf8) }
 
     private static let beginning = Array("__key".utf8)
 }
