@@ -112,7 +112,7 @@ package struct FanOut {
         else { return nil }
         let request = Request(bytes: bytes.span, frame: frame)
         let (command, slots) = (services.executor.table.commands[row], services.cluster.shardSlots)
-        if command.fullName.hasPrefix("pubsub") { return try? Census(request).step(services) }
+        if command.sessionCommand == .pubsub { return try? Census(request).step(services) }
         return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
     }
 

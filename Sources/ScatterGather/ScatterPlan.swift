@@ -30,7 +30,7 @@ package struct ScatterPlan {
     /// `keys` are the positions of the keys in `request`; each begins `wordCount` words that belong together.
     package init(
         _ request: borrowing Request, keys: [Int], wordCount: Int,
-        _ splitting: DispatchTable.Splitting,
+        _ splitting: Splitting,
         isWrite: Bool
     ) {
         // The position in the command of each key of the pipeline.

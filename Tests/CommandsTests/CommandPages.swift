@@ -281,3 +281,8 @@ enum CommandPages {
         text.replacing(/docs\/reference\/([a-z]+\.md)/) { "[\($0.0)](\(folder)\($0.1))" }
     }
 }
+
+extension Command {
+    /// Whether Redis has no such command (`CL.THROTTLE` is a module's).
+    var isOwn: Bool { name.contains(".") || name == "once" }
+}

@@ -41,6 +41,30 @@ import Testing
         }
     }
 
+    @Test("a row's declared behavior is possible for its body") func behaviors() {
+        for command in CommandTable.standard.rows + PartitionRequests.rows {
+            let (behavior, name) = (command.behavior, Comment(rawValue: command.fullName))
+            var allowsFollowers = false
+            switch command.body {
+            case .read:
+                #expect(behavior.accessesData, name)
+                allowsFollowers =
+                    behavior.reach == .namedKeys && command.keys.positions.first > 0
+                    && command.flags.isDisjoint(with: [.blocking, .coordinates])
+            case .write(_, _, _, let weigh):
+                let mayBeBrief = weigh == nil
+                #expect(behavior.accessesData && behavior.replica == .leader, name)
+                #expect(mayBeBrief || behavior.duration == .long, name)
+            case .script, .message, .session: break
+            }
+            #expect(allowsFollowers || behavior.replica != .follower, name)
+            if command.wholeBody != nil { #expect(behavior.reach == .anyKeys, name) }
+            if command.splitting != nil {
+                #expect(command.documentation.tips.contains("request_policy:multi_shard"), name)
+            }
+        }
+    }
+
     /// In a folder of their own are those that the redis-server at hand doesn't have.
     private static func script(of command: Command) throws -> String {
         let version = command.documentation.since.split(separator: ".").compactMap { Int($0) }

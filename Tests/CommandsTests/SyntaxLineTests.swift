@@ -7,7 +7,7 @@ import Testing
     private static func command(_ line: String) -> Command {
         Command(
             line, "", since: "1.0.0", group: .generic, complexity: "O(1)", flags: [],
-            body: .session(.help))
+            does: .server(.brief), body: .session(.help))
     }
 
     @Test(

@@ -26,6 +26,8 @@ enum SortCommands {
             flags: [.write, .denyOOM, .movableKeys], keys: "RO access, RO access, OW update",
             categories: [.set, .sortedSet, .list, .dangerous], level: ApplyLevel.collections,
             differs: differs,
+            does: .write(.long, .anyKeys, .store("sortstore", .list), misses: .first),
+            rights: .sort,
             body: DestinationOption.sort.body(read: answer, store: store, weigh: weigh)),
         Command(
             "SORT_RO \(arguments)",
@@ -33,7 +35,8 @@ enum SortCommands {
             since: "7.0.0", group: .generic, complexity: complexity,
             flags: [.readonly, .movableKeys], keys: "RO access, RO access",
             categories: [.set, .sortedSet, .list, .dangerous], level: ApplyLevel.collections,
-            differs: differs, body: .read(answer)),
+            differs: differs, does: .read(.long, .anyKeys, .leader), rights: .sort,
+            body: .read(answer)),
     ]
 
     private static let answer: ReadBody = {

@@ -13,12 +13,14 @@ enum RateCommands {
                 Implements the command of the redis-cell module. The remaining count is exact, \
                 whereas the module rounds to microseconds. A negative quantity refunds tokens.
                 """,
+            does: .write(.brief, .namedKeys, .change("cl.throttle", .module)),
             body: .write(throttle, peek: peekThrottle)),
         Command(
             "RATE.LIMIT key <limit: max:integer period:integer> ... [COST cost:integer]",
             "Allows at most so many in any period of milliseconds, by one limit or several.",
             since: "0.1.0", group: .rate, complexity: "O(N) for N limits.",
             flags: [.write, .denyOOM, .fast], keys: "RW access update",
+            does: .write(.brief, .namedKeys, .change("rate.limit", .module)),
             body: .write(limit, peek: peekLimit)),
     ]
 

@@ -20,7 +20,7 @@ enum DumpCommands {
                 Valkey 9 may reject a stream with a name or value of exactly 16,378 or 2,097,146 \
                 bytes.
                 """,
-            body: .read(dump)),
+            does: .read(.long, .namedKeys, .follower), body: .read(dump)),
         Command(
             "RESTORE key ttl:integer serialized-value [REPLACE]@3.0.0 [ABSTTL]@5.0.0"
                 + " [IDLETIME seconds]@5.0.0 [FREQ frequency:integer]@5.0.0",
@@ -35,6 +35,7 @@ enum DumpCommands {
                 MiB, depending on the script memory limit. Each string or number counts 16 bytes \
                 of overhead.
                 """,
+            does: .write(.long, .namedKeys, .replace("restore")),
             body: .write(restore, weigh: weighRestore)),
     ]
 

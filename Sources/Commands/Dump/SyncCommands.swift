@@ -12,18 +12,18 @@ enum SyncCommands {
                 Serves only `redis-cli --rdb` and `--functions-rdb`, on the standalone port. Replicas \
                 are refused. Shards are captured at different times.
                 """,
-            body: .session(.replication)),
+            does: .server(.long), body: .session(.replication)),
         Command(
             "PSYNC replicationid offset:integer", "Refuses a Redis replica.",
             since: "2.8.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
             arity: -3, level: ApplyLevel.rdbTransfers, differs: "Always returns an error.",
-            body: .session(.replication)),
+            does: .server(.brief), body: .session(.replication)),
         Command(
             "REPLCONF", "Sets the connection's options for SYNC.",
             since: "3.0.0", group: .server, complexity: "O(1)",
             flags: [.admin, .noScript, .loading, .stale], arity: -1, level: ApplyLevel.rdbTransfers,
             differs: "Accepts only `capa`, `rdb-only` and `rdb-filter-only functions`.",
-            body: .session(.replication)),
+            does: .server(.brief), body: .session(.replication)),
     ]
 }
 

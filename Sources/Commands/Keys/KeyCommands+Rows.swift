@@ -11,12 +11,14 @@ extension KeyCommands {
                 `DB` must be the selected database, on both ports, because another database may be \
                 on another shard.
                 """,
-            body: .write(copy, peek: peekCopy, weigh: weighCopy)),
+            does: .write(.long, .namedKeys, .replace("copy_to"), misses: .first),
+            traits: [.copiesFirstKey], body: .write(copy, peek: peekCopy, weigh: weighCopy)),
         Command(
             "DEL key [key ...]", "Deletes keys.",
             since: "1.0.0", group: .generic,
             complexity: "O(N) for N keys, and O(M) for a hash of M fields.", flags: [.write],
             keys: "RM delete", tips: "request_policy:multi_shard response_policy:agg_sum",
+            does: .write(.long, .namedKeys, .delete), splitting: .sum, sharded: .delete,
             body: .write(delete, peek: peekDelete)),
         Command(
             "EXISTS key [key ...]",
@@ -24,72 +26,87 @@ extension KeyCommands {
             since: "1.0.0", group: .generic, complexity: "O(N) for N keys.",
             flags: [.readonly, .fast], keys: "RO",
             tips: "request_policy:multi_shard response_policy:agg_sum",
+            does: .read(.brief, .namedKeys, .follower), splitting: .sum, sharded: .home,
             body: .read(count(touches: false))),
         Command(
             "EXPIRE key seconds [condition: NX | XX | GT | LT]@7.0.0",
             "Sets a key's time to live in seconds.",
             since: "1.0.0", group: .generic, complexity: "O(1)", flags: [.write, .fast],
-            keys: "RW update", body: .write(expire, peek: peekExpire)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .deadline), sharded: .expire,
+            body: .write(expire, peek: peekExpire)),
         Command(
             "EXPIREAT key unix-time-seconds [condition: NX | XX | GT | LT]@7.0.0",
             "Sets the Unix time in seconds at which a key expires.",
             since: "1.2.0", group: .generic, complexity: "O(1)", flags: [.write, .fast],
-            keys: "RW update", body: .write(expireat, peek: peekExpire)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .deadline), sharded: .expire,
+            body: .write(expireat, peek: peekExpire)),
         Command(
             "EXPIRETIME key", "Answers the Unix time in seconds at which a key expires.",
             since: "7.0.0", group: .generic, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO access", body: .read(expiretime)),
+            keys: "RO access", does: .read(.brief, .namedKeys, .follower), sharded: .home,
+            body: .read(expiretime)),
         Command(
             "PERSIST key", "Removes a key's time to live.",
             since: "2.2.0", group: .generic, complexity: "O(1)", flags: [.write, .fast],
-            keys: "RW update", body: .write(persist, peek: peekPersist)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .deadline), sharded: .expire,
+            body: .write(persist, peek: peekPersist)),
         Command(
             "PEXPIRE key milliseconds [condition: NX | XX | GT | LT]@7.0.0",
             "Sets a key's time to live in milliseconds.",
             since: "2.6.0", group: .generic, complexity: "O(1)", flags: [.write, .fast],
-            keys: "RW update", body: .write(pexpire, peek: peekExpire)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .deadline), sharded: .expire,
+            body: .write(pexpire, peek: peekExpire)),
         Command(
             "PEXPIREAT key unix-time-milliseconds [condition: NX | XX | GT | LT]@7.0.0",
             "Sets the Unix time in milliseconds at which a key expires.",
             since: "2.6.0", group: .generic, complexity: "O(1)", flags: [.write, .fast],
-            keys: "RW update", body: .write(pexpireat, peek: peekExpire)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .deadline), sharded: .expire,
+            body: .write(pexpireat, peek: peekExpire)),
         Command(
             "PEXPIRETIME key", "Answers the Unix time in milliseconds at which a key expires.",
             since: "7.0.0", group: .generic, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO access", body: .read(pexpiretime)),
+            keys: "RO access", does: .read(.brief, .namedKeys, .follower), sharded: .home,
+            body: .read(pexpiretime)),
         Command(
             "PTTL key", "Answers a key's time to live in milliseconds.",
             since: "2.6.0", group: .generic, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO access", tips: "nondeterministic_output", body: .read(pttl)),
+            keys: "RO access", tips: "nondeterministic_output",
+            does: .read(.brief, .namedKeys, .follower), sharded: .home, body: .read(pttl)),
         Command(
             "RENAME key newkey", "Gives a key another name, whatever key has it.",
             since: "1.0.0", group: .generic, complexity: "O(1), and O(N) for a string of N bytes.",
             flags: [.write], keys: "RW access delete, OW update",
+            does: .write(.long, .namedKeys, .rename),
             body: .write(rename, peek: peekRename, weigh: weighRename)),
         Command(
             "RENAMENX key newkey", "Gives a key another name, unless another key has it.",
             since: "1.0.0", group: .generic, complexity: "O(1), and O(N) for a string of N bytes.",
             flags: [.write, .fast], keys: "RW access delete, OW insert",
+            does: .write(.long, .namedKeys, .rename),
             body: .write(renamenx, peek: peekRenamenx, weigh: weighRename)),
         Command(
             "TOUCH key [key ...]", "Notes that keys are used, and counts those that exist.",
             since: "3.2.1", group: .generic, complexity: "O(N) for N keys.",
             flags: [.readonly, .fast], keys: "RO",
             tips: "request_policy:multi_shard response_policy:agg_sum",
+            does: .read(.brief, .namedKeys, .follower), splitting: .sum, sharded: .home,
             body: .read(count(touches: true))),
         Command(
             "TTL key", "Answers a key's time to live in seconds.",
             since: "1.0.0", group: .generic, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO access", tips: "nondeterministic_output", body: .read(ttl)),
+            keys: "RO access", tips: "nondeterministic_output",
+            does: .read(.brief, .namedKeys, .follower), sharded: .home, body: .read(ttl)),
         Command(
             "TYPE key", "Answers the type of what a key holds.",
             since: "1.0.0", group: .generic, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO", body: .read(type)),
+            keys: "RO", does: .read(.brief, .namedKeys, .follower), sharded: .home,
+            body: .read(type)),
         Command(
             "UNLINK key [key ...]", "Deletes keys.",
             since: "4.0.0", group: .generic, complexity: "O(N) for N keys.",
             flags: [.write, .fast],
             keys: "RM delete", tips: "request_policy:multi_shard response_policy:agg_sum",
+            does: .write(.brief, .namedKeys, .delete), splitting: .sum, sharded: .delete,
             body: .write(delete, peek: peekDelete)),
         Command(
             "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]@6.0.0",
@@ -102,6 +119,7 @@ extension KeyCommands {
                 iteration misses keys of shards whose leadership moves off the node before it \
                 completes.
                 """,
-            body: .session(.scan), wholeBody: .read(DatabaseCommands.scan)),
+            does: .read(.long, .anyKeys, .perReplica(.scan)), body: .session(.scan),
+            wholeBody: .read(DatabaseCommands.scan)),
     ]
 }

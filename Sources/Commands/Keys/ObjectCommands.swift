@@ -120,7 +120,8 @@ enum ObjectCommands {
                         `listpackex`. Small lists and sets are `listpack`, as in Redis 7.2, but \
                         are not converted back when they shrink.
                         """,
-                    body: .read(encoding)),
+                    does: .read(.brief, .namedKeys, .perReplica(nil), misses: .none),
+                    sharded: .home, body: .read(encoding)),
                 Command(
                     "OBJECT FREQ key",
                     "Answers how often a key is used, on a logarithmic scale up to 255.",
@@ -131,7 +132,8 @@ enum ObjectCommands {
                         grows by 8 with each doubling. Reads are recorded on the leader, \
                         and also on followers if eviction is enabled.
                         """,
-                    body: .read(freq)),
+                    does: .read(.brief, .namedKeys, .perReplica(nil), misses: .none),
+                    sharded: .home, body: .read(freq)),
                 .help(of: "OBJECT", since: "6.2.0", .generic),
                 Command(
                     "OBJECT IDLETIME key",
@@ -142,12 +144,14 @@ enum ObjectCommands {
                         Reads are recorded on the leader, and also on followers \
                         if eviction is enabled. Read times do not survive a restart.
                         """,
-                    body: .read(idletime)),
+                    does: .read(.brief, .namedKeys, .perReplica(nil), misses: .none),
+                    sharded: .home, body: .read(idletime)),
                 Command(
                     "OBJECT REFCOUNT key", "Answers how many keys share the value of a key: 1.",
                     since: "2.2.3", group: .generic, complexity: "O(1)", flags: [.readonly],
                     keys: "RO", tips: "nondeterministic_output",
                     differs: "Always 1, whereas Redis shares small integers.",
+                    does: .read(.brief, .namedKeys, .follower, misses: .none), sharded: .home,
                     body: .read(refcount)),
             ]),
         .container(
@@ -159,7 +163,7 @@ enum ObjectCommands {
                     since: "4.0.0", group: .server, complexity: "O(1)", flags: [],
                     tips:
                         "nondeterministic_output request_policy:all_shards response_policy:special",
-                    body: .session(.memory)),
+                    does: .server(.brief), body: .session(.memory)),
                 .help(of: "MEMORY", since: "4.0.0"),
                 Command(
                     "MEMORY PURGE", "Gives this node's free memory back to the system.",
@@ -169,7 +173,7 @@ enum ObjectCommands {
                         Returns immediately and purges on a background thread, which may delay \
                         requests that allocate memory. The duration is logged.
                         """,
-                    body: .session(.memory)),
+                    does: .server(.long), body: .session(.memory)),
                 Command(
                     "MEMORY STATS", "Answers what this node's memory is used for.",
                     since: "4.0.0", group: .server, complexity: "O(1)", flags: [],
@@ -182,14 +186,15 @@ enum ObjectCommands {
                         `martlet.obtainable` is free plus evictable memory. Peak, per-database and \
                         allocator statistics are omitted.
                         """,
-                    body: .session(.memory)),
+                    does: .server(.brief), body: .session(.memory)),
                 Command(
                     "MEMORY USAGE key [SAMPLES count]",
                     "Estimates how many bytes of memory a key takes, with its value.",
                     since: "4.0.0", group: .server, complexity: "O(N) for N samples.",
                     flags: [.readonly], keys: "RO",
                     differs: "Sizes reflect Martlet's data structures.",
-                    body: .read(usage)),
+                    does: .read(.long, .namedKeys, .perReplica(.memoryUsage), misses: .none),
+                    sharded: .memoryUsage, body: .read(usage)),
             ]),
     ]
 }

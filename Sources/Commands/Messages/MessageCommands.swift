@@ -8,25 +8,27 @@ package enum MessageCommands {
             complexity: "O(N+M) for N subscribers, and M patterns that begin like the channel.",
             flags: .fast,
             differs: "Counts subscribers on all nodes and both ports. " + inTransactions,
-            .message(.publish)),
+            .brief, rights: .publishes, .message(.publish)),
         row(
             "SPUBLISH shardchannel:key message",
             "Sends a message to the subscribers of a sharded channel.", since: "7.0.0",
             complexity: "O(N) for N subscribers.", flags: .fast, keys: "not_key",
-            differs: inTransactions, .message(.publishSharded)),
-        subscription("SUBSCRIBE channel [channel ...]", "Listens to channels.", .subscribe),
+            differs: inTransactions, .brief, rights: .publishes, .message(.publishSharded)),
+        subscription(
+            "SUBSCRIBE channel [channel ...]", "Listens to channels.", rights: .subscribes,
+            .subscribe),
         subscription(
             "UNSUBSCRIBE [channel [channel ...]]", "Stops listening to channels, or to all.",
             .unsubscribe),
         subscription(
             "PSUBSCRIBE pattern [pattern ...]", "Listens to the channels that match patterns.",
-            .psubscribe),
+            rights: .subscribesToPatterns, .psubscribe),
         subscription(
             "PUNSUBSCRIBE [pattern [pattern ...]]", "Stops listening to patterns, or to all.",
             .punsubscribe),
         subscription(
             "SSUBSCRIBE shardchannel:key [shardchannel ...]", "Listens to sharded channels.",
-            since: "7.0.0", keys: "not_key", .ssubscribe),
+            since: "7.0.0", keys: "not_key", rights: .subscribes, .ssubscribe),
         subscription(
             "SUNSUBSCRIBE [shardchannel:key [shardchannel ...]]",
             "Stops listening to sharded channels, or to all.", since: "7.0.0", keys: "not_key",
@@ -47,8 +49,8 @@ package enum MessageCommands {
                     "Counts the subscribers of sharded channels.", since: "7.0.0"),
             ]),
         Command(
-            "MONITOR", "Shows each command that a client sends.", since: "1.0.0",
-            group: .server, complexity: "O(1)", flags: [.admin, .noScript, .loading, .stale],
+            "MONITOR", "Shows each command that a client sends.", since: "1.0.0", group: .server,
+            complexity: "O(1)", flags: [.admin, .noScript, .loading, .stale],
             level: ApplyLevel.messages,
             differs: """
                 On the standalone port it shows the clients of all reachable nodes and proxies; lines \
@@ -56,21 +58,21 @@ package enum MessageCommands {
                 transaction appear when queued. Commands that scripts call appear only if this node runs the script: \
                 the leader for a read-only script, else all replicas. Calls beyond 4 MiB at a time are only counted.
                 """,
-            body: .session(.monitor)),
+            does: .server(.brief), body: .session(.monitor)),
     ]
 
     /// Clients can't send these: they are in no command table.
     package static let nodeRows: [Command] = [
-        row("PUBLISH-DOUBT key", "", keys: "not_key", .message(.doubt)),
-        row("SPUBLISH-DOUBT key", "", keys: "not_key", .message(.doubtSharded)),
-        row("PUBLISH-SENT term:integer", "", .message(.termSent)),
+        row("PUBLISH-DOUBT key", "", keys: "not_key", .long, .message(.doubt)),
+        row("SPUBLISH-DOUBT key", "", keys: "not_key", .long, .message(.doubtSharded)),
+        row("PUBLISH-SENT term:integer", "", .long, .message(.termSent)),
         Command(
             "PUBLISH-RELAY messages", "", since: "2.0.0", group: .pubsub, complexity: "O(N)",
             flags: [.pubsub, .loading, .stale], level: ApplyLevel.loggedMessages,
-            body: .message(.relay)),
+            does: .server(.long), body: .message(.relay)),
         row(
             "\(Census.requestName) subcommand [argument [argument ...]]", "", flags: .readonly,
-            .message(.count)),
+            .long, .message(.count)),
     ]
 
     /// The request that has a channel's home send a message.
@@ -102,21 +104,22 @@ package enum MessageCommands {
     private static func row(
         _ line: String, _ summary: String, since: String = "2.0.0",
         complexity: String = "O(N) for N names.", flags: CommandFlags = [], keys: String = "",
-        differs: String? = nil, _ body: Command.Body
+        differs: String? = nil, _ duration: CommandBehavior.Duration,
+        rights: CommandNeeds.Peculiarity = .none, _ body: Command.Body
     ) -> Command {
         Command(
             line, summary, since: since, group: .pubsub, complexity: complexity,
             flags: flags.union([.pubsub, .loading, .stale]), keys: keys,
-            differs: differs, body: body)
+            differs: differs, does: .server(duration), rights: rights, body: body)
     }
 
     private static func subscription(
         _ line: String, _ summary: String, since: String = "2.0.0", keys: String = "",
-        _ command: SessionCommand
+        rights: CommandNeeds.Peculiarity = .none, _ command: SessionCommand
     ) -> Command {
         row(
             line, summary, since: since, flags: .noScript, keys: keys,
-            differs: "Not allowed in a transaction.", .session(command))
+            differs: "Not allowed in a transaction.", .long, rights: rights, .session(command))
     }
 
     private static func census(_ line: String, _ summary: String, since: String = "2.8.0")
@@ -127,6 +130,6 @@ package enum MessageCommands {
             differs: """
                 Covers the whole cluster on the standalone port, and only this node on the cluster \
                 port. In a script, which must not be read-only, it covers the cluster.
-                """, .session(.pubsub))
+                """, .long, .session(.pubsub))
     }
 }

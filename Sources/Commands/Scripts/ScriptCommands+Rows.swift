@@ -8,31 +8,36 @@ enum ScriptCommands {
             since: "2.6.0",
             differs: limit),
         run("EVALSHA sha1", .id, "Runs a script that is loaded.", since: "2.6.0"),
-        run(
-            "EVAL_RO script", .text, "Runs a Lua script that only reads."),
-        run("EVALSHA_RO sha1", .id, "Runs a script that is loaded and only reads."),
+        run("EVAL_RO script", .text, "Runs a Lua script that only reads.", isRead: true),
+        run("EVALSHA_RO sha1", .id, "Runs a script that is loaded and only reads.", isRead: true),
         run(
             "FCALL function", .function, "Runs a function of a library.",
             differs: limit + " A library's local variables are reinitialized on each call."),
-        run("FCALL_RO function", .function, "Runs a function that has the flag no-writes."),
+        run(
+            "FCALL_RO function", .function, "Runs a function that has the flag no-writes.",
+            isRead: true),
         .container(
             "SCRIPT", "Commands about the scripts that are kept.", since: "2.6.0",
             group: .scripting, body: .scripts,
             [
                 subcommand(
-                    "SCRIPT EXISTS sha1 [sha1 ...]", "Answers which scripts EVALSHA would find.",
+                    "SCRIPT EXISTS sha1 [sha1 ...]", .findScripts,
+                    "Answers which scripts EVALSHA would find.",
                     since: "2.6.0",
                     tips: "request_policy:all_shards response_policy:agg_logical_and",
                     differs: "May return 0 for a script that was sent to another node with `EVAL`."),
                 subcommand(
-                    "SCRIPT FLUSH [sync: ASYNC | SYNC]@6.2.0", "Removes all scripts.",
-                    since: "2.6.0", tips: allNodes),
+                    "SCRIPT FLUSH [sync: ASYNC | SYNC]@6.2.0", .flushScripts,
+                    "Removes all scripts.",
+                    since: "2.6.0", tips: allNodes, traits: [.clusterWide]),
                 .help(of: "SCRIPT", since: "5.0.0", .scripting),
                 subcommand(
-                    "SCRIPT KILL", kill, since: "2.6.0", flags: .allowBusy, tips: oneShard,
+                    "SCRIPT KILL", .killScript, kill, since: "2.6.0", flags: .allowBusy,
+                    tips: oneShard,
                     differs: unkillable),
                 subcommand(
-                    "SCRIPT LOAD script", "Keeps a script, and answers its SHA-1.", since: "2.6.0",
+                    "SCRIPT LOAD script", .loadScript, "Keeps a script, and answers its SHA-1.",
+                    since: "2.6.0",
                     flags: .stale, tips: allNodes,
                     differs: """
                         The script is replicated to all nodes, persists across restarts, and is \
@@ -44,30 +49,36 @@ enum ScriptCommands {
             body: .scripts,
             [
                 subcommand(
-                    "FUNCTION DELETE library-name", "Removes a library.", flags: .write,
+                    "FUNCTION DELETE library-name", .changeFunctions, "Removes a library.",
+                    flags: .write,
                     tips: allShards),
-                subcommand("FUNCTION DUMP", "Answers all libraries, for FUNCTION RESTORE."),
                 subcommand(
-                    "FUNCTION FLUSH [async: ASYNC | SYNC]", "Removes all libraries.", flags: .write,
+                    "FUNCTION DUMP", .readFunctions, "Answers all libraries, for FUNCTION RESTORE."),
+                subcommand(
+                    "FUNCTION FLUSH [async: ASYNC | SYNC]", .flushFunctions,
+                    "Removes all libraries.", flags: .write,
                     tips: allShards, level: ApplyLevel.first),
                 .help(of: "FUNCTION", since: "7.0.0", .scripting),
                 subcommand(
-                    "FUNCTION KILL", kill, flags: .allowBusy, tips: oneShard, differs: unkillable),
+                    "FUNCTION KILL", .killFunction, kill, flags: .allowBusy, tips: oneShard,
+                    differs: unkillable),
                 subcommand(
-                    "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]",
+                    "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]", .readFunctions,
                     "Describes libraries and their functions.",
                     tips: "nondeterministic_output_order", level: ApplyLevel.first),
                 subcommand(
-                    "FUNCTION LOAD [REPLACE] function-code",
+                    "FUNCTION LOAD [REPLACE] function-code", .changeFunctions,
                     "Adds a library, and answers its name.",
                     flags: [.write, .denyOOM], tips: allShards,
                     differs: "Loading a library on one node loads it cluster-wide."),
                 subcommand(
                     "FUNCTION RESTORE serialized-value [policy: FLUSH | APPEND | REPLACE]",
+                    .changeFunctions,
                     "Adds the libraries that FUNCTION DUMP has answered.",
                     flags: [.write, .denyOOM], tips: allShards),
                 subcommand(
-                    "FUNCTION STATS", "Counts libraries and functions.", flags: .allowBusy,
+                    "FUNCTION STATS", .countFunctions, "Counts libraries and functions.",
+                    flags: .allowBusy,
                     tips:
                         "nondeterministic_output request_policy:all_shards response_policy:special"
                 ),
@@ -86,25 +97,29 @@ enum ScriptCommands {
 
     private static func run(
         _ beginning: String, _ form: ScriptCommand.Form, _ summary: String, since: String = "7.0.0",
-        differs: String? = nil
+        isRead: Bool = false, differs: String? = nil
     ) -> Command {
-        let isRead = beginning.split(separator: " ")[0].hasSuffix("_RO")
         let flags: CommandFlags = [.noScript, .stale, .skipMonitor, .noMandatoryKeys, .movableKeys]
         return Command(
             beginning + " numkeys [key [key ...]] [arg [arg ...]]", summary, since: since,
             group: .scripting, complexity: "Depends on the script.",
             flags: flags.union(isRead ? .readonly : []),
             keys: isRead ? "RO access" : "RW access update", level: ApplyLevel.scripts,
-            differs: differs, body: .script(.run(form)))
+            differs: differs,
+            does: isRead
+                ? .read(.long, .anyKeys, .leader, misses: .none) : .write(.long, .anyKeys, .none),
+            body: .script(.run(form)))
     }
 
     private static func subcommand(
-        _ line: String, _ summary: String, since: String = "7.0.0", flags: CommandFlags = [],
-        tips: String = "", level: UInt16 = ApplyLevel.scripts, differs: String? = nil
+        _ line: String, _ operation: StorePlan.Operation, _ summary: String,
+        since: String = "7.0.0", flags: CommandFlags = [], tips: String = "",
+        level: UInt16 = ApplyLevel.scripts, differs: String? = nil, traits: [CommandTrait] = []
     ) -> Command {
         Command(
             line, summary, since: since, group: .scripting,
             complexity: "O(N) for N bytes of scripts.", flags: flags.union(.noScript), tips: tips,
-            level: level, differs: differs, body: .session(.scripts))
+            level: level, differs: differs, does: .server(.long), traits: traits, store: operation,
+            body: .session(.scripts))
     }
 }

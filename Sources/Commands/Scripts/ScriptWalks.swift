@@ -6,26 +6,29 @@ import RESP
 /// each answers everything at once, in an order that all replicas have. From ``ApplyLevel/longCommands``,
 /// ``ScriptPages`` runs them instead.
 package enum ScriptWalks {
+    package enum Substitute: Equatable, Sendable {
+        case keys, scan, randomKey, memoryUsage
+        case members(ValueType)
+    }
+
     /// In units of a script's work.
     static let workOfElement = 16
 
     /// What runs a command in a script in the place of its own body.
     package static func body(of command: Command) -> ReadBody? {
-        switch command.fullName {
-        case "keys": byLevel(keys, paged: ScriptPages.keys)
-        case "scan": byLevel(scan, paged: ScriptPages.scan)
-        case "randomkey": byLevel(randomkey, paged: ScriptPages.randomkey)
-        case "hscan": byLevel(scan(.hash), paged: ScriptPages.scan(.hash))
-        case "sscan": byLevel(scan(.set), paged: ScriptPages.scan(.set))
-        case "zscan": byLevel(scan(.sortedSet), paged: ScriptPages.scan(.sortedSet))
-        case "memory|usage": ObjectCommands.logicalUsage
-        default: nil
+        guard case .perReplica(let substitute?) = command.behavior.replica else { return nil }
+        return switch substitute {
+        case .keys: byLevel(keys, paged: ScriptPages.keys)
+        case .scan: byLevel(scan, paged: ScriptPages.scan)
+        case .randomKey: byLevel(randomkey, paged: ScriptPages.randomkey)
+        case .members(let type): byLevel(scan(type), paged: ScriptPages.scan(type))
+        case .memoryUsage: ObjectCommands.logicalUsage
         }
     }
 
     /// Whether scripts of an apply level may call a command that has a ``body(of:)``.
     package static func allows(_ command: borrowing Command, at level: UInt16) -> Bool {
-        level >= ApplyLevel.longCommands || command.fullName != "memory|usage"
+        level >= ApplyLevel.longCommands || command.behavior.replica != .perReplica(.memoryUsage)
     }
 
     private static func byLevel(_ whole: @escaping ReadBody, paged: @escaping ReadBody) -> ReadBody

@@ -7,6 +7,19 @@ package enum StorePlan: Sendable {
     case one(PartitionRequest)
     case steps(PartitionStep)
 
+    package enum Operation: Sendable {
+        case findScripts, loadScript, flushScripts, killScript
+        case readFunctions, countFunctions, changeFunctions, flushFunctions, killFunction
+
+        package var concernsScripts: Bool {
+            [.findScripts, .loadScript, .flushScripts, .killScript].contains(self)
+        }
+
+        package var isChange: Bool {
+            [.loadScript, .flushScripts, .changeFunctions, .flushFunctions].contains(self)
+        }
+    }
+
     /// Its shard decides on changes of functions.
     private static let firstSlot = SlotID(0)
     /// How often a request is sent that may be done twice.
@@ -25,24 +38,24 @@ package enum StorePlan: Sendable {
     ) throws(CommandError) {
         try Self.check(request, command)
         let words = (1..<request.count).map { request.copy($0) }
-        switch command.fullName {
-        case "script|exists":
+        switch command.storeOperation {
+        case .findScripts:
             self = .steps(
                 .ask((own.map { [$0] } ?? slots).map { .init(.readScripts, words, $0) }) {
                     replies, _ in .answer(Self.inAll(replies))
                 })
-        case "script|kill", "function|kill":
+        case .killScript, .killFunction:
             self = .steps(
                 .ask(slots.map { .init(.readScripts, words, $0) }) { replies, _ in
                     .answer(Self.killed(replies))
                 })
-        case "script|load", "script|flush":
+        case .loadScript, .flushScripts:
             self = .steps(Self.repeating(slots.map { .init(.writeScripts, words, $0) }) { $0 })
-        case "function|list", "function|dump":
+        case .readFunctions:
             self = .steps(Self.inStep(slots, then: .init(.readFunctions, words, Self.firstSlot)))
-        case "function|stats":
+        case .countFunctions:
             self = .one(.init(.readFunctions, words, own ?? Self.firstSlot))
-        default:
+        case .changeFunctions, .flushFunctions, nil:
             let name: StoreRequests.Name =
                 command.flags.contains(.denyOOM) ? .addFunctions : .writeFunctions
             let node = asked.map { Array("\($0)".utf8) } ?? []
@@ -61,12 +74,10 @@ package enum StorePlan: Sendable {
     package static func catchingUp(
         _ request: borrowing Request, _ command: Command, slots: [SlotID], answering reply: Reply
     ) -> PartitionStep? {
-        guard reply.errorText == nil, command.name != "exists", command.name != "kill" else {
-            return nil
-        }
-        guard command.fullName.hasPrefix("script|") else {
-            return spread(after: [], to: slots) { _ in reply }
-        }
+        guard reply.errorText == nil, let operation = command.storeOperation,
+            ![.findScripts, .killScript, .killFunction].contains(operation)
+        else { return nil }
+        guard operation.concernsScripts else { return spread(after: [], to: slots) { _ in reply } }
         let words = (1..<request.count).map { request.copy($0) }
         return repeating(slots.map { .init(.writeScripts, words, $0) }) { $0 }
     }
@@ -74,8 +85,10 @@ package enum StorePlan: Sendable {
     /// Refuses what no shard has to see.
     private static func check(_ request: borrowing Request, _ command: Command) throws(CommandError)
     {
-        guard command.name == "flush", request.count > 2 else { return }
-        let isOfScripts = command.fullName == "script|flush"
+        let isOfScripts = command.storeOperation == .flushScripts
+        guard isOfScripts || command.storeOperation == .flushFunctions, request.count > 2 else {
+            return
+        }
         if request.count > 3, !isOfScripts {
             throw UnknownCommand.subcommandSyntaxError(for: request, container: "function")
         }
@@ -94,7 +107,7 @@ package enum StorePlan: Sendable {
         _ request: borrowing Request, _ command: Command
     ) throws(CommandError) -> Reply {
         try check(request, command)
-        if command.name == "flush" { return .simple("OK") }
+        if command.storeOperation == .flushFunctions { return .simple("OK") }
         var unused = ReplyWriter(isDiscarding: true)
         try FunctionReplies.list(Libraries(), request, &unused)
         return .array([])

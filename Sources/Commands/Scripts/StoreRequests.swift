@@ -32,7 +32,7 @@ package enum StoreRequests {
             flags: isRead ? .readonly : name == .addFunctions ? [.write, .denyOOM] : .write,
             level: command == .probe || command == .keep
                 ? ApplyLevel.longCommands : ApplyLevel.scripts,
-            body: .script(command))
+            does: .server(.long), body: .script(command))
     }
 
     /// The units that the libraries of one `FUNCTION RESTORE` may take to load.

@@ -20,7 +20,7 @@ enum AdminCommands {
                         Supports the parameters listed in docs/reference/configuration.md and \
                         docs/reference/parameters.md.
                         """,
-                    body: .session(.config)),
+                    does: .server(.long), body: .session(.config)),
                 Command(
                     "CONFIG SET parameter value [parameter value ...]",
                     "Sets parameters for the whole cluster.",
@@ -31,11 +31,12 @@ enum AdminCommands {
                         Changes are cluster-wide and persist across restarts. \
                         docs/reference/configuration.md lists the parameters that have an effect.
                         """,
-                    body: .session(.config)),
+                    does: .server(.long), body: .session(.config)),
                 Command(
                     "CONFIG RESETSTAT", "Resets the counters of `INFO`.",
                     since: "2.0.0", group: .server, complexity: "O(1)",
-                    flags: [.admin, .noScript, .loading, .stale], body: .session(.config)),
+                    flags: [.admin, .noScript, .loading, .stale], does: .server(.brief),
+                    body: .session(.config)),
                 Command(
                     "CONFIG REWRITE", "Is refused: what `CONFIG SET` sets is kept by the cluster.",
                     since: "2.8.0", group: .server, complexity: "O(1)",
@@ -44,7 +45,7 @@ enum AdminCommands {
                         Always returns an error: `CONFIG SET` already persists its changes, and no \
                         configuration file is written.
                         """,
-                    body: .session(.config)),
+                    does: .server(.brief), body: .session(.config)),
                 .help(of: "CONFIG"),
             ]),
         .container(
@@ -62,20 +63,20 @@ enum AdminCommands {
                         only on that client's event loop and while it is connected, otherwise `?:0`. \
                         The `CONFIG SET` that enables logging is not logged.
                         """,
-                    body: .session(.slowlog)),
+                    does: .server(.long), body: .session(.slowlog)),
                 Command(
                     "SLOWLOG LEN", "Counts the entries.",
                     since: "2.2.12", group: .server, complexity: "O(1)",
                     flags: [.admin, .loading, .stale],
                     tips:
                         "request_policy:all_nodes response_policy:agg_sum nondeterministic_output",
-                    body: .session(.slowlog)),
+                    does: .server(.brief), body: .session(.slowlog)),
                 Command(
                     "SLOWLOG RESET", "Removes all entries.",
                     since: "2.2.12", group: .server, complexity: "O(N) for N entries.",
                     flags: [.admin, .loading, .stale],
                     tips: "request_policy:all_nodes response_policy:all_succeeded",
-                    body: .session(.slowlog)),
+                    does: .server(.long), body: .session(.slowlog)),
                 .help(of: "SLOWLOG", since: "6.2.0"),
             ]),
         .container(
@@ -85,47 +86,44 @@ enum AdminCommands {
                 Command(
                     "LATENCY DOCTOR", "Says in words what took long on this node.",
                     since: "2.8.13", group: .server, complexity: "O(1)",
-                    flags: [.admin, .noScript, .loading, .stale],
-                    tips: special,
-                    differs: "The report's text is different. " + events,
+                    flags: [.admin, .noScript, .loading, .stale], tips: special,
+                    differs: "The report's text is different. " + events, does: .server(.brief),
                     body: .session(.latency)),
                 Command(
                     "LATENCY GRAPH event", "Draws the latest samples of an event.",
                     since: "2.8.13", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale], tips: special, differs: events,
-                    body: .session(.latency)),
+                    does: .server(.brief), body: .session(.latency)),
                 Command(
                     "LATENCY HISTORY event", "Answers the samples of an event.",
                     since: "2.8.13", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale], tips: special, differs: events,
-                    body: .session(.latency)),
+                    does: .server(.brief), body: .session(.latency)),
                 Command(
                     "LATENCY LATEST", "Answers the latest sample of each event.",
                     since: "2.8.13", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale], tips: special, differs: events,
-                    body: .session(.latency)),
+                    does: .server(.brief), body: .session(.latency)),
                 Command(
                     "LATENCY RESET [event [event ...]]",
                     "Forgets the samples of some or all events.",
                     since: "2.8.13", group: .server, complexity: "O(1)",
                     flags: [.admin, .noScript, .loading, .stale],
-                    tips: "request_policy:all_nodes response_policy:all_succeeded",
-                    differs: events,
-                    body: .session(.latency)),
+                    tips: "request_policy:all_nodes response_policy:all_succeeded", differs: events,
+                    does: .server(.brief), body: .session(.latency)),
                 Command(
                     "LATENCY HISTOGRAM [command [command ...]]",
                     "Answers how often commands took how long on this node.",
                     since: "7.0.0", group: .server, complexity: "O(N) for N commands.",
-                    flags: [.admin, .noScript, .loading, .stale],
-                    tips: special,
+                    flags: [.admin, .noScript, .loading, .stale], tips: special,
                     differs: "Commands are counted on the node that executes them.",
-                    body: .session(.latency)),
+                    does: .server(.long), body: .session(.latency)),
                 .help(of: "LATENCY", since: "2.8.13"),
             ]),
         Command(
             "LOLWUT [VERSION version:integer]", "Draws a bird and names the version.",
             since: "5.0.0", group: .server, complexity: "O(1)", flags: [.readonly, .fast],
-            differs: "Draws Martlet's bird for every version.",
+            differs: "Draws Martlet's bird for every version.", does: .server(.brief),
             body: .session(.lolwut)),
         Command(
             "ROLE", "Returns the replication role.",
@@ -134,18 +132,19 @@ enum AdminCommands {
             level: ApplyLevel.failover,
             differs:
                 "Every node is a master with offset 0 and no replicas, except on its replica port and while it is cut off.",
-            body: .session(.role)),
+            does: .server(.brief), body: .session(.role)),
         Command(
             "MODULE", "Commands about modules.",
             since: "4.0.0", group: .server, complexity: "Depends on the subcommand.", flags: [],
-            arity: -2, level: ApplyLevel.valkeyCommands, body: .session(.module),
+            arity: -2, level: ApplyLevel.valkeyCommands, does: .server(.long),
+            body: .session(.module),
             subcommands: [
                 Command(
                     "MODULE LIST", "Lists the loaded modules.",
                     since: "4.0.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
                     tips: "nondeterministic_output_order", level: ApplyLevel.valkeyCommands,
                     differs: "The list is empty, because Martlet cannot load modules.",
-                    body: .session(.module)),
+                    does: .server(.brief), body: .session(.module)),
                 .help(of: "MODULE", level: ApplyLevel.valkeyCommands),
             ]),
     ]

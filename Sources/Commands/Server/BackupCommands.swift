@@ -8,24 +8,24 @@ package enum BackupCommands {
         Command(
             "BACKUP.CLUSTER", "Answers what a backup needs that is in no shard.",
             since: "0.1.0", group: .server, complexity: "O(N) for N parameters.",
-            flags: [.admin, .noScript],
-            body: .session(.backupCluster)),
+            flags: [.admin, .noScript], does: .server(.long), body: .session(.backupCluster)),
         Command(
             "BACKUP.SHARD slot:integer",
             "Answers how far a slot's shard is: what a backup of it must have.",
             since: "0.1.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-            body: .session(.backupShard)),
+            does: .server(.brief), body: .session(.backupShard)),
         Command(
             "BACKUP.READ slot:integer index:integer offset:integer",
             "Answers a part of a snapshot of a slot's shard.",
             since: "0.1.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-            body: .session(.backupRead)),
+            does: .server(.brief), rights: .readsAll, body: .session(.backupRead)),
         Command(
             "BACKUP.WRITE database key:string offset:integer records [LAST]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
             flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
-            body: .session(.backupWrite), wholeBody: .write(write)),
+            does: .write(.long, .anyKeys, .none), rights: .writesAny, body: .session(.backupWrite),
+            wholeBody: .write(write)),
     ]
 
     /// Stands among the parameters of `BACKUP.CLUSTER` for each user. Its value has the arguments of `ACL SETUSER`, each behind its

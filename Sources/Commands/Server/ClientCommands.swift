@@ -12,22 +12,24 @@ enum ClientCommands {
                     IDs are unique across the cluster: the bits above the low 36 identify the \
                     node. A proxy counts from a random number above 2^52.
                     """,
-                body: .session(.client)),
+                does: .server(.brief), traits: [.describesConnection], body: .session(.client)),
             Command(
                 "CLIENT SETNAME connection-name", "Names the connection.",
                 since: "2.6.9", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale], body: .session(.client)),
+                flags: [.noScript, .loading, .stale], does: .server(.brief), traits: [.passesPause],
+                body: .session(.client)),
             Command(
                 "CLIENT GETNAME", "Answers the connection's name.",
                 since: "2.6.9", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale], body: .session(.client)),
+                flags: [.noScript, .loading, .stale], does: .server(.brief),
+                traits: [.describesConnection], body: .session(.client)),
             Command(
                 "CLIENT SETINFO <attr: LIB-NAME libname | LIB-VER libver>",
                 "Tells which client library the connection comes from.",
                 since: "7.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
                 tips: "request_policy:all_nodes response_policy:all_succeeded",
-                body: .session(.client)),
+                does: .server(.brief), traits: [.passesPause], body: .session(.client)),
             Command(
                 "CLIENT INFO", "Describes the connection.",
                 since: "6.2.0", group: .connection, complexity: "O(1)",
@@ -37,7 +39,7 @@ enum ClientCommands {
                     `rbs`, `rbp`, `obl` and `oll` are 0. Includes `lib-name` and `lib-ver`, as in \
                     Redis 7.2.
                     """,
-                body: .session(.client)),
+                does: .server(.brief), traits: [.describesConnection], body: .session(.client)),
             Command(
                 "CLIENT LIST [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>]@5.0.0"
                     + " [id: ID <client-id:integer [client-id ...]>]@6.2.0",
@@ -50,7 +52,7 @@ enum ClientCommands {
                     cluster port it lists all clients of this node. The fields are those of \
                     `CLIENT INFO`.
                     """,
-                body: .session(.client)),
+                does: .server(.long), body: .session(.client)),
             Command(
                 "CLIENT KILL <filter: ip:port:string | <new-format: [ID client-id:integer]@2.8.12"
                     + " | [normal_master_slave_pubsub: TYPE <NORMAL | MASTER | SLAVE | REPLICA"
@@ -65,14 +67,14 @@ enum ClientCommands {
                     returns an error if some may remain on an unreachable one. With `TYPE` alone, \
                     and on the cluster port, it closes only this node's clients.
                     """,
-                body: .session(.client)),
+                does: .server(.long), body: .session(.client)),
             Command(
                 "CLIENT UNBLOCK client-id:integer [TIMEOUT | ERROR]",
                 "Ends the wait of another connection.",
                 since: "5.0.0", group: .connection, complexity: "O(N) for N connections.",
                 flags: [.admin, .noScript, .loading, .stale],
                 differs: "Reaches clients of other nodes and proxies only on the standalone port.",
-                body: .session(.client)),
+                does: .server(.long), body: .session(.client)),
             Command(
                 "CLIENT PAUSE timeout:integer [mode: WRITE | ALL]@6.2.0",
                 "Suspends the commands of clients for some time.",
@@ -84,7 +86,7 @@ enum ClientCommands {
                     `CLIENT UNPAUSE` are exempt. On the cluster port it pauses only this node's \
                     clients; forwarded requests, expiry and eviction continue.
                     """,
-                body: .session(.client)),
+                does: .server(.brief), traits: [.clusterWide, .runsLast], body: .session(.client)),
             Command(
                 "CLIENT UNPAUSE", "Ends a `CLIENT PAUSE`.",
                 since: "6.2.0", group: .connection, complexity: "O(1)",
@@ -93,37 +95,37 @@ enum ClientCommands {
                     On the standalone port it ends all pauses in the cluster. On the cluster port it \
                     ends only a pause that was sent to that port of this node.
                     """,
+                does: .server(.brief), traits: [.passesPause, .clusterWide],
                 body: .session(.client)),
             Command(
                 "CLIENT REPLY <ON | OFF | SKIP>", "Says whether the connection wants replies.",
                 since: "3.2.0", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale], body: .session(.client)),
+                flags: [.noScript, .loading, .stale], does: .server(.brief),
+                traits: [.changesReplies], body: .session(.client)),
             Command(
                 "CLIENT NO-EVICT <enabled: ON | OFF>",
                 "Keeps the connection from being closed when memory is short.",
                 since: "7.0.0", group: .connection, complexity: "O(1)",
                 flags: [.admin, .noScript, .loading, .stale],
                 differs: "Has no effect: clients are never evicted under memory pressure.",
-                body: .session(.client)),
+                does: .server(.brief), body: .session(.client)),
             Command(
                 "CLIENT NO-TOUCH <enabled: ON | OFF>",
                 "Keeps the connection's commands, except TOUCH, from counting as a use of their keys.",
                 since: "7.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
                 differs: "The connection's writes still update access statistics on followers.",
-                body: .session(.client)),
+                does: .server(.brief), body: .session(.client)),
             Command(
                 "CLIENT GETREDIR", "Answers which client gets the connection's invalidations.",
                 since: "6.0.0", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale],
-
-                body: .session(.client)),
+                flags: [.noScript, .loading, .stale], does: .server(.brief),
+                traits: [.describesConnection], body: .session(.client)),
             Command(
                 "CLIENT TRACKINGINFO", "Describes how the connection is tracked.",
                 since: "6.2.0", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale],
-
-                body: .session(.client)),
+                flags: [.noScript, .loading, .stale], does: .server(.brief),
+                traits: [.describesConnection], body: .session(.client)),
             Command(
                 "CLIENT TRACKING <status: ON | OFF> [REDIRECT client-id:integer]"
                     + " [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
@@ -134,14 +136,13 @@ enum ClientCommands {
                     On the cluster port, the `REDIRECT` target must be a client of the same node. For a script, the \
                     keys in `KEYS` are tracked. At most 1000 prefixes are allowed.
                     """,
-                body: .session(.client)),
+                does: .server(.brief), traits: [.changesReplies], body: .session(.client)),
             Command(
                 "CLIENT CACHING <mode: YES | NO>",
                 "Says whether the keys of the next command are tracked.",
                 since: "6.0.0", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale],
-
-                body: .session(.client)),
+                flags: [.noScript, .loading, .stale], does: .server(.brief),
+                traits: [.changesReplies], body: .session(.client)),
             .help(of: "CLIENT", .connection),
         ])
 }

@@ -13,7 +13,7 @@ enum ClusterCommands {
                     Waits up to 1 s for an election, then names the last known leader. For \
                     replicas, see `READONLY`. Ranges of different shards are never merged.
                     """,
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER SHARDS", "Answers which nodes serve which slots, with their state.",
                 since: "7.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
@@ -22,7 +22,7 @@ enum ClusterCommands {
                     Lists each shard's current or last known leader. For replicas, see `READONLY`. \
                     `replication-offset` is 0.
                     """,
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER NODES", "Describes the nodes, a line each.",
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
@@ -32,7 +32,7 @@ enum ClusterCommands {
                     The port after `@` is the peer port, and the epoch \
                     is the cluster metadata epoch.
                     """,
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER INFO", "Describes the cluster.",
                 since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.stale],
@@ -41,15 +41,15 @@ enum ClusterCommands {
                     `cluster_state` is `fail` while a shard has no leader. Message counters are 0, \
                     and epochs are the cluster metadata epoch.
                     """,
-                body: .session(.cluster)),
+                does: .server(.brief), body: .session(.cluster)),
             Command(
                 "CLUSTER MYID", "Answers this node's id.",
                 since: "3.0.0", group: .cluster, complexity: "O(1)", flags: [.stale],
-                body: .session(.cluster)),
+                does: .server(.brief), body: .session(.cluster)),
             Command(
                 "CLUSTER KEYSLOT key:string", "Answers the slot of a key.",
                 since: "3.0.0", group: .cluster, complexity: "O(N) for a key of N bytes.",
-                flags: [.stale], body: .session(.cluster)),
+                flags: [.stale], does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER COUNTKEYSINSLOT slot:integer",
                 "Counts the keys that this node has in a slot.",
@@ -57,7 +57,7 @@ enum ClusterCommands {
                 differs: """
                     A follower of the slot's shard reads its local replica, which may be stale.
                     """,
-                body: .session(.cluster)),
+                does: .server(.brief), body: .session(.cluster)),
             Command(
                 "CLUSTER GETKEYSINSLOT slot:integer count",
                 "Answers keys that this node has in a slot.",
@@ -66,32 +66,32 @@ enum ClusterCommands {
                 differs: """
                     A follower of the slot's shard reads its local replica, which may be stale.
                     """,
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER LINKS", "Answers the links to other nodes that are up.",
                 since: "7.0.0", group: .cluster, complexity: "O(N) for N nodes.", flags: [.stale],
                 tips: "nondeterministic_output",
                 differs: "Lists only some of the connections between nodes. Buffer sizes are 0.",
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER REPLICAS node-id", "Lists the replicas of a master.",
                 since: "5.0.0", group: .cluster, complexity: "O(N) for N nodes.",
                 flags: [.admin, .stale], tips: "nondeterministic_output",
                 differs: "Empty, except after `READONLY` in a single-shard cluster.",
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER SLAVES node-id", "Lists the replicas of a master.",
                 since: "3.0.0", group: .cluster, complexity: "O(N) for N nodes.",
                 flags: [.admin, .stale], tips: "nondeterministic_output", deprecatedSince: "5.0.0",
                 replacedBy: "`CLUSTER REPLICAS`",
                 differs: "Empty, except after `READONLY` in a single-shard cluster.",
-                body: .session(.cluster)),
+                does: .server(.long), body: .session(.cluster)),
             Command(
                 "CLUSTER MYSHARDID",
                 "Answers the ID of this node's shard.",
                 since: "7.2.0", group: .cluster, complexity: "O(1)", flags: [.stale],
                 differs: "Returns the node ID, or that of its master in `CLUSTER NODES`.",
-                body: .session(.cluster)),
+                does: .server(.brief), body: .session(.cluster)),
             .help(of: "CLUSTER", .cluster, body: .cluster),
         ])
 }

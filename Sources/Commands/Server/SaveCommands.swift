@@ -11,13 +11,13 @@ enum SaveCommands {
                 Blocks only its own connection, and writes no RDB file: use `martlet backup` or \
                 `martlet export`. An unchanged replica keeps its snapshot. A proxy refuses it.
                 """,
-            body: .session(.save)),
+            does: .server(.long), body: .session(.save)),
         Command(
             "BGSAVE [SCHEDULE@3.2.2]", "Starts a snapshot of every replica on this node.",
             since: "1.0.0", group: .server, complexity: "O(1)",
             flags: [.admin, .noScript, .noAsyncLoading], level: ApplyLevel.saves,
             differs: "See `SAVE`. `SCHEDULE` queues it behind a save in progress.",
-            body: .session(.bgsave)),
+            does: .server(.brief), body: .session(.bgsave)),
         Command(
             "LASTSAVE", "Returns the Unix time of this node's last completed save.",
             since: "1.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale, .fast],
@@ -27,6 +27,6 @@ enum SaveCommands {
                 The time at which that save began, or else the node started. Every successful \
                 `BGSAVE` raises it; automatic snapshots don't. Not available in scripts.
                 """,
-            body: .session(.lastsave)),
+            does: .server(.brief), body: .session(.lastsave)),
     ]
 }

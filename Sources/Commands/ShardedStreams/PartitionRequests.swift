@@ -12,7 +12,7 @@ package enum PartitionRequests {
             "SHARDING-BEGIN key count:integer field", flags: [.write, .coordinates],
             .write(begin, peek: peekBegin)),
         row("SHARDING-READY key incarnation", flags: [.write], .write(ready)),
-        row("SHARDING-GET key", flags: [.readonly], .read(get)),
+        row("SHARDING-GET key", flags: [.readonly], on: .follower, .read(get)),
         row(
             "SHARDING-AWAIT key incarnation [BLOCK milliseconds]", flags: [.readonly, .blocking],
             .read(awaitReady)),
@@ -28,10 +28,16 @@ package enum PartitionRequests {
             """, flags: [.readonly, .blocking, .movableKeys], .read(awaitEntries)),
     ]
 
-    private static func row(_ line: String, flags: CommandFlags, _ body: Command.Body) -> Command {
-        Command(
+    private static func row(
+        _ line: String, flags: CommandFlags, on replica: CommandBehavior.Replica = .leader,
+        _ body: Command.Body
+    ) -> Command {
+        let isWrite = flags.contains(.write)
+        return Command(
             line, "", since: "", group: .stream, complexity: "O(1)", flags: flags,
-            keys: flags.contains(.write) ? "RW update" : "RO", body: body)
+            keys: isWrite ? "RW update" : "RO",
+            does: isWrite ? .write(.brief, .namedKeys, .none) : .read(.brief, .namedKeys, replica),
+            body: body)
     }
 
     // MARK: The stream's own key

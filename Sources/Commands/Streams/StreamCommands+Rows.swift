@@ -28,6 +28,7 @@ extension StreamCommands {
                 `DELAY` and `AT` are Martlet extensions: the entry gets its ID immediately and \
                 becomes visible at the given time. IDs use the shard's clock. \(trimmingDiffers)
                 """,
+            does: .write(.brief, .namedKeys, .addEntry), sharded: .xadd,
             body: .write(xadd, peek: peekXadd)),
         Command(
             """
@@ -35,45 +36,55 @@ extension StreamCommands {
             """,
             "Sets how long a stream knows what producers have added, and how many entries of each.",
             since: "8.6.0", group: .stream, complexity: "O(1)", flags: [.write, .fast],
-            keys: "RW update", body: .write(xcfgset, peek: peekXcfgset)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .none), sharded: .xcfgset,
+            body: .write(xcfgset, peek: peekXcfgset)),
         Command(
             "XDEL key id [id ...]", "Removes entries from a stream, and answers how many.",
             since: "5.0.0", group: .stream, complexity: "O(N log M) for N IDs and M entries.",
-            flags: [.write, .fast], keys: "RW delete", body: .write(xdel, peek: peekXdel)),
+            flags: [.write, .fast], keys: "RW delete",
+            does: .write(.brief, .namedKeys, .removeEntries("xdel")), sharded: .xdel,
+            body: .write(xdel, peek: peekXdel)),
         Command(
             "XDELEX key [condition: KEEPREF | DELREF | ACKED] IDS numids:integer id [id ...]",
             "Removes entries from a stream, and what groups have of them or unless they need them.",
             since: "8.2.0", group: .stream, complexity: "O(N log M) for N IDs and M entries.",
-            flags: [.write, .fast], keys: "RW delete", body: .write(xdelex, peek: peekXdelex)),
+            flags: [.write, .fast], keys: "RW delete",
+            does: .write(.brief, .namedKeys, .removeEntries("xdel")), sharded: .xdelex,
+            body: .write(xdelex, peek: peekXdelex)),
         Command(
             "XLEN key", "Answers how many entries a stream has.",
             since: "5.0.0", group: .stream, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO", body: .read(xlen)),
+            keys: "RO", does: .read(.brief, .namedKeys, .follower), sharded: .xlen,
+            body: .read(xlen)),
         Command(
             "XRANGE key start end [COUNT count]",
             "Answers the entries of a stream whose IDs are in a range.",
             since: "5.0.0", group: .stream, complexity: "O(log N + M) for M entries of N.",
-            flags: [.readonly], keys: "RO access", body: .read(xrange)),
+            flags: [.readonly], keys: "RO access", does: .read(.long, .namedKeys, .follower),
+            sharded: .xrange, body: .read(xrange)),
         Command(
             "XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
             "Answers the entries of streams that come after the given IDs, and may wait for them.",
             since: "5.0.0", group: .stream,
             complexity: "O(log N + M) for each stream, with M entries of N in the reply.",
             flags: [.readonly, .blocking, .movableKeys], keys: "RO access",
-            differs: "`+` stands for the last entry, as in Redis 7.4.", body: .read(xread)),
+            differs: "`+` stands for the last entry, as in Redis 7.4.",
+            does: .read(.long, .namedKeys, .leader), sharded: .xread, body: .read(xread)),
         Command(
             "XREVRANGE key end start [COUNT count]",
             "Answers the entries of a stream whose IDs are in a range, the last ones first.",
             since: "5.0.0", group: .stream, complexity: "O(log N + M) for M entries of N.",
-            flags: [.readonly], keys: "RO access", body: .read(xrevrange)),
+            flags: [.readonly], keys: "RO access", does: .read(.long, .namedKeys, .follower),
+            sharded: .xrevrange, body: .read(xrevrange)),
         Command(
             """
             XSETID key last-id [ENTRIESADDED entries_added:integer]@7.0.0
             [MAXDELETEDID max_deleted_entry_id]@7.0.0
             """,
             "Sets the last ID of a stream, which the next one must exceed.",
-            since: "5.0.0", group: .stream, complexity: "O(1)",
-            flags: [.write, .denyOOM, .fast], keys: "RW update", body: .write(xsetid)),
+            since: "5.0.0", group: .stream, complexity: "O(1)", flags: [.write, .denyOOM, .fast],
+            keys: "RW update", does: .write(.brief, .namedKeys, .change("xsetid", .stream)),
+            body: .write(xsetid)),
         Command(
             """
             XTRIM key <trim: <strategy: MAXLEN | MINID@6.2.0> [operator: = | ~] threshold
@@ -84,7 +95,8 @@ extension StreamCommands {
             complexity: "O(log N) for a stream of N entries; with `DELREF` and `ACKED` O(M) for M"
                 + " entries that are removed.",
             flags: [.write], keys: "RW delete", tips: "nondeterministic_output",
-            differs: trimmingDiffers, body: .write(xtrim, peek: peekXtrim)),
+            differs: trimmingDiffers, does: .write(.long, .namedKeys, .removeEntries("xtrim")),
+            sharded: .xtrim, body: .write(xtrim, peek: peekXtrim)),
     ]
 
     private static let queueRows: [Command] = [
@@ -92,13 +104,15 @@ extension StreamCommands {
             "STREAM.GET key [GROUP group]",
             "Answers what is set of a stream and of a work queue, and how many entries it has where.",
             since: "0.1.0", group: .stream, complexity: "O(1)", flags: [.readonly, .fast],
-            keys: "RO access", body: .read(streamGet)),
+            keys: "RO access", does: .read(.brief, .namedKeys, .follower), sharded: .streamGet,
+            body: .read(streamGet)),
         Command(
             "STREAM.REDRIVE key [COUNT count]",
             "Puts dead letters back into their stream, the oldest first, and answers how many.",
             since: "0.1.0", group: .stream, complexity: "O(N log M) for N of M dead letters.",
             flags: [.write, .denyOOM], keys: "RW update", tips: "nondeterministic_output",
-            body: .write(streamRedrive, peek: peekStreamRedrive)),
+            does: .write(.long, .anyKeys, .change("stream.redrive", .module)),
+            sharded: .streamRedrive, body: .write(streamRedrive, peek: peekStreamRedrive)),
         Command(
             """
             STREAM.SET key [MAXLEN count] [MAXAGE milliseconds] [keep: KEEP <all: ALL | UNACKED>]
@@ -109,7 +123,8 @@ extension StreamCommands {
             """,
             "Sets which entries a stream keeps, spreads it over the shards, and makes a group a work queue.",
             since: "0.1.0", group: .stream, complexity: "O(1)", flags: [.write, .denyOOM, .fast],
-            keys: "RW update", body: .write(streamSet, peek: peekStreamSet)),
+            keys: "RW update", does: .write(.brief, .namedKeys, .change("stream.set", .module)),
+            sharded: .streamSet, body: .write(streamSet, peek: peekStreamSet)),
     ]
 
     private static let scheduleRows: [Command] = [
@@ -121,12 +136,14 @@ extension StreamCommands {
             "Adds an entry to a stream at each multiple of a period, and answers the next one's ID.",
             since: "0.1.0", group: .stream, complexity: "O(log N) for N scheduled entries.",
             flags: [.write, .denyOOM, .fast], keys: "RW update", tips: "nondeterministic_output",
-            body: .write(streamEvery, peek: peekStreamEvery)),
+            does: .write(.brief, .namedKeys, .change("stream.every", .module)),
+            sharded: .streamEvery, body: .write(streamEvery, peek: peekStreamEvery)),
         Command(
             "STREAM.SCHEDULED key start end [COUNT count]",
             "Answers the entries whose time to enter a stream has yet to come.",
             since: "0.1.0", group: .stream, complexity: "O(log N + M) for M entries of N.",
-            flags: [.readonly], keys: "RO access", body: .read(streamScheduled)),
+            flags: [.readonly], keys: "RO access", does: .read(.long, .namedKeys, .follower),
+            sharded: .streamScheduled, body: .read(streamScheduled)),
     ]
 
     private static let consumerRows: [Command] = [
@@ -134,7 +151,8 @@ extension StreamCommands {
             "XACK key group id [id ...]",
             "Acknowledges entries that consumers of a group have got, and answers how many.",
             since: "5.0.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
-            flags: [.write, .fast], keys: "RW update", body: .write(xack, peek: peekXack)),
+            flags: [.write, .fast], keys: "RW update", does: .write(.brief, .namedKeys, .none),
+            sharded: .xack, body: .write(xack, peek: peekXack)),
         Command(
             """
             XACKDEL key group [condition: KEEPREF | DELREF | ACKED] IDS numids:integer id [id ...]
@@ -142,12 +160,14 @@ extension StreamCommands {
             "Acknowledges entries and removes them from the stream.",
             since: "8.2.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast], keys: "RW update delete",
+            does: .write(.brief, .namedKeys, .removeEntries("xdel")), sharded: .xackdel,
             body: .write(xackdel, peek: peekXackdel)),
         Command(
             "XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]",
             "Gives a consumer the next entries that others have not acknowledged for long.",
             since: "6.2.0", group: .stream, complexity: "O(N log M) for N entries passed of M.",
             flags: [.write, .fast, .handsOut], keys: "RW delete", tips: "nondeterministic_output",
+            does: .write(.brief, .namedKeys, .consumers), sharded: .xautoclaim,
             body: .write(xautoclaim, peek: peekXautoclaim)),
         Command(
             """
@@ -157,6 +177,7 @@ extension StreamCommands {
             "Gives a consumer entries that others have not acknowledged.",
             since: "5.0.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast, .handsOut], keys: "RW update", tips: "nondeterministic_output",
+            does: .write(.brief, .namedKeys, .consumers), sharded: .xclaim,
             body: .write(xclaim, peek: peekXclaim)),
         Command(
             """
@@ -170,6 +191,7 @@ extension StreamCommands {
                 `DELAY` and `REASON` are Martlet extensions. A work queue redelivers the entries \
                 automatically after a delay, and ignores `FORCE`.
                 """,
+            does: .write(.brief, .namedKeys, .none), sharded: .xnack,
             body: .write(xnack, peek: peekXnack)),
         Command(
             """
@@ -180,7 +202,7 @@ extension StreamCommands {
             since: "5.0.0", group: .stream,
             complexity: "O(N) for N consumers; with a range O(M) for M pending entries passed.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-            body: .read(xpending)),
+            does: .read(.long, .namedKeys, .follower), sharded: .xpending, body: .read(xpending)),
         Command(
             """
             XREADGROUP <group_consumer: GROUP group consumer> [COUNT count] [BLOCK milliseconds]
@@ -196,6 +218,7 @@ extension StreamCommands {
                 entries list. If a group or consumer is named `streams`, `GROUP` must be the first \
                 option.
                 """,
+            does: .write(.long, .anyKeys, .consumers), sharded: .xreadgroup,
             body: .write(xreadgroup, peek: peekXreadgroup, weigh: weighXreadgroup)),
     ]
 
@@ -215,21 +238,26 @@ extension StreamCommands {
                     `ENTRIESREAD` is capped at the stream's `entries-added`, as in later versions \
                     of Redis.
                     """,
-                body: .write(xgroupCreate, peek: peekXgroupCreate)),
+                does: .write(.brief, .namedKeys, .change("xgroup-create", .stream)),
+                sharded: .groupCreate, body: .write(xgroupCreate, peek: peekXgroupCreate)),
             Command(
                 "XGROUP CREATECONSUMER key groupname consumername", "Adds a consumer to a group.",
                 since: "6.2.0", group: .stream, complexity: "O(1)", flags: [.write, .denyOOM],
-                keys: "RW insert",
+                keys: "RW insert", does: .write(.brief, .namedKeys, .consumers),
+                sharded: .groupCreateConsumer,
                 body: .write(xgroupCreateConsumer, peek: peekXgroupCreateConsumer)),
             Command(
                 "XGROUP DELCONSUMER key groupname consumername",
                 "Removes a consumer, and answers how many entries it had not acknowledged.",
                 since: "5.0.0", group: .stream, complexity: "O(1)", flags: [.write],
-                keys: "RW delete", body: .write(xgroupDelConsumer, peek: peekXgroupDelConsumer)),
+                keys: "RW delete", does: .write(.brief, .namedKeys, .consumers),
+                sharded: .groupDeleteConsumer,
+                body: .write(xgroupDelConsumer, peek: peekXgroupDelConsumer)),
             Command(
                 "XGROUP DESTROY key groupname", "Removes a group.",
                 since: "5.0.0", group: .stream, complexity: "O(1)", flags: [.write],
-                keys: "RW delete", body: .write(xgroupDestroy, peek: peekXgroupDestroy)),
+                keys: "RW delete", does: .write(.brief, .namedKeys, .destroyGroup),
+                sharded: .groupDestroy, body: .write(xgroupDestroy, peek: peekXgroupDestroy)),
             .help(of: "XGROUP", .stream),
             Command(
                 """
@@ -242,7 +270,8 @@ extension StreamCommands {
                     `ENTRIESREAD` is capped at the stream's `entries-added`, as in later versions \
                     of Redis.
                     """,
-                body: .write(xgroupSetID)),
+                does: .write(.brief, .namedKeys, .change("xgroup-setid", .stream)),
+                sharded: .groupSetID, body: .write(xgroupSetID)),
         ])
 
     private static let informationRow = Command.container(
@@ -253,12 +282,15 @@ extension StreamCommands {
                 since: "5.0.0", group: .stream, complexity: "O(N) for N consumers.",
                 flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
                 differs: "Includes `inactive`, as in Redis 7.2.",
+                does: .read(.long, .namedKeys, .follower), sharded: .information,
                 body: .read(xinfoConsumers)),
             Command(
                 "XINFO GROUPS key", "Describes the groups of a stream.",
                 since: "5.0.0", group: .stream, complexity: "O(N) for N groups.",
                 flags: [.readonly], keys: "RO access",
-                differs: "`lag` is known in more cases, as in Redis 8.", body: .read(xinfoGroups)),
+                differs: "`lag` is known in more cases, as in Redis 8.",
+                does: .read(.long, .namedKeys, .follower), sharded: .information,
+                body: .read(xinfoGroups)),
             .help(of: "XINFO", .stream),
             Command(
                 "XINFO STREAM key [full: FULL [COUNT count]]",
@@ -271,6 +303,7 @@ extension StreamCommands {
                     entries. Includes `active-time`, as in Redis 8.8, and also `nacked-count` and \
                     the `XADD … IDMP` fields when those features are used.
                     """,
+                does: .read(.long, .namedKeys, .follower), sharded: .information,
                 body: .read(xinfoStream)),
         ])
 }

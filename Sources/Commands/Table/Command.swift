@@ -64,6 +64,12 @@ package final class Command: Sendable {
     package let keys: KeySpecification
     /// How a request says that it may wait; `nil` when none may.
     package let block: BlockOption?
+    package let behavior: CommandBehavior
+    package let traits: [CommandTrait]
+    let rights: CommandNeeds.Peculiarity
+    package let splitting: Splitting?
+    package let shardedUse: ShardedUse
+    package let storeOperation: StorePlan.Operation?
     package let body: Body
     package let wholeBody: WholeBody?
     package let subcommands: [Command]
@@ -74,7 +80,7 @@ package final class Command: Sendable {
     ///   - summary: What it does, in a sentence.
     ///   - since: See ``CommandDocumentation/since``.
     ///   - group: The page of the docs that it's on.
-    ///   - complexity: As `COMMAND DOCS` says it; a command that is `O(1)` is taken for a brief one.
+    ///   - complexity: As `COMMAND DOCS` says it.
     ///   - flags: What is special about it.
     ///   - keys: What is done with its keys: see ``KeySpecification``.
     ///   - keyNotes: What `COMMAND INFO` adds about the keys.
@@ -85,6 +91,12 @@ package final class Command: Sendable {
     ///   - deprecatedSince: The version of Redis that advises against it.
     ///   - replacedBy: What is to be used instead.
     ///   - differs: See ``CommandDocumentation/differs``.
+    ///   - behavior: Its duration, reach, follower safety and keyspace events.
+    ///   - traits: Any special treatment.
+    ///   - rights: The ACL permissions that `keys` can't express.
+    ///   - splitting: How a request with keys in several slots is merged; `nil` refuses it.
+    ///   - sharded: What it does with a sharded stream.
+    ///   - store: What a subcommand of `SCRIPT` or `FUNCTION` asks of the shards.
     ///   - body: What runs it.
     ///   - wholeBody: What runs it on a whole database.
     ///   - subcommands: The rows of a container.
@@ -94,7 +106,9 @@ package final class Command: Sendable {
         complexity: String, flags: CommandFlags, keys: String = "", keyNotes: String? = nil,
         tips: String = "", categories: CommandCategories? = nil, arity: Int? = nil,
         level: UInt16? = nil, deprecatedSince: String? = nil, replacedBy: String? = nil,
-        differs: String? = nil,
+        differs: String? = nil, does behavior: CommandBehavior, traits: [CommandTrait] = [],
+        rights: CommandNeeds.Peculiarity = .none, splitting: Splitting? = nil,
+        sharded: ShardedUse = .refused, store: StorePlan.Operation? = nil,
         body: Body, wholeBody: WholeBody? = nil, subcommands: [Command] = []
     ) {
         let syntax = SyntaxLine(of: line)
@@ -106,6 +120,8 @@ package final class Command: Sendable {
         self.categories = (categories ?? group.categories).union(.init(impliedBy: flags))
         self.keys = KeySpecification(syntax.keys, flags: keys, notes: keyNotes)
         block = BlockOption(of: syntax)
+        (self.behavior, self.traits, self.rights) = (behavior, traits, rights)
+        (self.splitting, shardedUse, storeOperation) = (splitting, sharded, store)
         self.body = body
         self.wholeBody = wholeBody
         self.subcommands = subcommands
@@ -134,11 +150,14 @@ package final class Command: Sendable {
     ) -> Command {
         Command(
             name, summary, since: since, group: group, complexity: "Depends on the subcommand.",
-            flags: [], categories: [], arity: -2, body: .session(body), subcommands: subcommands)
+            flags: [], categories: [], arity: -2, does: .server(.long), body: .session(body),
+            subcommands: subcommands)
     }
 
-    /// Whether Redis has no such command (`CL.THROTTLE` is a module's).
-    package var isOwn: Bool { name.contains(".") || name == "once" }
+    /// `nil` unless the node runs it.
+    package var sessionCommand: SessionCommand? {
+        if case .session(let command) = body { command } else { nil }
+    }
 
     /// Whether a request of `count` arguments may be for this command.
     package func acceptsCount(_ count: Int) -> Bool {

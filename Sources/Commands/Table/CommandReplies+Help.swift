@@ -34,6 +34,7 @@ extension Command {
     ) -> Command {
         Command(
             "\(container) HELP", "Lists the subcommands.", since: since, group: group,
-            complexity: "O(1)", flags: [.loading, .stale], level: level, body: .session(body))
+            complexity: "O(1)", flags: [.loading, .stale], level: level, does: .server(.brief),
+            body: .session(body))
     }
 }

@@ -353,7 +353,7 @@ package enum CommandReplies {
     ) -> [String] {
         let flags = command.keys.flags[number == 0 ? 0 : command.keys.flags.count - 1]
         guard flags.contains("variable_flags") else { return flags }
-        if command.name == "delex" { return [request.count > 4 ? "RW" : "RM", "delete"] }
+        if flags.contains("delete") { return [request.count > 4 ? "RW" : "RM", "delete"] }
         return switch CommandNeeds(command).access(toKey: number, of: request, after: 2) {
         case .read: ["RO", "access"]
         case .write: ["OW", "update"]

@@ -73,6 +73,8 @@ package struct CommandTable: Sendable {
         _read { yield commands[index] }
     }
 
+    package func command(named name: Span<UInt8>) -> Command? { find(name).map { commands[$0] } }
+
     /// The row that `name` names: a word, or container and subcommand with a bar between them.
     package func row(named name: Span<UInt8>) -> Int? {
         var bar = 0

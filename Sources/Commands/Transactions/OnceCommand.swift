@@ -25,6 +25,7 @@ package struct OnceCommand: Sendable {
         since: "0.1.0", group: .transactions,
         complexity: "O(N) for N bytes of queued commands and of their replies.",
         flags: [.write, .denyOOM], keys: "OW insert", categories: [.once, .transaction],
+        does: .write(.long, .namedKeys, .none), traits: [.once], rights: .once,
         body: .write(
             { _, _, _, _ throws(CommandError) in throw .onceOutsideTransaction },
             peek: { _, _, _, _ throws(CommandError) in throw .onceOutsideTransaction }))

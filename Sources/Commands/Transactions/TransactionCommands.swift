@@ -10,7 +10,7 @@ enum TransactionCommands {
                 slot; otherwise queuing fails with `CROSSSLOT`. Server commands such as `INFO` \
                 and `CONFIG` run before or after the atomic part.
                 """,
-            body: .session(.multi)),
+            does: .server(.brief), body: .session(.multi)),
         Command(
             "EXEC", "Runs the queued commands as one: all of them or none.",
             since: "1.2.0", group: .transactions, complexity: "Depends on the queued commands.",
@@ -19,11 +19,11 @@ enum TransactionCommands {
                 After `MOVED`, `TRYAGAIN` or `CLUSTERDOWN`, no command was executed. After \
                 `-UNCERTAIN`, the transaction was applied either completely or not at all.
                 """,
-            body: .session(.exec)),
+            does: .server(.long), body: .session(.exec)),
         Command(
             "DISCARD", "Drops the queued commands, and forgets the watched keys.",
             since: "2.0.0", group: .transactions, complexity: "O(N) for N queued commands.",
-            flags: flags, body: .session(.discard)),
+            flags: flags, does: .server(.brief), body: .session(.discard)),
         Command(
             "WATCH key [key ...]",
             "Makes the next `EXEC` do nothing if one of the keys has changed by then.",
@@ -34,11 +34,11 @@ enum TransactionCommands {
                 that is created and deleted again between `WATCH` and `EXEC` counts as unchanged. \
                 Rarely, `EXEC` aborts because a key was modified just before `WATCH`.
                 """,
-            body: .session(.watch)),
+            does: .server(.brief), body: .session(.watch)),
         Command(
             "UNWATCH", "Forgets the watched keys.",
             since: "2.2.0", group: .transactions, complexity: "O(1)", flags: flags,
-            body: .session(.unwatch)),
+            does: .server(.brief), body: .session(.unwatch)),
     ]
 
     private static let flags: CommandFlags = [.noScript, .loading, .stale, .fast, .allowBusy]

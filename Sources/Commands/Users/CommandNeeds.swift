@@ -25,6 +25,8 @@ struct CommandNeeds: Sendable {
         case readsAll
         /// It names a key as a snapshot does.
         case writesAny
+        /// It also reads its key, which holds the replies that it repeats.
+        case once
         case publishes
         case subscribes
         /// Its arguments are patterns, which a rule must have letter by letter.
@@ -47,20 +49,8 @@ struct CommandNeeds: Sendable {
             let reading: KeyAccess = flags.contains("access") ? .read : []
             return writes ? reading.union(.write) : reading
         }
-        // `ONCE` answers with the replies that its key holds.
-        access = (command.name == "once" ? .both : each.first ?? [], each.last ?? [])
-        peculiarity =
-            switch command.fullName {
-            case "set": .set
-            case "bitfield": .bitfield
-            case "sort", "sort_ro": .sort
-            case "backup.read": .readsAll
-            case "backup.write": .writesAny
-            case "publish", "spublish": .publishes
-            case "subscribe", "ssubscribe": .subscribes
-            case "psubscribe": .subscribesToPatterns
-            default: command.flags.contains(.noAuth) ? .free : .none
-            }
+        access = (command.rights == .once ? .both : each.first ?? [], each.last ?? [])
+        peculiarity = command.flags.contains(.noAuth) ? .free : command.rights
     }
 
     /// What a request does with its key of this number, from 0. `start` words precede the command.

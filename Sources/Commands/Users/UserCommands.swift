@@ -11,7 +11,7 @@ enum UserCommands {
         Command(
             "ACL", "Commands about users and their rights.", since: "6.0.0", group: .server,
             complexity: "Depends on the subcommand.", flags: [], arity: -2, level: ApplyLevel.users,
-            body: .session(.acl),
+            does: .server(.long), body: .session(.acl),
             subcommands: [
                 row(
                     "CAT [categoryname]", "Lists the categories, or the commands of one.",
@@ -20,7 +20,7 @@ enum UserCommands {
                 row(
                     "DELUSER username [username ...]",
                     "Removes users, and closes their connections.",
-                    differs: everywhere),
+                    differs: everywhere, traits: [.deletesUsers]),
                 row(
                     "DRYRUN username command [arg [arg ...]]",
                     "Answers whether a user may send a request.", since: "7.0.0"),
@@ -54,13 +54,12 @@ enum UserCommands {
 
     private static func row(
         _ line: String, _ summary: String, since: String = "6.0.0", flags: CommandFlags = .admin,
-        differs: String? = nil
+        differs: String? = nil, traits: [CommandTrait] = []
     ) -> Command {
         Command(
             "ACL " + line, summary, since: since, group: .server,
             complexity: "O(N) for N bytes of rules, or of the reply.",
             flags: flags.union([.noScript, .loading, .stale]), level: ApplyLevel.users,
-            differs: differs,
-            body: .session(.acl))
+            differs: differs, does: .server(.long), traits: traits, body: .session(.acl))
     }
 }

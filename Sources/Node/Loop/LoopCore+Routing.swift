@@ -226,7 +226,7 @@ extension LoopCore {
         }
         // In the middle of an entry, WATCH would take the changes that the entry has made so far for later ones.
         if !isWrite, replicas.isPartlyApplied(shard), !view.isPaused, !view.lacksRoom,
-            request[0].equalsIgnoringCase(text: "watch-keys")
+            row == services.executor.table.row(of: .watch)
         {
             return replicas.readAfterEntry(
                 request.bytes, at: location, on: shard, for: requester, using: &services)

@@ -12,15 +12,15 @@ enum ReplicaPort {
     {
         guard services.connections[requester.session].isOnReplicaPort else { return nil }
         if services.executor.table.rows[row].isPlainRead { return nil }
-        let name = services.executor.table.commands[row].fullName
-        // On a Redis replica these stay local.
-        if ["client|pause", "client|unpause", "script|flush"].contains(name) {
+        let command = services.executor.table.commands[row]
+        if command.traits.contains(.clusterWide) {
+            let name = command.fullName
             return services.refuse(
                 requester,
                 CommandError(
                     "ERR '\(name)' acts on the whole cluster: send it to the standalone port"))
         }
-        guard services.executor.table.commands[row].flags.contains(.write) || name == "backup.write"
+        guard command.flags.contains(.write) || command.sessionCommand == .backupWrite
         else { return nil }
         return services.refuse(
             requester, CommandError("READONLY You can't write against a read only replica."))
@@ -34,8 +34,10 @@ enum ReplicaPort {
 
     /// The `_RO` variant of a script call; `nil` for other requests. A replica runs a script until its first write.
     static func readOnlyForm(of request: borrowing Request) -> [UInt8]? {
-        let name = String(decoding: request.copy(0), as: UTF8.self).uppercased()
-        guard ["EVAL", "EVALSHA", "FCALL"].contains(name) else { return nil }
+        guard let command = CommandTable.standard.command(named: request[0]),
+            case .script(.run) = command.body, !command.flags.contains(.readonly)
+        else { return nil }
+        let name = command.name.uppercased()
         var bytes: [UInt8] = []
         bytes.append(
             request: [Array((name + "_RO").utf8)] + (1..<request.count).map { request.copy($0) })

@@ -455,11 +455,7 @@ extension LoopCore {
         guard services.connections[index].hasSocket else { return nil }
         let command = services.executor.table.commands[row]
         // Restarting a node doesn't end a cluster-wide pause, so a mistaken one must be cancellable, after a library's handshake.
-        let exempt = [
-            "auth", "hello", "select", "client|setinfo", "client|setname", "command|docs",
-            "client|unpause",
-        ]
-        if exempt.contains(command.fullName) {
+        if command.traits.contains(.passesPause) {
             return services.connections.pause.holdsBack(.all, now: now.boot) ? .all : nil
         }
         let least: PauseKind =

@@ -351,7 +351,7 @@ extension LoopCore {
             let slots = services.cluster.shardSlots
             guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
             let own = services.connections[index].database.slot
-            if command.fullName == "script|exists" {
+            if command.storeOperation == .findScripts {
                 let uses = (2..<request.count).map {
                     ScriptCache.Use(key: ScriptCache.key(of: request[$0]))
                 }

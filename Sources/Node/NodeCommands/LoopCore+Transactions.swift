@@ -147,20 +147,23 @@ extension LoopCore {
         guard error != nil || isOrdered else {
             return services.connections[index].transaction.queueForNode(request.bytes)
         }
-        let name = services.executor.table.commands[row].fullName
+        let queued = services.executor.table.commands[row]
         let hasDatabases =
             services.connections[index].isStandaloneClient
             && !services.cluster.plainDatabaseZero.isSharded
-        if let error, !ServerCommands.include(command, name: name),
+        if let error, !ServerCommands.include(queued),
             !hasDatabases || command != .select && command != .flushall
         {
             throw error
         }
         // A repeated `ONCE` would run it again, and an invalidation could overtake a captured reply.
         guard !services.connections[index].transaction.isOnce, !subscribers.isTracked(index) else {
-            throw CommandError("ERR '\(name)' can't be queued after ONCE or with CLIENT TRACKING")
+            throw CommandError(
+                "ERR '\(queued.fullName)' can't be queued after ONCE or with CLIENT TRACKING")
         }
-        if name == "acl|deluser", let own = services.connections[index].client?.login.user {
+        if queued.traits.contains(.deletesUsers),
+            let own = services.connections[index].client?.login.user
+        {
             for position in 2..<request.count where request.copy(position) == own.bytes {
                 throw CommandError(
                     "ERR deleting the connection's own user can't be queued: EXEC would get no reply"
@@ -176,12 +179,12 @@ extension LoopCore {
             var own: [UInt8] = []
             own.append(request: [Array("FLUSHDB".utf8)])
             services.connections[index].transaction.queue(
-                .flushAll(bytes, except: database), name: name, byteCount: bytes.count)
+                .flushAll(bytes, except: database), of: queued, byteCount: bytes.count)
             return services.connections[index].transaction.queue(
                 own.span, isWrite: true, mayGrow: false, at: location)
         }
         services.connections[index].transaction.queue(
-            .command(bytes), name: name, byteCount: bytes.count)
+            .command(bytes), of: queued, byteCount: bytes.count)
         if command == .select, hasDatabases, let number = integer(request[1]),
             0..<Int64(DatabaseID.wholeCount) ~= number
         {
@@ -196,12 +199,13 @@ extension LoopCore {
     ) -> CommandError? {
         let isStandaloneClient = services.connections[index].isStandaloneClient
         let name = services.executor.table.commands[row].fullName
+        let traits = services.executor.table.commands[row].traits
         switch command {
         case .ping, .echo, .time, .command, .help, .lolwut, .unwatch, .readonly, .readwrite,
             .asking, .wait, .waitaof, .module, .role:
             return nil
         case .cluster where isStandaloneClient || !isAboutKeysInSlot(request): return nil
-        case .client where ownFacts.contains(name): return nil
+        case .client where traits.contains(.describesConnection): return nil
         case .select:
             guard isStandaloneClient, let number = integer(request[1]),
                 number != services.connections[index].database.number ?? 0
@@ -553,8 +557,3 @@ extension LoopCore {
 /// More than a ``TransactionRequest`` has beside a queued command or key, its own beginning included.
 private let wordByteCount = 64
 private let workOfServerCommand = 1 << 14
-
-/// Subcommands of `CLIENT` that only tell something of the connection itself.
-private let ownFacts = [
-    "client|getname", "client|getredir", "client|id", "client|info", "client|trackinginfo",
-]

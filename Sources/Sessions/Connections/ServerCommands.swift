@@ -39,33 +39,28 @@ package struct ServerCommands: Sendable {
 
     // MARK: Queuing
 
-    /// Whether a command, given with its full name, is one of these. Those that change how replies are sent are not.
-    package static func include(_ command: SessionCommand, name: String) -> Bool {
-        switch command {
+    /// Whether a command is one of these. Those that change how replies are sent are not.
+    package static func include(_ command: Command) -> Bool {
+        switch command.sessionCommand {
         case .info, .config, .acl, .scripts, .slowlog, .latency, .memory, .pubsub: true
         case .bgsave, .lastsave, .auth: true
-        case .client: !["client|reply", "client|tracking", "client|caching"].contains(name)
+        case .client: !command.traits.contains(.changesReplies)
         default: false
         }
     }
 
     package mutating func append(
-        _ step: Step, name: String, position: Int, isWatching: Bool
+        _ step: Step, of command: Command, position: Int, isWatching: Bool
     ) {
         let isLeading =
-            position == 0 && late.count == 1 && !isWatching && name != "select"
-            && name != "flushall" && name != "client|pause"
+            position == 0 && late.count == 1 && !isWatching && !command.traits.contains(.runsLast)
         // Loading a script does no harm if the transaction aborts.
-        if isLeading || name == "script|load" && !hasLateScriptCommand {
+        if isLeading || command.storeOperation == .loadScript && !hasLateScriptCommand {
             early.append(entries.count)
         } else {
             late.append(entries.count)
-            if name.hasPrefix("script|") || name.hasPrefix("function|") {
-                if name.hasPrefix("script|") { hasLateScriptCommand = true }
-                if ["load", "flush", "delete", "restore"].contains(where: { name.hasSuffix($0) }) {
-                    hasLateScriptChange = true
-                }
-            }
+            if command.storeOperation?.concernsScripts == true { hasLateScriptCommand = true }
+            if command.storeOperation?.isChange == true { hasLateScriptChange = true }
         }
         entries.append(Entry(step: step, position: position))
     }

@@ -173,9 +173,9 @@ package struct Transaction: Sendable {
         commandCount += 1
     }
 
-    package mutating func queue(_ step: ServerCommands.Step, name: String, byteCount: Int) {
+    package mutating func queue(_ step: ServerCommands.Step, of command: Command, byteCount: Int) {
         var all = serverCommands.take() ?? ServerCommands()
-        all.append(step, name: name, position: commandCount, isWatching: watchedCount > 0)
+        all.append(step, of: command, position: commandCount, isWatching: watchedCount > 0)
         serverCommands = all
         nodeByteCount += byteCount + ServerCommands.entryByteCount
     }

@@ -395,7 +395,7 @@ package struct CommandExecutor: ~Copyable {
             return false
         }
         guard table.rows[row].handsOut else { return false }
-        guard table.commands[row].name == "set" else { return true }
+        guard table.heard[row].misses == .firstWithGet else { return true }
         for position in min(3, request.count)..<request.count
         where request[position].equalsIgnoringCase(text: "get") {
             return true

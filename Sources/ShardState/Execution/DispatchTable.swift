@@ -71,8 +71,7 @@ package struct DispatchTable: Sendable {
 
         /// Whether a shard reads or writes its one key, the first argument, and that is all that routing must know.
         package var isSimple = false
-        /// Whether it is a read of keys that needs only the keyspace, never blocks, and is equally valid on all replicas. It reads
-        /// only the keys that it names, which followers report to the leader; the patterns of `SORT_RO` reach others.
+        /// See ``CommandBehavior/Replica/follower``.
         package var isPlainRead = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
         package var isBudgeted = false
@@ -130,28 +129,6 @@ package struct DispatchTable: Sendable {
             }
             return shardKind != nil || script != nil || keys.first > 0 && keys.first < request.count
                 ? .one(slot) : .none
-        }
-    }
-
-    /// What becomes of the replies of a command's parts, by Redis's hints for proxies
-    /// (redis.io/docs/reference/command-tips). Those that answer the least are not split: they promise to
-    /// do all or nothing.
-    package enum Splitting {
-        case values
-        case sum
-        case allOK
-
-        package init?(_ command: Command) {
-            guard command.documentation.tips.contains("request_policy:multi_shard"),
-                command.keys.positions.countIndex == 0
-            else { return nil }
-            let policy = command.documentation.tips.first { $0.hasPrefix("response_policy:") }
-            switch policy?.dropFirst("response_policy:".count) {
-            case nil: self = .values
-            case "agg_sum": self = .sum
-            case "all_succeeded": self = .allOK
-            default: return nil
-            }
         }
     }
 
@@ -226,6 +203,7 @@ package struct DispatchTable: Sendable {
 
     private mutating func append(_ command: Command) {
         let kind: Kind
+        let (behavior, isOnce) = (command.behavior, command.traits.contains(.once))
         let isRead = command.flags.contains(.readonly)
         var peekCount = Int(Int16.max)
         var (script, runsScript): (ScriptCommand?, Bool) = (nil, false)
@@ -260,52 +238,44 @@ package struct DispatchTable: Sendable {
             bodies.write = body
         case nil: break
         }
-        rows.append(
-            Row(
-                kind: kind, shardKind: shardKind,
-                needsAuthentication: !command.flags.contains(.noAuth),
-                runsWhileLoading: command.flags.contains(.loading),
-                subcommands: 0..<0,
-                isBrief: bodies.growthEstimate == nil
-                    && (command.flags.contains(.fast)
-                        || command.documentation.complexity == "O(1)"),
-                arity: Int16(command.arity), level: command.level,
-                // A message goes by its channel, whatever database the client has selected.
-                keys: message != nil ? .none : command.keys.positions,
-                isBlocking: command.flags.contains(.blocking),
-                coordinates: command.flags.contains(.coordinates),
-                handsOut: command.flags.contains(.handsOut),
-                isOfStreams: command.documentation.group == .stream, isOnce: command.name == "once",
-                isCondition: command.flags.contains(.condition), dryRunCount: Int16(peekCount),
-                mayGrow: bodies.growthEstimate != nil || runsScript && !isRead,
-                needsMemory: command.flags.contains(.denyOOM),
-                splitting: Splitting(command), shardedUse: ShardedUse(of: command), script: script,
-                mayRunScript: runsScript,
-                runsInScripts: !command.flags.contains(.noScript) && command.name != "once",
-                differsByReplica: repliesOfOneReplica.contains(command.fullName)))
-        rows[rows.count - 1].isScriptOrFlush = runsScript || command.name == "flushdb"
-        rows[rows.count - 1].isMessage = message?.isPublishing == true
-        rows[rows.count - 1].alwaysBlocks = command.block?.isMandatory == true
-        rows[rows.count - 1].isBudgeted =
+        var row = Row(
+            kind: kind, shardKind: shardKind,
+            needsAuthentication: !command.flags.contains(.noAuth),
+            runsWhileLoading: command.flags.contains(.loading),
+            subcommands: 0..<0,
+            isBrief: behavior.duration == .brief,
+            arity: Int16(command.arity), level: command.level,
+            // A message goes by its channel, whatever database the client has selected.
+            keys: message != nil ? .none : command.keys.positions,
+            isBlocking: command.flags.contains(.blocking),
+            coordinates: command.flags.contains(.coordinates),
+            handsOut: command.flags.contains(.handsOut),
+            isOfStreams: command.categories.contains(.stream), isOnce: isOnce,
+            isCondition: command.flags.contains(.condition), dryRunCount: Int16(peekCount),
+            mayGrow: bodies.growthEstimate != nil || runsScript && !isRead,
+            needsMemory: command.flags.contains(.denyOOM),
+            splitting: command.splitting, shardedUse: command.shardedUse, script: script,
+            mayRunScript: runsScript,
+            runsInScripts: !command.flags.contains(.noScript) && !isOnce,
+            differsByReplica: behavior.replica != .follower && behavior.replica != .leader)
+        row.isScriptOrFlush = runsScript || command.sessionCommand == .flushdb
+        row.isMessage = message?.isPublishing == true
+        row.alwaysBlocks = command.block?.isMandatory == true
+        row.isBudgeted =
             runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)
-        rows[rows.count - 1].isSimple =
+        row.isSimple =
             kind.concernsShard && shardKind == nil && script == nil && message == nil
             && command.keys.positions.isFirstArgument && abs(command.arity) > 1
             && command.subcommands.isEmpty && !command.flags.contains(.blocking)
-            && ShardedUse(of: command) != .streamSet
-        if rows[rows.count - 1].isSimple, kind.isWrite, bodies.growthEstimate == nil {
-            rows[rows.count - 1].onlyLoggedCount = Int16(peekCount)
+            && command.shardedUse != .streamSet
+        if row.isSimple, kind.isWrite, bodies.growthEstimate == nil {
+            row.onlyLoggedCount = Int16(peekCount)
         }
-        if case .read = command.body, shardKind == nil, let row = rows.last {
-            rows[rows.count - 1].isPlainRead =
-                row.keys.first > 0 && command.subcommands.isEmpty && !row.isBlocking
-                && !row.coordinates && !row.differsByReplica && command.name != "sort_ro"
-        }
+        row.isPlainRead = behavior.replica == .follower && behavior.reach == .namedKeys
+        rows.append(row)
         commands.append(command)
         self.bodies.append(bodies)
-        heard.append(
-            Heard(
-                message: message, events: KeyEventRule(of: command), misses: MissRule(of: command)))
+        heard.append(Heard(message: message, events: behavior.events, misses: behavior.misses))
     }
 
     // MARK: Hot path
@@ -366,8 +336,3 @@ package struct DispatchTable: Sendable {
         commands[row].subcommandIndex(word).map { Int(rows[row].subcommands.lowerBound) + $0 }
     }
 }
-
-private let repliesOfOneReplica = [
-    "object|encoding", "object|freq", "object|idletime", "memory|usage", "hscan", "sscan", "zscan",
-    "scan", "keys", "randomkey",
-]

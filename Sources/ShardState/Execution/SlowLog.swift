@@ -116,14 +116,14 @@ package struct SlowLog: Sendable {
         func word(_ position: Int) -> String {
             String(decoding: request.copy(position), as: UTF8.self).lowercased()
         }
-        switch word(0) {
-        case "auth": return Array(1..<max(1, request.count))
-        case "acl" where request.count > 1 && word(1) == "setuser": return Array(2..<request.count)
-        case "config":
+        switch CommandTable.standard.command(named: request[0])?.sessionCommand {
+        case .auth: return Array(1..<max(1, request.count))
+        case .acl where request.count > 1 && word(1) == "setuser": return Array(2..<request.count)
+        case .config:
             return (1..<request.count).filter {
                 ["requirepass", "tls-key-file-pass"].contains(word($0 - 1))
             }
-        case "hello":
+        case .hello:
             for position in 1..<max(1, request.count) where word(position) == "auth" {
                 return [position + 1, position + 2]
             }

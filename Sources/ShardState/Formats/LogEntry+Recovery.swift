@@ -55,7 +55,9 @@ package struct FlushFinder {
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame)
         else { return false }
         let request = Request(bytes: bytes, frame: frame)
-        if request[0].equalsIgnoringCase(text: "flushdb") { return true }
+        if CommandTable.standard.command(named: request[0])?.sessionCommand == .flushdb {
+            return true
+        }
         let name = String(decoding: request.copy(0), as: UTF8.self)
         guard TransactionRequest.Name(rawValue: name) != nil else { return false }
         for position in TransactionRequest.queued(in: request) ?? 0..<0

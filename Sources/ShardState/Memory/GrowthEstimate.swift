@@ -76,13 +76,13 @@ extension CommandExecutor {
             if isCopy || bytes.count + one.byteCount >= largeByteCount, table.rows[row].needsMemory,
                 let keys = keyHashes(of: command, row: row, in: context.database), !keys.isEmpty
             {
-                let name = table.commands[row].name
-                if isCopy, wholeCopies.contains(name) {
-                    let sources = name == "copy" ? keys.prefix(1) : keys.dropFirst()
+                let copiesFirst = table.commands[row].traits.contains(.copiesFirstKey)
+                if isCopy, copiesFirst || table.commands[row].traits.contains(.unitesSources) {
+                    let sources = copiesFirst ? keys.prefix(1) : keys.dropFirst()
                     one.byteCount = sources.reduce(one.byteCount) { max($0, created[$1] ?? 0) }
                 }
                 if created.count < trackedKeyLimit {
-                    let target = keys[name == "copy" ? keys.count - 1 : 0]
+                    let target = keys[copiesFirst ? keys.count - 1 : 0]
                     created[target] = bytes.count / keys.count + one.byteCount
                 }
             }
@@ -97,7 +97,5 @@ extension CommandExecutor {
     }
 }
 
-/// Commands whose result is at least as large as each of their sources.
-private let wholeCopies = ["copy", "bitop", "sunionstore", "zunionstore"]
 private let largeByteCount = 16 << 10
 private let trackedKeyLimit = 4096
