@@ -3,8 +3,8 @@ import Primitives
 /// The rows of `ACL`.
 enum UserCommands {
     private static let everywhere = """
-        The change is in effect on all nodes when the command returns, and persists across \
-        restarts.
+        The change is cluster-wide and persists across restarts. The reply waits up to a second \
+        for all nodes to apply it.
         """
 
     static let rows: [Command] = [
