@@ -1,6 +1,8 @@
-"""tools/bench picks the right peer for its standalone-port rows, and reports losses."""
+"""tools/bench picks the right peer for its standalone-port rows, reports losses, and keeps partial results."""
+import json
 import pathlib
 import sys
+import types
 from xml.etree import ElementTree
 
 import pytest
@@ -8,7 +10,7 @@ import pytest
 import harness
 
 sys.path.append(str(harness.ROOT / "tools/lib"))
-from benchmarks import peers  # noqa: E402
+from benchmarks import cli, page, peers  # noqa: E402
 from benchmarks.jobs import standalone_port  # noqa: E402
 from benchmarks.options import Options  # noqa: E402
 
@@ -38,3 +40,43 @@ def test_loss_to_the_faster_peer_is_marked() -> None:
     assert "0.50× (slower)" in ElementTree.fromstring(standalone_port.svg([result])).itertext()
     result["fixed_rate"]["martlet_median"]["throughput"] = 400
     assert "500 (Martlet fell behind)" in standalone_port.cells(result)
+
+
+def test_page_lists_exactly_the_losses_worst_first() -> None:
+    ratios = {"periodic-hset-16": 0.9, "sync-set-1": 1.1, "publish-1": 0.6, "memory": 1.25, "restart": 0.5}
+    lines = page.losses([{"row": row, "ratio": ratio} for row, ratio in ratios.items()])
+    rows = [line.split() for line in lines if line.startswith("|")][2:]
+    assert [(words[1], words[-2]) for words in rows] == [("`PUBLISH`", "0.60"), ("Keys", "0.80"), ("`HSET`", "0.90")]
+    assert set(page.ROWS) <= set(cli.ROWS)
+
+
+@pytest.mark.parametrize(("error", "kept"), [(SystemExit("no reply"), "ac"), (AssertionError(), "ac"), (SystemExit(143), "a")])
+def test_failed_or_interrupted_run_resumes(error: BaseException, kept: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    errors, saved, document = [error], [], {"machine": {}, "results": []}
+
+    def run(options):
+        for row in options.only:
+            if row == "b" and errors:
+                raise errors.pop()
+            yield {"row": row}
+
+    def measure():
+        return cli.measure(document, cli.QUICK, lambda: saved.append("".join(result["row"] for result in document["results"])))
+
+    monkeypatch.setattr(cli, "JOBS", [types.SimpleNamespace(ROWS=rows, run=run) for rows in ("ab", "c")])
+    if kept == "a":
+        with pytest.raises(SystemExit):
+            measure()
+    else:
+        assert not measure()
+    assert saved[-1] == kept
+    assert measure()
+    assert sorted(saved[-1]) == ["a", "b", "c"]
+
+
+def test_resume_refuses_another_commit(tmp_path: pathlib.Path) -> None:
+    path, earlier = tmp_path / "data.json", {"machine": {"commit": "1", "date": "Monday"}, "results": [{"row": "a"}]}
+    path.write_text(json.dumps(earlier))
+    assert cli.resumed({"machine": {"commit": "1", "date": "Tuesday"}, "results": []}, path) == earlier
+    with pytest.raises(SystemExit, match="differs in commit"):
+        cli.resumed({"machine": {"commit": "2", "date": "Monday"}, "results": []}, path)

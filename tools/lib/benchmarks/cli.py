@@ -1,71 +1,142 @@
 """Parses the command line, runs the selected jobs and reports their results."""
 import argparse
+import dataclasses
+import json
 import os
 import pathlib
 import subprocess
+import sys
+import time
+import traceback
+from collections.abc import Callable
 
 import harness
 
-from . import machine, report
-from .jobs import (blocked_readers, cache, element_sizes, failover, keys_at_rest, large_values, loop_affinity,
-                   loop_stalls, pubsub, queues, read_scaling, snapshots, standalone_port, thread_scaling, throughput)
+from . import machine, page, report
+from .jobs import (blocked_readers, builds, cache, element_sizes, failover, fragmentation, hung_leader, idle, imports, keys_at_rest,
+                   large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
+                   thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
-# In the order of execution, which is also the order of rows in benchmarks.json.
-JOBS = (standalone_port, queues, throughput, read_scaling, thread_scaling, loop_affinity, failover, snapshots, keys_at_rest, blocked_readers,
-        element_sizes, loop_stalls, large_values, pubsub, cache)
+# In the order of execution. The manual's main rows come first, so that an interrupted run has them.
+JOBS = (standalone_port, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key, thread_scaling,
+        loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
 GROUPS = {"standalone-port": standalone_port.ROWS, "queues": queues.ROWS}
+FULL = Options(quick=False, rounds=5, seconds=4, failovers=10, only=())
+QUICK = Options(quick=True, rounds=1, seconds=0.3, failovers=1, only=())
+PUBLISHED = Options(quick=False, rounds=3, seconds=1, failovers=3, only=page.ROWS, checks_generator=False)
+DOCS = harness.ROOT / "docs"
+DATA = "benchmarks.json"
 
 
 def parse_arguments(description: str) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tools/bench", description=description)
     parser.add_argument("--quick", action="store_true",
                         help="every row for a moment, once: shows that it works, not how fast it is")
-    parser.add_argument("--rounds", type=int, help="how often each row is measured (default: 5)")
-    parser.add_argument("--seconds", type=float, help="how long each time (default: 4)")
-    parser.add_argument("--failovers", type=int, help="how many leaders are killed (default: 10)")
+    parser.add_argument("--rounds", type=int, help="how often each row is measured (default: 5; 3 with --publish)")
+    parser.add_argument("--seconds", type=float, help="how long each time (default: 4; 1 with --publish)")
+    parser.add_argument("--failovers", type=int, help="how many leaders are killed (default: 10; 3 with --publish)")
     parser.add_argument("--only", action="append", choices=[*GROUPS, *ROWS], metavar="ROW",
                         help=f"this group or row only, repeatable: {', '.join([*GROUPS, *ROWS])}")
+    parser.add_argument("--against", type=lambda text: pathlib.Path(text).resolve(), metavar="PROGRAM",
+                        help=f"the other build of Martlet for the row '{builds.ROW}' (default: this one)")
     parser.add_argument("--publish", action="store_true",
-                        help="also write docs/benchmarks.md, .json and .svg, to be committed")
+                        help="measure the rows of docs/benchmarks.md, and rewrite it, its data, its chart and the README's summary")
     parser.add_argument("--out", type=pathlib.Path, metavar="FOLDER",
-                        help="also write the same files into this folder")
+                        help="write the report, its data and its chart into this folder; with --publish, instead of the manual")
+    parser.add_argument("--resume", action="store_true",
+                        help="keep the rows that an interrupted run of the same commit wrote, and measure the rest")
     parser.add_argument("--no-build", action="store_true", help="use the program that was built last")
     arguments = parser.parse_args()
-    if arguments.publish and arguments.quick:
-        parser.error("--publish needs rows that are measured in full: leave out --quick")
+    if arguments.publish and (arguments.quick or arguments.only):
+        parser.error("--publish measures all rows of the page in full: leave out --quick and --only")
+    if arguments.resume and not (arguments.publish or arguments.out):
+        parser.error("--resume needs --publish or --out")
+    if any(value is not None and value <= 0 for value in (arguments.rounds, arguments.seconds, arguments.failovers)):
+        parser.error("--rounds, --seconds and --failovers must be positive")
     return arguments
 
 
-def measure(options: Options) -> Result:
-    facts, ticks = machine.describe(), machine.cpu_ticks()
-    results = [result for job in JOBS if any(map(options.selects, job.ROWS)) for result in job.run(options)]
-    busy, stolen = (end - begin for begin, end in zip(ticks, machine.cpu_ticks(), strict=True))
-    facts["stolen"] = stolen / max(busy, 1)
-    return {"machine": facts, "rounds": options.rounds, "seconds": options.seconds, "results": results}
+def options_of(arguments: argparse.Namespace) -> Options:
+    base = QUICK if arguments.quick else PUBLISHED if arguments.publish else FULL
+    return dataclasses.replace(
+        base, rounds=arguments.rounds or base.rounds, seconds=arguments.seconds or base.seconds,
+        failovers=arguments.failovers or base.failovers, against=arguments.against,
+        only=[row for name in arguments.only or base.only for row in GROUPS.get(name, [name])])
+
+
+def resumed(fresh: Result, path: pathlib.Path) -> Result:
+    """The document at `path`, provided that it was measured under the conditions of `fresh`."""
+    def conditions(document: Result) -> Result:
+        return {key: value for key, value in (document | document["machine"]).items() if key not in ("machine", "results", "date", "stolen")}
+
+    if not path.exists():
+        raise SystemExit(f"cannot resume: {path} does not exist")
+    earlier = json.loads(path.read_text())
+    if changed := [key for key, value in conditions(fresh).items() if conditions(earlier).get(key) != value]:
+        raise SystemExit(f"cannot resume: {path} differs in {', '.join(changed)}")
+    return earlier
+
+
+def measure(document: Result, options: Options, save: Callable[[], None]) -> bool:
+    """Adds the selected rows that `document` lacks, and saves after each. Returns False if a job failed; the others still run."""
+    facts, ticks, begin, succeeded = document["machine"], machine.cpu_ticks(), time.monotonic(), True
+    measured, stolen_earlier = {result["row"] for result in document["results"]}, facts.get("stolen", 0)
+    for job in JOBS:
+        if not (rows := [row for row in job.ROWS if options.selects(row) and row not in measured]):
+            continue
+        try:
+            for result in job.run(dataclasses.replace(options, only=rows)):
+                busy, stolen = (end - start for start, end in zip(ticks, machine.cpu_ticks(), strict=True))
+                facts["stolen"] = max(stolen_earlier, stolen / max(busy, 1))
+                document["results"].append(result)
+                save()
+        except (Exception, SystemExit) as error:
+            # Jobs exit with a message, signal handlers with a status.
+            if isinstance(error, SystemExit) and isinstance(error.code, int):
+                raise
+            traceback.print_exc()
+            succeeded = False
+        progress(f"   {time.monotonic() - begin:.0f} s elapsed")
+    return succeeded
+
+
+def write(document: Result, folder: pathlib.Path, render: Callable[[Result], str]) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / DATA).write_text(json.dumps(document, indent=1) + "\n")
+    (folder / "benchmarks.md").write_text(render(document))
+    if leading := report.leading_results(document):
+        (folder / standalone_port.CHART).write_text(standalone_port.svg(leading))
 
 
 def main(description: str) -> int:
     arguments = parse_arguments(description)
+    if arguments.publish and standalone_port.missing_peers():
+        sys.exit(f"--publish needs {page.PEERS} on the PATH")
     if not arguments.no_build and "MARTLET" not in os.environ:
         build = ["swift", "build", "-c", "release", "--product", "martlet"]
         if subprocess.run(build, cwd=harness.ROOT).returncode:
             return 1
-    quick = arguments.quick
-    document = measure(Options(
-        quick=quick,
-        rounds=arguments.rounds or (1 if quick else 5),
-        seconds=arguments.seconds or (0.3 if quick else 4),
-        failovers=arguments.failovers or (1 if quick else 10),
-        only=[row for name in arguments.only or () for row in GROUPS.get(name, [name])]))
+    options = options_of(arguments)
+    document: Result = {"machine": machine.describe(), "rounds": options.rounds, "seconds": options.seconds, "quick": options.quick, "results": []}
+    if arguments.resume:
+        document = resumed(document, (arguments.out or DOCS) / DATA)
+
+    def save() -> None:
+        if arguments.out:
+            write(document, arguments.out, page.markdown if arguments.publish else report.markdown)
+        elif arguments.publish:
+            write(document, DOCS, page.markdown)
+            readme = harness.ROOT / "README.md"
+            readme.write_text(page.with_summary(readme.read_text(), document))
+
+    succeeded = measure(document, options, save)
+    if document["results"]:
+        save()
     progress(f"\n{report.markdown(document)}")
-    if arguments.publish:
-        if arguments.only:
-            document = report.with_published(document, ROWS)
-        report.write(document, report.DOCS)
-    if arguments.out:
-        report.write(document, arguments.out)
-    return 0
+    if not succeeded:
+        print("tools/bench: a job failed; its error is above the report", file=sys.stderr)
+    return 0 if succeeded else 1

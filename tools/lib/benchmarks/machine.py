@@ -21,12 +21,13 @@ def describe() -> Result:
     redis = subprocess.run(["redis-server", "--version"], capture_output=True, text=True).stdout
     if not redis.startswith("Redis "):
         raise SystemExit(f"the first redis-server on the PATH is not Redis ({redis.strip()}): move its folder to the end")
-    commit = subprocess.run(["git", "rev-parse", "--short", "HEAD"], capture_output=True, text=True,
-                            cwd=harness.ROOT).stdout.strip()
+    # The program's commit, which need not be the one that is checked out.
+    version = subprocess.run([harness.MARTLET, "--version"], capture_output=True, text=True, check=True).stdout
+    commit = re.search(r"commit (\w+)", version)
     return {"cpu": model[1] if model else platform.machine(), "cores": os.cpu_count(),
             "memory_gib": round(memory / 2**20, 1), "system": system[1] if system else "Linux",
             "kernel": platform.release(), "file_system": disk,
-            "redis": re.findall(r"v=(\S+)", redis)[0], "commit": commit or "unknown",
+            "redis": re.findall(r"v=(\S+)", redis)[0], "commit": commit[1] if commit else "unknown",
             "date": time.strftime("%Y-%m-%d", time.gmtime())}
 
 

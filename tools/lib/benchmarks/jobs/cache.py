@@ -247,7 +247,6 @@ def hits_section(found: Result) -> list[str]:
 
 
 def markdown(found: Result) -> list[str]:
-    """The section of benchmarks.md."""
     large, count = found["large_value"], found["failovers"][0]["keys"]
     seconds = found["scale"]["write_seconds"]
     return [

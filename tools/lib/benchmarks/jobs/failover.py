@@ -23,7 +23,7 @@ def run(options: Options) -> Iterator[Result]:
             cluster.wait_leads(node["number"])
             report = martlet_bench("failover", "--cluster", addresses,
                                    "--victim", f"127.0.0.1:{node['cluster_port']}", "--pid", node["pid"],
-                                   "--after", 3 if options.quick else 5)
+                                   "--after", 3)
             gaps.append(report["longest_gap_ms"])
             calm.append(report["calm_gap_ms"])
             progress(f"   kill {number + 1}: longest gap {gaps[-1]:.0f} ms (before: {calm[-1]:.0f} ms)")

@@ -54,19 +54,20 @@ def run(options: Options) -> Iterator[Result]:
 
 
 def cells(case: Result) -> list[str]:
-    def medians(key: str, form: str) -> str:
-        return "/".join(format(statistics.median(each[key] for each in case[side]), form) for side in ("two", "one"))
+    def medians(key: str, form: str) -> list[str]:
+        return [format(statistics.median(each[key] for each in case[side]), form) for side in ("one", "two")]
 
     def ratio(key: str, dividend: str, divisor: str) -> str:
         return f"**{statistics.median(a[key] / b[key] for a, b in zip(case[dividend], case[divisor], strict=True)):.2f}**"
 
-    return [f"`{case['command'].upper()}`", str(case["databases"]), medians("throughput", ",.0f"), ratio("throughput", "two", "one"),
-            medians("busiest_us", ".2f"), ratio("busiest_us", "one", "two")]
+    return [f"`{case['command'].upper()}`", str(case["databases"]), *medians("throughput", ",.0f"), ratio("throughput", "two", "one"),
+            *medians("busiest_us", ".2f"), ratio("busiest_us", "one", "two")]
 
 
 def markdown(result: Result) -> list[str]:
     return [*section("Event loops on the standalone port", (
-        f"One `periodic` node with {CLIENTS} clients at pipeline {PIPELINE}. **Pairs of figures are two loops/one loop**, and speedups are "
+        f"One `periodic` node with {CLIENTS} clients at pipeline {PIPELINE}. Speedups are "
         "medians over alternating rounds. The load generators share the cores, which caps throughput. CPU is the time per request of the "
         "busiest loop and its disk thread, so its speedup is a projection to a core per loop.")),
-        *table(["Command", "Databases", "Requests/s", "Speedup", "CPU, µs", "Speedup by CPU"], 1, [cells(case) for case in result["cases"]])]
+        *table(["Command", "Databases", "Requests/s, 1 loop", "2 loops", "Speedup", "CPU µs, 1 loop", "2 loops", "Speedup by CPU"], 1,
+               [cells(case) for case in result["cases"]])]

@@ -35,10 +35,12 @@ def delayed_entries(client: harness.RawClient, port: int, pid: int, count: int) 
     """Entries that are due in an hour; then as many that are due at once."""
     assert not pipeline(client, count, lambda number: (
         "XADD", "later", "DELAY", 3_600_000 + number // 100, "*", "number", number))
+    # Five seconds at full size. Entries that are added after their time are due at once.
+    seconds = max(0.5, count / 200_000)
     begin = cpu_seconds([pid])
-    time.sleep(5)
-    idle = (cpu_seconds([pid]) - begin) / 5
-    at = int(time.time() * 1000) + 15_000
+    time.sleep(seconds)
+    idle = (cpu_seconds([pid]) - begin) / seconds
+    at = int((time.time() + 3 * seconds) * 1000)
     assert not pipeline(client, count // 10, lambda number: ("XADD", "soon", "AT", at, "*", "number", number))
     while client.run("XLEN", "soon") != b":%d\r\n" % (count // 10):
         time.sleep(0.2)

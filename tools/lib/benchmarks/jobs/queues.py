@@ -23,7 +23,7 @@ PIPELINE = 16
 # Converts a round's duration to its element count, so that pushes and pops are equal in number.
 NOMINAL_POPS_PER_SECOND = 50_000
 # Three servers take turns in four rows, so rounds are shorter than elsewhere.
-ROUND_SHARE = 0.25
+LONGEST_ROUND_SECONDS = 1
 
 
 class Server(NamedTuple):
@@ -98,8 +98,7 @@ def compare(case: Case, servers: dict[str, Server], options: Options) -> Result:
 
 
 def run(options: Options) -> Iterator[Result]:
-    if not options.quick:
-        options = dataclasses.replace(options, seconds=options.seconds * ROUND_SHARE)
+    options = dataclasses.replace(options, seconds=min(options.seconds, LONGEST_ROUND_SECONDS))
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(harness.cluster(1, ["durability=periodic"]))
         cluster.wait_ready()

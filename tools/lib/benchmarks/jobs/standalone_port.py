@@ -200,15 +200,19 @@ def markdown(results: Sequence[Result], runs: str) -> list[str]:
         "medians of alternating rounds. Martlet's losses are marked **slower** or **worse**."))
     if notes := dict.fromkeys(note for result in results for note in result["notes"]):
         lines += ["", " ".join(notes)]
-    lines += ["", f"![{CHART_TITLE}]({CHART})",
-              *table(["Workload", "Peer", "Requests/s", "Ratio", "Spread", "CPU, µs", "Fixed rate, requests/s", "p99, ms"], 2,
-                     [cells(result) for result in results]), "",
-              f"{runs}. All servers and the load generator share the cores and one disk.", "",
-              "- **Spread** is the lowest and highest ratio of a round. Client-bound means that the load generator used over 90 % of a core.",
-              "- **CPU** is the busiest node's time per request at peak throughput, without child processes. It limits throughput when each "
-              "node has a core of its own.",
-              "- **p99** comes from separate rounds at a fixed rate, half of the slower side's peak. Latency counts from each request's "
-              "scheduled send time, so it includes queueing behind a stall, and the delay of the generator's 1 ms timer."]
+    return [*lines, "", f"{runs}. All servers and the load generator share the cores and one disk.", *comparison(results)]
+
+
+def comparison(results: Sequence[Result]) -> list[str]:
+    """The chart, the table and its legend."""
+    lines = ["", f"![{CHART_TITLE}]({CHART})",
+             *table(["Workload", "Peer", "Requests/s", "Ratio", "Spread", "CPU, µs", "Fixed rate, requests/s", "p99, ms"], 2,
+                    [cells(result) for result in results]), "",
+             "- **Spread** is the lowest and highest ratio of a round. Client-bound means that the load generator used over 90 % of a core.",
+             "- **CPU** is the busiest node's time per request at peak throughput, without child processes. It limits throughput when each "
+             "node has a core of its own.",
+             "- **p99** comes from separate rounds at a fixed rate, half of the slower side's peak. Latency counts from each request's "
+             "scheduled send time, so it includes queueing behind a stall, and the delay of the generator's 1 ms timer."]
     rivals = sorted({name for result in results if result["slower_peers"] for name in (result["peer"], *result["slower_peers"])})
     lines.append("- **Peers** listed by version alone are one server with `appendfsync everysec`"
                  + f": the faster of {' and '.join(rivals)} in that row" * bool(rivals) + ".")

@@ -4,7 +4,6 @@ import csv
 import io
 import statistics
 import subprocess
-import time
 from collections.abc import Iterator, Sequence
 
 import certificates
@@ -14,7 +13,6 @@ from .. import valkey_servers
 from ..formatting import pair, ratio, table
 from ..load_generator import CLIENTS, KEYS, VALUE_BYTES, cluster_addresses, martlet_bench
 from ..options import Options
-from ..processes import cpu_seconds
 from ..rounds import Result, medians, progress
 from ..throughput_cases import COLLECTIONS, OWN_SCRIPTS, SETUPS, Case, Setup
 
@@ -63,7 +61,6 @@ class Row:
         self.ours: list[Result] = []
         self.peer: list[Result] = []
         self.check: list[float | None] = []
-        self.idle: list[float] = []
         self.nodes: int | None = None
 
     def measure(self, cluster: harness.LocalCluster, port: int, peer_pids: Sequence[int], options: Options, number: int,
@@ -85,16 +82,14 @@ class Row:
             self.ours.append(report["median"])
 
         def peer() -> None:
-            begin, cpu = time.monotonic(), cpu_seconds(pids)
             self.peer.append(
                 martlet_bench(*load, "--port", port, "--command", self.substitute or self.command,
                               "--pids", ",".join(map(str, peer_pids)))["median"])
-            self.idle.append((cpu_seconds(pids) - cpu) / (time.monotonic() - begin))
 
         def check() -> None:
             expected = self.peer[-1]["throughput"] if self.peer else 50_000 * self.pipeline
-            self.check.append(None if self.setup.valkey_replicas is not None else redis_benchmark(
-                port, self.command, self.pipeline, int(expected * options.seconds), tls))
+            is_wanted = options.checks_generator and self.setup.valkey_replicas is None
+            self.check.append(redis_benchmark(port, self.command, self.pipeline, int(expected * options.seconds), tls) if is_wanted else None)
 
         for part in (ours, peer, check) if number % 2 == 0 else (peer, check, ours):
             part()
@@ -113,7 +108,6 @@ class Row:
             "ratio": ours["throughput"] / peer["throughput"],
             "redis_benchmark_throughput": check,
             "generator_over_redis_benchmark": peer["throughput"] / check if check else None,
-            "idle_martlet_cpu": statistics.median(self.idle),
             "martlet_rounds": self.ours, "peer_rounds": self.peer,
             "redis_benchmark_rounds": self.check,
         }
@@ -173,5 +167,4 @@ def markdown(rows: Sequence[Result]) -> list[str]:
     if checks := [result["generator_over_redis_benchmark"] for result in rows if result["redis_benchmark_throughput"]]:
         lines += ["", f"As a check on the load generator: on the same Redis, `martlet bench` measures {min(checks):.2f} to "
                   f"{max(checks):.2f} times the throughput that `redis-benchmark` does ({len(checks)} cases)."]
-    idle = max(result["idle_martlet_cpu"] for result in rows)
-    return lines + ["", f"Idle Martlet nodes used at most {idle * 100:.1f} % of a core during the peer's rounds."]
+    return lines

@@ -1,0 +1,146 @@
+"""The manual's benchmark page and the README's summary: a selection of rows, all from one commit."""
+import re
+import statistics
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from . import report
+from .formatting import pair, ratio, section, table
+from .jobs import failover, hung_leader, idle, keys_at_rest, queues, read_scaling, standalone_port
+from .load_generator import CLIENTS, KEYS, VALUE_BYTES
+from .rounds import Result
+
+PEERS = "Redis 8.8 or later, Valkey and etcd"
+
+
+class Workload(NamedTuple):
+    label: str
+    # Where Martlet's time goes; shown if it is slower.
+    cost: str = ""
+
+
+KERNEL = "The kernel takes most of the time on both sides."
+QUORUM = "Three nodes sync to one disk, and the peer does not replicate."
+POP = "Each element needs a `send`, and each blocked request is logged."
+LOGGED = "Messages go through the Raft log and are synced."
+READ_INDEX = "The follower asks the leader for a read index."
+STANDALONE_COSTS = {"follower-get-16": READ_INDEX, "follower-get-1": READ_INDEX}
+# Beside common commands, this must include every workload in which Martlet is known to lose.
+WORKLOADS = {
+    "periodic-hset-16": Workload("`HSET`"),
+    "periodic-xadd-16": Workload("`XADD`"),
+    "periodic-multi-16": Workload("`MULTI` with four `SET`s"),
+    "periodic-sliding-script-16": Workload("Sliding-window script"),
+    "periodic-set-1": Workload("`SET`, pipeline 1", KERNEL),
+    "periodic-get-1": Workload("`GET`, pipeline 1", KERNEL),
+    "sync-set-16": Workload("Durable `SET` against one server", QUORUM),
+    "sync-set-1": Workload("Durable `SET` against one server, pipeline 1", QUORUM),
+    "loop-ports-get-16": Workload("`GET`, two threads with a port each"),
+    "loops-get-16": Workload("`GET`, two threads on one port", "Threads forward requests to each other; set `listen.loop-step`."),
+    "loops-set-16": Workload("`SET`, two threads on one port", "Threads forward requests to each other."),
+    "publish-1": Workload("`PUBLISH` to one subscriber", LOGGED),
+    "publish-3-nodes": Workload("`PUBLISH` to 100 subscribers on three nodes", LOGGED),
+    "queue-pop-16": Workload("`LPUSH` to a blocked `BRPOP`", POP),
+    "queue-pop-1": Workload("`LPUSH` to a blocked `BRPOP`, pipeline 1", POP),
+}
+# The stored ratio of these rows is one of costs, in which lower is better.
+AT_REST = {keys_at_rest.MEMORY: Workload("Keys per byte of RSS", "Each key has [overhead](capacity.md#memory), and RSS includes buffers."),
+           keys_at_rest.RESTART: Workload("Restart speed", "The node replays its WAL.")}
+SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, *keys_at_rest.ROWS, idle.ROW)
+ROWS = (*standalone_port.ROWS, *WORKLOADS, *SECTIONS)
+HEADLINES = {
+    "spread-set-16": "Durable `SET` on 3 nodes, pipeline of 16", "spread-set-1": "Durable `SET` on 3 nodes", "etcd-set": "Durable `SET` on 3 nodes",
+    "follower-get-16": "`GET` on a follower, pipeline of 16", "follower-get-1": "`GET` on a follower",
+    "single-get-16": "`GET` on 1 node, pipeline of 16", "single-set-16": "`SET` on 1 node, fsync every second, pipeline of 16"}
+SUMMARY = re.compile(r"(<!-- performance: .*? -->\n).*(\n<!-- end of performance -->)", re.DOTALL)
+
+HOW_TO_MEASURE = f"""\
+To load your own cluster, use either command. **Both write keys.**
+
+    martlet bench --cluster a.example.org:7000 --command set --pipeline 16     # see: martlet help bench load
+    redis-benchmark -h a.example.org -p 7000 --cluster -t set,get -P 16
+
+For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load.
+
+`tools/bench --publish` regenerates this page in about ten minutes, and `--resume` continues an interrupted run. It needs {PEERS}
+on the `PATH`, in that order; conda-forge has all three. `tools/bench --help` lists further rows, such as collections, TLS, snapshots and eviction.
+To measure a change, [compare two builds](internals/optimizations.md#measuring-a-change)."""
+
+
+def setup(document: Result) -> list[str]:
+    facts = document["machine"]
+    return section("Hardware and method", (
+        f"Martlet `{facts['commit']}` ran on {facts['cores']} cores of {facts['cpu']} with {facts['memory_gib']} GiB, {facts['system']}, "
+        f"Linux {facts['kernel']} and {facts['file_system']}, on {facts['date']}{report.stolen(facts)}. "
+        "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent.\n\n"
+        f"Figures are medians of {document['rounds']} rounds of about {document['seconds']:g} s, which alternate between Martlet and its peer. "
+        "Repeated runs differ by about a tenth. **A pair of figures is always Martlet/peer**, and a ratio above 1 favors Martlet. "
+        f"Values have {VALUE_BYTES} bytes, in {KEYS:,} random keys. `sync` and `periodic` are the [durability modes](guarantees.md#durability). "
+        f"Unless named, the peer is one Redis {facts['redis']} with `appendfsync everysec`."))
+
+
+def standalone(results: Sequence[Result]) -> list[str]:
+    return [*section("Standalone port", "Unless noted, Martlet runs three nodes with default settings (`sync`), and clients are spread over them."),
+            *standalone_port.comparison(results)]
+
+
+def workloads(results: Sequence[Result]) -> list[str]:
+    return [*section("Throughput", f"Unless noted, {CLIENTS} clients send pipelines of 16 to one `periodic` node. Scripts, pub/sub and "
+                     "blocking pops use the standalone port, and the rest the cluster port."),
+            *table(["Workload", "Requests/s", "Ratio"], 1, [
+                (WORKLOADS[result["row"]].label, pair(result, "throughput", ",.0f"),
+                 f"**{result['ratio']:.2f}** by CPU time" if result["row"] in queues.ROWS else ratio(result)) for result in results]), "",
+            "- **Durable** rows compare three `sync` nodes with one unreplicated Redis that has `appendfsync always`.",
+            "- **Two threads** are compared with Valkey's two I/O threads.",
+            "- **`PUBLISH`** compares `sync` nodes with a Redis without persistence. A message counts once every subscriber has verified it.",
+            "- **`BRPOP`** has one producer, and is compared with whichever of Redis and Valkey used less CPU time."]
+
+
+def losses(results: Sequence[Result]) -> list[str]:
+    rows = []
+    for result in results:
+        row = result["row"]
+        if (advantage := 1 / result["ratio"] if row in AT_REST else result["ratio"]) < 1:
+            label, cost = (WORKLOADS | AT_REST).get(row) or (f"{result['workload']}, against {result['peer']}", STANDALONE_COSTS.get(row, ""))
+            rows.append((label, cost, f"{advantage:.2f}"))
+    if not rows:
+        return section("Where Martlet loses", "No ratio of this run is below 1.")
+    return [*section("Where Martlet loses", "These are all ratios below 1. The first table also marks **worse** CPU time and latency."),
+            *table(["Workload", "Main cost", "Ratio"], 2, sorted(rows, key=lambda cells: cells[2]))]
+
+
+def markdown(document: Result) -> str:
+    results = {result["row"]: result for result in document["results"]}
+    leading, others = report.leading_results(document), [results[row] for row in WORKLOADS if row in results]
+    lines = ["# Benchmarks", "",
+             "Martlet beside Redis, Valkey and etcd, including [where it loses](#where-martlet-loses). [One command](#how-to-measure) generates "
+             "this page from one commit, and [benchmarks.json](benchmarks.json) has every round."]
+    if missing := [f"`{row}`" for row in ROWS if row not in results]:
+        lines += ["", f"**Not measured:** {', '.join(missing)}."]
+    lines += setup(document)
+    if leading:
+        lines += standalone(leading)
+    if others:
+        lines += workloads(others)
+    lines += losses(leading + others + [results[row] for row in AT_REST if row in results])
+    for row in SECTIONS:
+        if row in results:
+            lines += report.SECTIONS[row](results[row])
+    return "\n".join(lines + section("How to measure", HOW_TO_MEASURE)) + "\n"
+
+
+def with_summary(readme: str, document: Result) -> str:
+    """Replaces the text between the README's markers."""
+    results = {result["row"]: result for result in document["results"]}
+    lines = [*table(["Martlet", "Peer", "Throughput"], 2, [
+        (label, results[row]["peer"], f"{results[row]['ratio']:.2f} ×") for row, label in HEADLINES.items() if row in results]), "",
+        f"All servers and 48 clients share {document['machine']['cores']} cores."]
+    if durable := results.get("sync-set-1"):
+        lines.append(f"Unpipelined durable writes reach {durable['ratio']:.2f} × the throughput of one unreplicated Redis with `appendfsync always`.")
+    if crash := results.get(failover.ROW):
+        hang = results.get(hung_leader.ROW)
+        lines.append(f"Failover takes {crash['median_gap_ms'] / 1000:.2f} s after a crash"
+                     + (f", and {statistics.median(hang['waits_s']):.2f} s after a hang." if hang else "."))
+    text, count = SUMMARY.subn(lambda match: match[1] + "\n".join([*lines, match[2]]), readme)
+    assert count == 1, "the README lacks the markers of its performance summary"
+    return text
