@@ -22,7 +22,7 @@ extension LoopCore {
         if services.connections[index].isStandaloneClient {
             services.connections[index].database = services.cluster.plainDatabaseZero
         }
-        logOut(index)
+        access.logOut(index, &services)
         return services.connections.id(of: index)
     }
 
@@ -60,7 +60,7 @@ extension LoopCore {
     package mutating func clientClosed(_ id: ConnectionID, now: Moment) {
         guard let index = services.connections.session(id) else { return }
         endInput(of: index, now: now)
-        endParts(of: key(of: index))
+        endParts(of: services.key(of: index))
         endFsyncWait(services.connections[index].waitNumber)
         close(carriers: gathers.disconnect(index, services.connections))
         subscribers.forget(index, using: &services)
@@ -118,6 +118,21 @@ extension LoopCore {
         clientClosed(id, now: now)
     }
 
+    /// Closes clients; the one that asks for it has its reply first.
+    ///
+    /// - Returns: How many.
+    mutating func kill(_ filter: ClientFilter, now: Moment) -> Int {
+        let killed = ClientList.clients(filter, subscribers, services)
+        for index in killed {
+            if filter.asker == services.key(of: index) {
+                services.connections.close(index, into: &services.outbox)
+            } else {
+                drop(index, now: now)
+            }
+        }
+        return killed.count
+    }
+
     // MARK: Migration
 
     /// The loop for new standalone clients and proxies; `nil` if any will do.
@@ -128,7 +143,7 @@ extension LoopCore {
 
     mutating func considerMigration(of index: SessionIndex, now: Moment) {
         // Logins are checked again once the users are current, which would miss a client between two loops.
-        guard case .current = administration.userKnowledge else { return }
+        guard case .current = access.knowledge else { return }
         migrator.noteRead(of: index, subscribers, now: now, using: &services)
     }
 
@@ -175,10 +190,7 @@ extension LoopCore {
             if request[0].equalsIgnoringCase(text: "replconf") {
                 try options.configure(request)
                 services.connections[index].changeClient { $0.syncOptions = options }
-                let reply = services.connections.beginReply(to: requester)
-                services.connections.writer.ok()
-                services.endReply(reply)
-                return .executed
+                return services.acknowledge(requester)
             }
             try options.check(request)
             guard services.connections[index].isStandaloneClient else {
@@ -212,7 +224,8 @@ extension LoopCore {
         services.connections[index].changeClient { $0.isExporting = true }
         services.connections[index].muting.turnOn(next: services.connections[index].replies.next)
         return RDBRequest(
-            isFunctionsOnly: client.syncOptions.isFunctionsOnly, redisVersion: redisVersion,
+            isFunctionsOnly: client.syncOptions.isFunctionsOnly,
+            redisVersion: services.redisVersion,
             client: "user \(client.login.user) at \(services.connections.address(of: index))")
     }
 
@@ -248,10 +261,7 @@ extension LoopCore {
                 return services.refuse(requester, loan.kind == .command ? .notBusy : .unkillable)
             }
             services.outbox.add(.interrupt(job: loan.number))
-            let reply = services.connections.beginReply(to: requester)
-            services.connections.writer.ok()
-            services.endReply(reply)
-            return .executed
+            return services.acknowledge(requester)
         }
         // `BUSY` says that nothing was done, which isn't certain for a part of a command or for a former wait.
         // A blocking command may have blocked under the previous leader, before the script began.
@@ -315,6 +325,38 @@ extension LoopCore {
         }
         unblockFanOuts(of: index, .gone, now: now)
         replicas.endCancelledWaits(now: now, using: &services)
+    }
+
+    /// Ends a client's `WAIT`, or the wait of its request to be served.
+    ///
+    /// - Returns: Whether it was one of this loop, and waited.
+    mutating func unblock(_ id: UInt64, isError: Bool, now: Moment) -> Bool {
+        guard let index = services.client(withID: id),
+            services.connections[index].waitNumber != nil
+                || services.connections[index].waitsToBeServed
+        else { return false }
+        let ending = isError ? WaitEnding.error : .timeOut
+        if let number = services.connections[index].waitNumber, isError {
+            gathers.setFailure(CommandError.unblockedByClient.text, of: number)
+        }
+        let key = services.key(of: index)
+        services.outbox.postToOtherLoops(.unblocked(key.connection))
+        replicas.endWaits(of: key)
+        endFsyncWait(services.connections[index].waitNumber)
+        endWait(of: index, ending, now: now)
+        if services.connections[index].usesForwarding {
+            _ = forwarding.unblock(index, ending, using: &services)
+        }
+        return true
+    }
+
+    /// Ends the wait of a session's request, if it waits on this loop to be served.
+    mutating func endWait(of index: SessionIndex, _ ending: WaitEnding, now: Moment) {
+        if let place = services.connections[index].waitingPlace {
+            replicas.endWait(at: place, ending, now: now, using: &services)
+        }
+        unblockFanOuts(of: index, ending, now: now)
+        takeReplicaEvents(now: now)
     }
 
     // MARK: Output
@@ -409,48 +451,34 @@ extension LoopCore {
 
     // MARK: How many clients there may be
 
-    /// How the file descriptors are divided, for as many nodes as the cluster has now.
-    package var descriptorPlan: DescriptorPlan {
-        DescriptorPlan(
-            count: services.settings.descriptorCount, loopCount: services.settings.loopCount,
-            nodeCount: max(
-                1, services.settings.founderCount, services.cluster.directory.nodes.count))
-    }
-
-    /// What the operator has set (Redis: `maxclients`).
-    private var wantedClientCount: Int {
-        services.cluster.directory.number(ofParameter: "maxclients")
-            ?? services.settings.limits.clientCount
-    }
-
-    /// How many clients the node may have at a time.
-    var clientLimit: Int { descriptorPlan.clientCount(of: wantedClientCount) }
+    package var descriptorPlan: DescriptorPlan { services.descriptorPlan }
 
     /// How many file descriptors the process needs for that many clients and for itself.
-    package var neededDescriptorCount: Int { clientLimit + descriptorPlan.reservedCount }
+    package var neededDescriptorCount: Int { services.clientLimit + descriptorPlan.reservedCount }
 
     /// Decides whether one more client may connect. The first loop accepts all of them, and decides.
     ///
     /// - Parameter count: How many the node has, over all its loops.
     /// - Returns: What the client is told before its connection is closed; `nil` when it may stay.
     package mutating func refusalOfClient(besides count: Int) -> String? {
-        guard count >= clientLimit else { return nil }
+        guard count >= services.clientLimit else { return nil }
         services.statistics.refusedConnections += 1
         return "-ERR max number of clients reached\r\n"
     }
 
     /// Logs how many clients can connect, if that is fewer than the operator has set; once for each number.
     mutating func noteClientLimit() {
-        guard services.settings.loopIndex == 0, administration.clientLimit != clientLimit else {
+        guard services.settings.loopIndex == 0, administration.clientLimit != services.clientLimit
+        else {
             return
         }
-        administration.clientLimit = clientLimit
-        let (wanted, plan) = (wantedClientCount, descriptorPlan)
-        guard clientLimit < wanted else { return }
+        administration.clientLimit = services.clientLimit
+        let (wanted, plan) = (services.wantedClientCount, descriptorPlan)
+        guard services.clientLimit < wanted else { return }
         services.outbox.log(
             .warning,
             "the file descriptor limit is \(plan.count) and the node reserves \(plan.reservedCount): only "
-                + "\(clientLimit) clients can connect at a time, not \(wanted); raise the limit to "
+                + "\(services.clientLimit) clients can connect at a time, not \(wanted); raise the limit to "
                 + "\(wanted + plan.reservedCount) (ulimit -n, or LimitNOFILE= in systemd), or lower "
                 + "limits.max-clients")
     }

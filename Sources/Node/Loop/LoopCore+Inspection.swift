@@ -168,12 +168,15 @@ extension LoopCore {
         min(services.cluster.directory.level, services.settings.applyLevel)
     }
 
-    package var counters: LoopStatistics {
-        var counters = services.statistics
-        counters.unknownOutcomes = services.connections.unknownOutcomeCount
-        counters.parked = services.connections.suspensionCount
-        return counters
+    /// Takes note of what the process uses; about once a second.
+    package mutating func processMeasured(_ usage: ProcessUsage) { reporter.note(usage) }
+
+    /// All that this loop counts, for monitoring.
+    package func metrics() -> LoopReport {
+        reporter.report(withCalls: true, replicas, subscribers, services)
     }
+
+    package var counters: LoopStatistics { services.counters }
 
     /// Which entry is being applied: a handler of fatal signals reads it, to tell which entry ended the
     /// process.
@@ -213,17 +216,13 @@ extension LoopCore {
                 CommandError("ERR DEBUG command not allowed. Set security.debug-commands to use it")
             )
         }
-        let action = text(request[1]).uppercased()
-        if action == "PLANT", request.count == 3, let fault = NodeFault(rawValue: text(request[2]))
-        {
+        let action = request.text(1).uppercased()
+        if action == "PLANT", request.count == 3, let fault = NodeFault(rawValue: request.text(2)) {
             services.settings.fault = fault
             for shard in replicas.shards.indices {
                 replicas.shards[shard].local.audience.fault = fault
             }
-            let reply = services.connections.beginReply(to: requester)
-            services.connections.writer.ok()
-            services.endReply(reply)
-            return .executed
+            return services.acknowledge(requester)
         }
         guard action == "POISON" || action == "SPOIL", request.count == 3 else {
             return services.refuse(
@@ -240,10 +239,7 @@ extension LoopCore {
         if replicas.shards[shard].loan != nil { return .wait(.busy(group)) }
         guard action == "POISON" else {
             spoil(request.copy(2), of: group)
-            let reply = services.connections.beginReply(to: requester)
-            services.connections.writer.ok()
-            services.endReply(reply)
-            return .executed
+            return services.acknowledge(requester)
         }
         guard replicas.shards[shard].isLeader else {
             return redirect(slot: location.slot, group: group, for: requester, now: now)

@@ -483,7 +483,7 @@ extension LoopCore {
             StrandedClients.follow(isolation, replicas, subscribers, &services)
         case .directory(let state): follow(state, now: now)
         case .formerDirectory(let state):
-            administration.formerUsers = (state.epoch, state.users)
+            access.noteRecovered(state)
             adoptUsers(now: now)
         case .quarantines, .replicaDropped, .changeDirectory, .formerPeers, .contradiction,
             .condition,
@@ -491,13 +491,13 @@ extension LoopCore {
             preconditionFailure("\(sender) told a loop what only homes are told")
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.directory.epoch { follow(state, now: now) }
-            administration.formerUsers = nil
+            access.noteRecovered(nil)
             adoptUsers(now: now)
-            goByUsers(.current)
+            access.goByUsers(.current, subscribers, &services)
         case .parametersChanged(let ticket, let epoch, let count):
-            parametersChanged(ticket: ticket, epoch: epoch, count: count)
+            changes.commit(ticket: ticket, epoch: epoch, count: count, &services)
         case .parametersRefused(let ticket, let text):
-            parametersRefused(ticket: ticket, text)
+            changes.refuse(ticket: ticket, text, &services)
         case .groupStatus(let reports):
             for report in reports where replicas.shardIndexes[report.group] == nil {
                 services.cluster.learnLeader(

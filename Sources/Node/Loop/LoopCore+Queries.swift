@@ -74,34 +74,36 @@ extension LoopCore {
         case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
         case .keyspace: result = .keyspace(replicas.keyspaceCounts)
         case .report(let wish):
-            var own = report(withCalls: wish.takesCalls)
+            var own = reporter.report(withCalls: wish.takesCalls, replicas, subscribers, services)
             own.add(services.executor.calls.caughtErrors)
             if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
             result = .report(own)
         case .executionCounts(let withCalls):
-            var own = countersReport(withCalls: withCalls)
+            var own = reporter.countersReport(withCalls: withCalls, services)
             own.add(services.executor.calls.caughtErrors)
             result = .report(own)
         case .counterSamples(let withCalls):
-            var own = countersReport(withCalls: withCalls)
+            var own = reporter.countersReport(withCalls: withCalls, services)
             own.add(services.executor.calls.caughtErrors)
-            let run = services.outbox.ownAddress.incarnation &+ administration.resetCount
+            let run = services.outbox.ownAddress.incarnation &+ reporter.resetCount
             result = .counterSamples([
                 CounterSample(
                     loop: services.settings.loopIndex, run: run, counts: ExecutionCounts(own))
             ])
         case .scriptDenials:
             let log = services.executor.accessLog
-            result = .encoded(log.encoded(onlyScripts: true, firstID: firstClientID, now: now.boot))
+            result = .encoded(
+                log.encoded(onlyScripts: true, firstID: services.firstClientID, now: now.boot))
         case .resetScriptDenials:
             services.executor.accessLog.removeScriptDenials()
             result = .done
         case .memoryStatistics, .memoryFindings, .nodeMemory:
-            result = .report(report(withCalls: false))
+            result = .report(reporter.report(withCalls: false, replicas, subscribers, services))
         case .resetStatistics:
-            resetStatistics()
+            reporter.resetStatistics(&services)
             result = .done
-        case .clientList(let filter): result = .clients(clientLines(filter))
+        case .clientList(let filter):
+            result = .clients(ClientList.lines(filter, subscribers, services))
         case .killClients(let filter, _): result = .count(kill(filter, now: now))
         case .unblock(let id, let isError):
             result = .count(unblock(id, isError: isError, now: now) ? 1 : 0)
@@ -112,7 +114,10 @@ extension LoopCore {
             services.connections.pause.cancel()
             result = .done
         case .clusterPause(let notice): result = .pause(apply(notice, now: now))
-        case .tlsPolicy(let policy): return adopt(policy, for: number)
+        case .tlsPolicy(let policy):
+            // The first event loop acts for the whole process.
+            guard services.settings.loopIndex == 0 else { return finishPart(number) }
+            return changes.changeTLS(to: policy, forQuery: number, &services)
         case .slowLog(let count, _):
             result = .slowEntries(SlowLogExcerpt(services.executor.slowLog, count: count))
         case .slowLogCount: result = .count(services.executor.slowLog.entries.count)
@@ -122,7 +127,7 @@ extension LoopCore {
         case .accessLog: result = .denials(services.executor.accessLog)
         case .clusterAccessLog:
             let log = services.executor.accessLog
-            result = .encoded(log.encoded(firstID: firstClientID, now: now.boot))
+            result = .encoded(log.encoded(firstID: services.firstClientID, now: now.boot))
         case .monitorLines(let poller):
             result = .encoded(subscribers.takeMonitorLines(for: poller, now: now, using: &services))
         case .resetAccessLog, .resetClusterAccessLog:
@@ -130,7 +135,7 @@ extension LoopCore {
             result = .done
         case .latency: result = .latency(services.executor.latency)
         case .resetLatency(let names): result = .names(services.executor.latency.reset(names))
-        case .histograms: result = .report(countersReport(withCalls: true))
+        case .histograms: result = .report(reporter.countersReport(withCalls: true, services))
         case .census(let census): result = .subscriptions(subscribers.counts(for: census))
         case .redirect(let options): result = findRedirect(of: options)
         case .invalidate(let notice): result = .count(deliver(notice, now: now) ? 1 : 0)
@@ -176,72 +181,18 @@ extension LoopCore {
         let reply = services.connections.beginReply(query.ticket)
         if let error = query.error {
             services.connections.writer.error(error)
+        } else if case .report(let wish) = query.query, case .report(let total) = query.result {
+            reporter.note(total: total)
+            let info = InfoReply(
+                wish: wish, report: total, process: reporter.process, parameters: parameters,
+                evictionRule: replicas.memory.rules[wish.database])
+            services.connections.writer.verbatim(info.text)
         } else {
-            write(query.result, of: query.query)
+            QueryReplies.write(
+                query.result, of: query.query, administration.parameters, replicas.memory.rules,
+                &services)
         }
         services.endReply(reply)
-    }
-
-    /// Acts on what the replicas report: see ``ReplicaEvent``.
-    mutating func takeReplicaEvents(now: Moment) {
-        for event in replicas.takeEvents() {
-            switch event {
-            case .notDone(let ticket): requestNotDone(ticket, now: now)
-            case .waits(let ticket, let request, let number):
-                requestWaits(ticket, request ?? [], number, now: now)
-            case .waited(let number, let followerCount?):
-                finishPart(number, .least(followerCount))
-            case .waited(let number, nil): fail(number, .unblocked)
-            case .announces(let announcement): announcements.add(announcement)
-            case .relays(let order): relay.add(order, now: now.boot)
-            case .settled(let attempts): settler.noteApplied(attempts)
-            case .saved(let number): finishPart(number)
-            case .shardDone(let number): finishPart(number, mayBeDone: true)
-            case .shardFailed(let number, let text, let mayBeDone):
-                finishPart(number, failure: text, mayBeDone: mayBeDone)
-            }
-        }
-    }
-
-    /// A forwarded request was certainly not done.
-    private mutating func requestNotDone(_ ticket: ReplyTicket, now: Moment) {
-        guard let index = services.connections.session(ticket.session) else { return }
-        if case .channel = services.connections[index].origin {
-            incoming.refuse(index, from: ForwardNumber(sequence: ticket.sequence), using: &services)
-        } else if services.connections[index].blocking.isCancelledRequest(ticket.sequence) {
-            services.withdraw(ticket)
-        } else if !forwarding.notDone(ticket, now: now, using: &services) {
-            services.fail(ticket, "TRYAGAIN the shard changed its leader; nothing was done")
-        }
-    }
-
-    /// A shard of this loop makes a request wait until it can be served.
-    private mutating func requestWaits(
-        _ ticket: ReplyTicket, _ request: [UInt8], _ number: UInt64?, now: Moment
-    ) {
-        guard let index = services.connections.session(ticket.session) else { return }
-        switch services.connections[index].origin {
-        case .channel(let address):
-            services.outbox.sendWaiting(
-                ForwardNumber(sequence: ticket.sequence), request: request, as: number, to: address)
-        case .client, .split:
-            services.connections.noteWaiting(
-                index, for: ticket.sequence, into: &services.outbox)
-            if services.connections[index].isStandaloneClient {
-                forwarding.noteWaitingHere(ticket, request: request, as: number, now: now)
-            }
-        }
-    }
-
-    /// Names the connection whose requests a session carries.
-    func key(of index: SessionIndex) -> NodeConnection {
-        switch services.connections[index].origin {
-        case .client:
-            NodeConnection(
-                loop: services.settings.loopIndex, connection: services.connections.id(of: index))
-        case .channel, .split:
-            preconditionFailure("a connection without a socket asks for what concerns it")
-        }
     }
 
     // MARK: Cluster-wide pauses
@@ -399,37 +350,6 @@ extension LoopCore {
     func retryAfterShardSplit(_ request: borrowing Request) -> FanOut.Retry {
         .afterShardSplit(
             [UInt8](copying: request.bytes), shardCount: services.cluster.directory.shards.count)
-    }
-
-    /// Delivers the cached scripts that a client's next request needs to the shards of `slots`.
-    ///
-    /// - Returns: `nil` when the request may proceed; the caller then passes its disposition to ``ScriptCache/note(_:of:)``.
-    @inline(never)
-    mutating func deliver(
-        _ uses: [ScriptCache.Use], to slots: [SlotID], row: Int, for index: SessionIndex,
-        now: Moment
-    ) -> Disposition? {
-        let client = services.connections.reference(to: index)
-        if let progress = scriptCache.progress(of: client) {
-            return progress == .running ? .wait(.turn) : nil
-        }
-        let groups = slots.compactMap { services.cluster.directory.shard(of: $0) }
-        let needed = uses.filter { use in
-            groups.contains { scriptCache.needsDelivery(use.key, to: $0) }
-        }
-        guard !needed.isEmpty else { return nil }
-        for group in groups where target(of: group, now: now) == nil {
-            return waitForLeader(group, for: Requester(index), now: now)
-        }
-        // The client's own `EVAL` may still be in flight.
-        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-        let items = scriptCache.beginDelivery(
-            of: needed, to: groups, for: client, into: &services.outbox)
-        let delivery = ScriptDelivery(items, allShards: services.cluster.shardSlots)
-        let step = delivery.step(to: slots[...])
-        let fanOut = FanOut(ReplyTicket(deliveryFor: client), row: row)
-        perform(gathers.take(step, for: fanOut, now: now, using: &services), now: now)
-        return .wait(.turn)
     }
 
     /// Does a command on a sharded stream for whoever asks, by asking its partitions.

@@ -18,7 +18,6 @@ package import ShardState
 /// order a turn is done (docs/internals/architecture.md).
 package struct LoopCore: ~Copyable {
     private let addressOnly = AddressOnly()
-    let startedAt: Moment
     var services: LoopServices
     var replicas: Replicas
     var forwarding = Forwarding()
@@ -43,7 +42,10 @@ package struct LoopCore: ~Copyable {
     var arrivals: [Arrival] = []
     /// Whether requests had to wait for this turn.
     private var hasWaitedForTurn = false
-    var administration: LoopAdministration
+    var access: AccessControl
+    var changes = PendingChanges()
+    var reporter: LoopReporter
+    var administration = LoopAdministration()
 
     /// Restores the loop's state from its journal.
     ///
@@ -61,9 +63,9 @@ package struct LoopCore: ~Copyable {
         settings: LoopSettings, recovery: consuming Journal.Recovery, disk: some JournalDisk,
         crashes: [CrashMark] = [], bootID: UInt64, seed: UInt64, now: Moment
     ) throws(LoopStartFailure) {
-        startedAt = now
+        reporter = LoopReporter(now: now.boot)
         migrator = ClientMigrator(loopCount: settings.loopCount)
-        administration = LoopAdministration(users: UserTable(settings))
+        access = AccessControl(settings)
         var services = LoopServices(settings, seed: seed)
         do throws(LuaEngine.Refusal) {
             if settings.preparesScripts { try services.executor.lua.prepare() }
@@ -126,7 +128,7 @@ package struct LoopCore: ~Copyable {
                 + replicas.pausedShards(areDrained: false),
             now: now, using: &services)
         resumeSuspended(now: now)
-        if administration.rates.measure(counters, now: now.boot) { reportActivity() }
+        reporter.tick(now: now.boot, replicas, &services)
         replicas.reportStatus(now: now, using: &services)
     }
 
@@ -177,7 +179,7 @@ package struct LoopCore: ~Copyable {
         if !halfClosed.isEmpty {
             let pausedLimit =
                 services.connections.mayBePaused
-                ? clientLimit / (4 * services.settings.loopCount) : .max
+                ? services.clientLimit / (4 * services.settings.loopCount) : .max
             let finished = halfClosed.closeAnswered(
                 pausedLimit: pausedLimit, now: now.boot, in: &services.connections,
                 into: &services.outbox)
@@ -257,11 +259,64 @@ package struct LoopCore: ~Copyable {
     ///
     /// - Returns: `true` at most once, and only with ``LoopSettings/isDataCopied``.
     package mutating func endProbationIfCaughtUp() -> Bool {
-        guard services.mayBeStale, case .current = administration.userKnowledge,
+        guard services.mayBeStale, case .current = access.knowledge,
             !inspect().contains(where: \.isAmnesiac)
         else { return false }
         services.mayBeStale = false
         return true
+    }
+
+    // MARK: Replica events
+
+    /// Acts on what the replicas report: see ``ReplicaEvent``.
+    mutating func takeReplicaEvents(now: Moment) {
+        for event in replicas.takeEvents() {
+            switch event {
+            case .notDone(let ticket): requestNotDone(ticket, now: now)
+            case .waits(let ticket, let request, let number):
+                requestWaits(ticket, request ?? [], number, now: now)
+            case .waited(let number, let followerCount?):
+                finishPart(number, .least(followerCount))
+            case .waited(let number, nil): fail(number, .unblocked)
+            case .announces(let announcement): announcements.add(announcement)
+            case .relays(let order): relay.add(order, now: now.boot)
+            case .settled(let attempts): settler.noteApplied(attempts)
+            case .saved(let number): finishPart(number)
+            case .shardDone(let number): finishPart(number, mayBeDone: true)
+            case .shardFailed(let number, let text, let mayBeDone):
+                finishPart(number, failure: text, mayBeDone: mayBeDone)
+            }
+        }
+    }
+
+    /// A forwarded request was certainly not done.
+    private mutating func requestNotDone(_ ticket: ReplyTicket, now: Moment) {
+        guard let index = services.connections.session(ticket.session) else { return }
+        if case .channel = services.connections[index].origin {
+            incoming.refuse(index, from: ForwardNumber(sequence: ticket.sequence), using: &services)
+        } else if services.connections[index].blocking.isCancelledRequest(ticket.sequence) {
+            services.withdraw(ticket)
+        } else if !forwarding.notDone(ticket, now: now, using: &services) {
+            services.fail(ticket, "TRYAGAIN the shard changed its leader; nothing was done")
+        }
+    }
+
+    /// A shard of this loop makes a request wait until it can be served.
+    private mutating func requestWaits(
+        _ ticket: ReplyTicket, _ request: [UInt8], _ number: UInt64?, now: Moment
+    ) {
+        guard let index = services.connections.session(ticket.session) else { return }
+        switch services.connections[index].origin {
+        case .channel(let address):
+            services.outbox.sendWaiting(
+                ForwardNumber(sequence: ticket.sequence), request: request, as: number, to: address)
+        case .client, .split:
+            services.connections.noteWaiting(
+                index, for: ticket.sequence, into: &services.outbox)
+            if services.connections[index].isStandaloneClient {
+                forwarding.noteWaitingHere(ticket, request: request, as: number, now: now)
+            }
+        }
     }
 
     // MARK: Disk

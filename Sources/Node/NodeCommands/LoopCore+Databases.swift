@@ -6,8 +6,7 @@ import ScatterGather
 import Sessions
 import ShardState
 
-/// Commands without keys that concern whole databases, such as `DBSIZE` and `SCAN`, `WAIT` and `INFO`; `SCRIPT` and
-/// `FUNCTION`.
+/// Commands without keys that concern whole databases, such as `DBSIZE` and `SCAN`, `WAIT` and `INFO`.
 extension LoopCore {
     // MARK: On the cluster listener: the shards that this node leads
 
@@ -112,13 +111,10 @@ extension LoopCore {
     private func replicaWish(
         _ request: borrowing Request, of index: SessionIndex
     ) throws(CommandError) -> ReplicaWish {
-        guard let count = integer(request[1]) else { throw .notInteger }
-        guard let milliseconds = integer(request[2]) else {
-            throw CommandError("ERR timeout is not an integer or out of range")
-        }
-        guard milliseconds >= 0 else { throw CommandError("ERR timeout is negative") }
+        guard let count = request.integer(1) else { throw .notInteger }
+        let milliseconds = try request.timeout(2)
         return ReplicaWish(
-            connection: key(of: index),
+            connection: services.key(of: index),
             groups: groupsWrittenOnOtherLoops(by: index),
             count: count, milliseconds: milliseconds, limit: followerLimit(of: index))
     }
@@ -161,7 +157,7 @@ extension LoopCore {
     ) -> Disposition {
         let ticket = services.connections.reserveReply(for: Requester(index))
         let walk = ScanWalk(
-            connection: key(of: index), sequence: ticket.sequence, version: ticket.version,
+            connection: services.key(of: index), sequence: ticket.sequence, version: ticket.version,
             filter: filter, purpose: purpose, staysOnLoop: services.connections[index].seesOneLoop,
             budget: ScanBudget(keyCount: keyCount),
             cursor: cursor)
@@ -290,89 +286,6 @@ extension LoopCore {
             services.logFlush(.flushdb, by: requester.session, now: now)
         }
         return disposition
-    }
-
-    // MARK: Scripts
-
-    /// Sends `EVAL` or its like to the shard of its keys, consulting the ``ScriptCache`` on the client's node.
-    @inline(never)
-    mutating func sendScript(
-        _ request: borrowing Request, _ row: Int, at location: KeyLocation,
-        for requester: Requester, now: Moment
-    ) -> Disposition {
-        let index = requester.session
-        if services.connections[index].isPublishing { return .wait(.replies) }
-        if let use = scriptUse(of: request, row, from: index, now: now), !use.hasText,
-            let group = services.cluster.directory.shard(of: location.slot),
-            scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group),
-            let disposition = deliver([use], to: [location.slot], row: row, for: index, now: now)
-        {
-            return disposition
-        }
-        let disposition = send(
-            request, row, isWrite: services.executor.table.rows[row].kind.isWrite, at: location,
-            for: requester, now: now)
-        scriptCache.note(disposition, of: index)
-        return disposition
-    }
-
-    /// The script that a client's request runs, if the ``ScriptCache`` may have it. A text is added to the cache.
-    @inline(always)
-    mutating func scriptUse(
-        of request: borrowing Request, _ row: Int, from index: SessionIndex, now: Moment
-    ) -> ScriptCache.Use? {
-        guard case .run(let form)? = services.executor.table.rows[row].script,
-            services.connections[index].hasSocket
-        else { return nil }
-        switch form {
-        case .id where !scriptCache.isEmpty: return .init(key: ScriptCache.key(of: request[1]))
-        case .text where services.cluster.directory.level >= ApplyLevel.longCommands:
-            return scriptCache.noteText(request[1], now: now.boot, into: &services.outbox).map {
-                .init(key: $0, hasText: true)
-            }
-        case .id, .text, .function: return nil
-        }
-    }
-
-    /// `SCRIPT` and `FUNCTION`, which shards do (``StorePlan``).
-    mutating func scripts(
-        _ request: borrowing Request, row: Int, for requester: Requester, now: Moment
-    ) -> Disposition {
-        let (index, command) = (requester.session, services.executor.table.commands[row])
-        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-        do throws(CommandError) {
-            guard services.cluster.directory.level >= ApplyLevel.scripts else {
-                let answer = try StorePlan.answerWithoutFunctions(request, command)
-                let reply = services.connections.beginReply(to: requester)
-                services.connections.writer.write(answer)
-                services.endReply(reply)
-                return .executed
-            }
-            let slots = services.cluster.shardSlots
-            guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
-            let own = services.connections[index].database.slot
-            if command.storeOperation == .findScripts {
-                let uses = (2..<request.count).map {
-                    ScriptCache.Use(key: ScriptCache.key(of: request[$0]))
-                }
-                if let disposition = deliver(
-                    uses, to: own.map { [$0] } ?? slots, row: row, for: index, now: now)
-                {
-                    return disposition
-                }
-                scriptCache.note(.accepted, of: index)
-            }
-            let asked = services.connections[index].isStandaloneClient ? nil : ownID(for: index)
-            switch try StorePlan(request, command, slots: slots, own: own, asked: asked) {
-            case .one(let part):
-                return scatter(ScatterPlan([part], .same), row: row, for: index, now: now)
-            case .steps(let step):
-                let retry = retryAfterShardSplit(request)
-                return scatter(step, row: row, retry: retry, for: Requester(index), now: now)
-            }
-        } catch {
-            return services.refuse(requester, error)
-        }
     }
 
     /// Standalone clients that came before the directory was known may be in another database 0 than the cluster has.

@@ -257,10 +257,7 @@ extension LoopCore {
         }
         guard options.isOn else {
             subscribers.stopTracking(index, using: &services)
-            let reply = services.connections.beginReply(to: requester)
-            services.connections.writer.ok()
-            services.endReply(reply)
-            return .executed
+            return services.acknowledge(requester)
         }
         guard services.cluster.directory.level >= ApplyLevel.messages,
             services.cluster.directory.isFormed
@@ -276,15 +273,15 @@ extension LoopCore {
 
     /// This loop's answer to ``NodeQuery/redirect(_:)``.
     mutating func findRedirect(of options: TrackingOptions) -> QueryResult {
-        guard let index = client(withID: options.redirect ?? 0) else { return .done }
+        guard let index = services.client(withID: options.redirect ?? 0) else { return .done }
         migrator.pin(index)
-        return .client(key(of: index))
+        return .client(services.key(of: index))
     }
 
     /// Returns whether the notice's target is a client of this loop.
     mutating func deliver(_ notice: RedirectNotice, now: Moment) -> Bool {
         var target = subscribers.redirectReceivers.target(of: notice)
-        if target == nil, let index = client(withID: notice.target) {
+        if target == nil, let index = services.client(withID: notice.target) {
             migrator.pin(index)
             target = services.connections.id(of: index)
         }

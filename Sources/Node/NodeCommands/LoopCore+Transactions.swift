@@ -185,7 +185,7 @@ extension LoopCore {
         }
         services.connections[index].transaction.queue(
             .command(bytes), of: queued, byteCount: bytes.count)
-        if command == .select, hasDatabases, let number = integer(request[1]),
+        if command == .select, hasDatabases, let number = request.integer(1),
             0..<Int64(DatabaseID.wholeCount) ~= number
         {
             services.connections[index].transaction.serverCommands?.database = .whole(Int(number))
@@ -204,10 +204,11 @@ extension LoopCore {
         case .ping, .echo, .time, .command, .help, .lolwut, .unwatch, .readonly, .readwrite,
             .asking, .wait, .waitaof, .module, .role:
             return nil
-        case .cluster where isStandaloneClient || !isAboutKeysInSlot(request): return nil
+        case .cluster where isStandaloneClient || !ClusterCommand.isAboutKeysInSlot(request):
+            return nil
         case .client where traits.contains(.describesConnection): return nil
         case .select:
-            guard isStandaloneClient, let number = integer(request[1]),
+            guard isStandaloneClient, let number = request.integer(1),
                 number != services.connections[index].database.number ?? 0
             else { return nil }
             return CommandError(
@@ -408,7 +409,8 @@ extension LoopCore {
             else { preconditionFailure("a command that was queued can't be read") }
             let request = Request(bytes: bytes.span, frame: frame)
             if let rights = services.connections[index].rights,
-                let denial = deny(request, row: row, by: rights, index, now: now)
+                let denial = Permissions.deny(
+                    request, row: row, by: rights, index, now: now, subscribers, &services)
             {
                 return services.refuse(requester, denial.lateError(for: request))
             }
@@ -443,8 +445,9 @@ extension LoopCore {
                     .write, slot: SlotID(0), watchedCount: 0, queuedCount: slice.commandCount)
                 let part = head + words
                 _ = services.executor.parseKept(part.span, into: &frame)
-                words = try reviewed(
-                    Request(bytes: part.span, frame: frame), by: rights, index, now: now)
+                words = try Permissions.reviewed(
+                    Request(bytes: part.span, frame: frame), by: rights, index, now: now,
+                    subscribers, &services)
                 words.removeFirst(head.count)
             }
             let limit = services.largeWriteByteLimit
@@ -467,8 +470,9 @@ extension LoopCore {
             preconditionFailure("a transaction that was made can't be read")
         }
         do throws(CommandError) {
-            let request = try reviewed(
-                Request(bytes: made.span, frame: frame), by: rights, index, now: now)
+            let request = try Permissions.reviewed(
+                Request(bytes: made.span, frame: frame), by: rights, index, now: now, subscribers,
+                &services)
             services.connections[index].transaction.putBack(request)
             return nil
         } catch {
@@ -489,7 +493,8 @@ extension LoopCore {
             do throws(CommandError) {
                 let request = Request(bytes: bytes.span, frame: frame)
                 if let rights = services.connections[index].rights,
-                    let denial = deny(request, row: row, by: rights, index, now: now)
+                    let denial = Permissions.deny(
+                        request, row: row, by: rights, index, now: now, subscribers, &services)
                 {
                     throw denial.lateError(for: request)
                 }

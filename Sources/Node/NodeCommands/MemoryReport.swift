@@ -28,7 +28,7 @@ struct MemoryReport {
     /// The process's resident size, divided by and less ``knownByteCount``; `nil` until it is measured.
     var fragmentation: (ratio: String, byteCount: Int)? {
         guard let resident = report.usage?.residentByteCount else { return nil }
-        return (LoopCore.hundredths(resident, max(1, knownByteCount)), resident - knownByteCount)
+        return (InfoReply.hundredths(resident, max(1, knownByteCount)), resident - knownByteCount)
     }
 
     func writeStatistics(into writer: inout ReplyWriter) {
@@ -41,7 +41,7 @@ struct MemoryReport {
             ("dataset.bytes", dataset), ("martlet.limit", report.memoryLimit),
             ("martlet.obtainable", report.obtainableByteCount),
         ]
-        var ratios = [("dataset.percentage", LoopCore.hundredths(dataset * 100, max(1, total)))]
+        var ratios = [("dataset.percentage", InfoReply.hundredths(dataset * 100, max(1, total)))]
         if let host { counts.append(("startup.allocated", host.startupByteCount)) }
         if let usage = report.usage, let fragmentation {
             counts.append(("martlet.resident", usage.residentByteCount))
@@ -126,5 +126,5 @@ struct MemoryReport {
             + "text. SCRIPT FLUSH removes the scripts."
     }
 
-    private func size(_ byteCount: Int) -> String { LoopCore.human(byteCount) }
+    private func size(_ byteCount: Int) -> String { InfoReply.human(byteCount) }
 }

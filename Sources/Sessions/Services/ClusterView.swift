@@ -9,6 +9,8 @@ package struct ClusterView: Sendable {
     private let addressOnly = AddressOnly()
     package let nodeID: NodeID
     package let loopCount: Int
+    /// The upper part of this node's client IDs; 0 until the metadata has the node.
+    package private(set) var nodeNumber: UInt64 = 0
     package private(set) var id: ClusterID?
     /// With the splits that this loop knows to be done; see ``finishSplits()``.
     package private(set) var directory = DirectoryState()
@@ -33,6 +35,10 @@ package struct ClusterView: Sendable {
         plainDatabaseZero = settings.plainDatabaseZero
         nodeID = settings.nodeID
         loopCount = settings.loopCount
+    }
+
+    package mutating func learnNodeNumber() {
+        if nodeNumber == 0 { nodeNumber = directory.nodes[nodeID]?.directoryReplica.rawValue ?? 0 }
     }
 
     package mutating func learn(_ id: ClusterID) { self.id = id }

@@ -1,6 +1,6 @@
 import Commands
+import NodeProtocol
 import Primitives
-import RESP
 import Sessions
 import Telemetry
 
@@ -19,49 +19,58 @@ private struct InfoSection {
 
 /// `INFO` (redis.io/commands/info): those fields of Redis that Martlet can fill, and its own, which begin
 /// with `martlet_`. `docs/reference/info.md` lists them, and those of Redis that are left out.
-extension LoopCore {
-    func info(_ wish: InfoWish, _ report: LoopReport) -> String {
+struct InfoReply {
+    let wish: InfoWish
+    /// The sum over all event loops.
+    let report: LoopReport
+    let process: ProcessFigures
+    let parameters: EffectiveParameters
+    /// That of the client's database.
+    let evictionRule: EvictionRules.Rule
+
+    private var settings: LoopSettings { parameters.settings }
+    private var cluster: ClusterView { parameters.cluster }
+
+    var text: String {
         let sections = [
-            serverSection(wish), clientsSection(report), memorySection(report, wish),
-            persistenceSection(report), statsSection(report), replicationSection(report, wish),
-            processorSection(), InfoSection(name: "Modules"), commandSection(report),
-            errorSection(report), latencySection(report), clusterSection(wish),
-            keyspaceSection(report, wish),
+            serverSection(), clientsSection(), memorySection(), persistenceSection(),
+            statsSection(), replicationSection(), processorSection(), InfoSection(name: "Modules"),
+            commandSection(), errorSection(), latencySection(), clusterSection(), keyspaceSection(),
         ]
         return sections.filter { wish.takes($0.name) }.map(\.text).joined(separator: "\r\n")
     }
 
-    private func serverSection(_ wish: InfoWish) -> InfoSection {
+    private func serverSection() -> InfoSection {
         let now = wish.askedAt
         var section = InfoSection(name: "Server")
-        let uptime = now.boot.milliseconds(since: startedAt.boot) / 1000
-        section.add("redis_version", redisVersion)
+        let uptime = now.boot.milliseconds(since: process.startedAt) / 1000
+        section.add("redis_version", parameters.redisVersion)
         section.add("redis_mode", wish.isStandaloneClient ? "standalone" : "cluster")
-        section.add("martlet_version", services.settings.serverVersion)
-        section.add("martlet_commit", services.settings.serverCommit)
-        if let host = services.settings.host {
+        section.add("martlet_version", settings.serverVersion)
+        section.add("martlet_commit", settings.serverCommit)
+        if let host = settings.host {
             section.add("os", host.system)
             section.add("process_id", host.processID)
             section.add("executable", host.executable)
         }
         section.add("arch_bits", Int.bitWidth)
         section.add("multiplexing_api", "libuv")
-        section.add("run_id", services.settings.nodeID.clusterName)
-        if let node = services.cluster.directory.nodes[services.settings.nodeID] {
+        section.add("run_id", settings.nodeID.clusterName)
+        if let node = cluster.directory.nodes[settings.nodeID] {
             section.add("martlet_node_name", node.addresses.name)
             section.add(
                 "tcp_port",
                 wish.isStandaloneClient ? wish.replicaPort ?? node.plain.port : node.cluster.port)
         }
-        if let address = services.settings.proxyListener { section.add("tcp_port", address.port) }
+        if let address = settings.proxyListener { section.add("tcp_port", address.port) }
         section.add("server_time_usec", now.wallMilliseconds * 1000)
         section.add("uptime_in_seconds", uptime)
         section.add("uptime_in_days", uptime / 86400)
-        section.add("martlet_loops", services.settings.loopCount)
+        section.add("martlet_loops", settings.loopCount)
         return section
     }
 
-    private func clientsSection(_ report: LoopReport) -> InfoSection {
+    private func clientsSection() -> InfoSection {
         var section = InfoSection(name: "Clients")
         section.add("connected_clients", report.clientCount)
         section.add("maxclients", report.clientLimit)
@@ -74,30 +83,29 @@ extension LoopCore {
     }
 
     /// A proxy takes all figures from one node, so that their ratios are true.
-    private func memorySection(_ own: LoopReport, _ wish: InfoWish) -> InfoSection {
-        guard let fullest = administration.fullestNode else {
+    private func memorySection() -> InfoSection {
+        let own = self.report
+        guard let fullest = process.fullestNode else {
             var report = own
-            report.peakByteCount = administration.peakByteCount
-            return memorySection(report, on: services.settings.host, wish)
+            report.peakByteCount = process.peakByteCount
+            return memorySection(report, on: settings.host)
         }
-        var (report, host) = (fullest.report, services.settings.host)
+        var (report, host) = (fullest.report, settings.host)
         host?.memoryByteCount = report.systemByteCount
         host?.startupByteCount = report.startupByteCount
         report.peakByteCount = max(report.peakByteCount, report.memoryByteCount)
         // The node may not have applied this client's `CONFIG SET` yet.
-        if services.cluster.directory.number(ofParameter: "maxmemory") != nil {
+        if cluster.directory.number(ofParameter: "maxmemory") != nil {
             report.memoryLimit = own.memoryLimit
         }
-        var section = memorySection(report, on: host, wish)
-        let name = services.cluster.directory.nodes[fullest.node]?.addresses.name ?? ""
+        var section = memorySection(report, on: host)
+        let name = cluster.directory.nodes[fullest.node]?.addresses.name ?? ""
         section.add("martlet_memory_node", name.isEmpty ? fullest.node.description : name)
         if let usage = own.usage { section.add("martlet_proxy_rss", usage.residentByteCount) }
         return section
     }
 
-    private func memorySection(_ report: LoopReport, on host: HostFacts?, _ wish: InfoWish)
-        -> InfoSection
-    {
+    private func memorySection(_ report: LoopReport, on host: HostFacts?) -> InfoSection {
         var section = InfoSection(name: "Memory")
         section.add("used_memory", report.memoryByteCount)
         section.add("used_memory_human", Self.human(report.memoryByteCount))
@@ -121,8 +129,8 @@ extension LoopCore {
         section.add("number_of_libraries", report.libraryCount)
         section.add("maxmemory", report.memoryLimit)
         section.add("maxmemory_human", Self.human(report.memoryLimit))
-        section.add("maxmemory_policy", replicas.memory.rules[wish.database].policy.rawValue)
-        section.add("martlet_database_quota", replicas.memory.rules[wish.database].quota)
+        section.add("maxmemory_policy", evictionRule.policy.rawValue)
+        section.add("martlet_database_quota", evictionRule.quota)
         section.add(
             "martlet_database_memory", report.databaseByteCounts[Int(wish.database.rawValue)])
         section.add("mem_not_counted_for_evict", report.garbageByteCount)
@@ -135,7 +143,7 @@ extension LoopCore {
         return section
     }
 
-    private func persistenceSection(_ report: LoopReport) -> InfoSection {
+    private func persistenceSection() -> InfoSection {
         var section = InfoSection(name: "Persistence")
         section.add("loading", report.isLoading ? 1 : 0)
         section.add("rdb_changes_since_last_save", report.changeCount)
@@ -150,8 +158,7 @@ extension LoopCore {
         // The WAL can't be turned off.
         section.add("aof_enabled", 1)
         section.add("aof_last_write_status", report.hindrance.diskState == "ok" ? "ok" : "err")
-        section.add(
-            "martlet_durability", services.settings.durability == .sync ? "sync" : "periodic")
+        section.add("martlet_durability", settings.durability == .sync ? "sync" : "periodic")
         section.add("martlet_disk", report.hindrance.diskState)
         section.add("martlet_disk_full_count", report.statistics.fullDisks)
         section.add("martlet_disk_hung_count", report.statistics.hungDisks)
@@ -168,7 +175,7 @@ extension LoopCore {
         return section
     }
 
-    private func statsSection(_ report: LoopReport) -> InfoSection {
+    private func statsSection() -> InfoSection {
         var section = InfoSection(name: "Stats")
         let statistics = report.statistics
         section.add("total_connections_received", statistics.connections)
@@ -215,7 +222,7 @@ extension LoopCore {
         return section
     }
 
-    private func commandSection(_ report: LoopReport) -> InfoSection {
+    private func commandSection() -> InfoSection {
         var section = InfoSection(name: "Commandstats")
         for row in report.calls?.rows ?? [] {
             let count = row.count
@@ -230,7 +237,7 @@ extension LoopCore {
         return section
     }
 
-    private func errorSection(_ report: LoopReport) -> InfoSection {
+    private func errorSection() -> InfoSection {
         var section = InfoSection(name: "Errorstats")
         // Scripts choose their own error codes, which may contain the separators of INFO.
         var counts = SortedMap<String, Int>()
@@ -244,9 +251,9 @@ extension LoopCore {
         return section
     }
 
-    private func latencySection(_ report: LoopReport) -> InfoSection {
+    private func latencySection() -> InfoSection {
         var section = InfoSection(name: "Latencystats")
-        let percents = value(ofParameter: "latency-tracking-info-percentiles")
+        let percents = parameters.value(ofParameter: "latency-tracking-info-percentiles")
             .split(separator: " ")
         for row in report.calls?.rows ?? [] where row.buckets.contains(where: { $0 > 0 }) {
             let values = percents.map { percent in
@@ -258,14 +265,14 @@ extension LoopCore {
         return section
     }
 
-    private func replicationSection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
+    private func replicationSection() -> InfoSection {
         var section = InfoSection(name: "Replication")
         section.fields = wish.role.infoFields
         let isMaster = if case .master = wish.role { true } else { false }
         // No `slave0` lines follow: Lettuce would take those nodes for read-only replicas.
         section.add(
             "connected_slaves",
-            isMaster && wish.isStandaloneClient ? services.cluster.connectedFollowerCount : 0)
+            isMaster && wish.isStandaloneClient ? cluster.connectedFollowerCount : 0)
         section.add("martlet_groups_led", report.ledGroupCount)
         section.add("martlet_groups_hosted", report.hostedGroupCount)
         section.add("martlet_groups_halted", report.haltedGroupCount)
@@ -276,25 +283,25 @@ extension LoopCore {
 
     private func processorSection() -> InfoSection {
         var section = InfoSection(name: "CPU")
-        if let usage = administration.processUsage {
+        if let usage = process.usage {
             section.add("used_cpu_sys", Self.seconds(usage.systemMicroseconds))
             section.add("used_cpu_user", Self.seconds(usage.userMicroseconds))
         }
         return section
     }
 
-    private func clusterSection(_ wish: InfoWish) -> InfoSection {
+    private func clusterSection() -> InfoSection {
         var section = InfoSection(name: "Cluster")
         section.add("cluster_enabled", wish.isStandaloneClient ? 0 : 1)
         return section
     }
 
-    private func keyspaceSection(_ report: LoopReport, _ wish: InfoWish) -> InfoSection {
+    private func keyspaceSection() -> InfoSection {
         var section = InfoSection(name: "Keyspace")
         var databases = [report.sharded]
         if wish.isStandaloneClient {
             databases = (0..<DatabaseID.wholeCount).map { report.keyspace.total(of: .whole($0)) }
-            databases[0] = report.keyspace.total(of: services.cluster.plainDatabaseZero)
+            databases[0] = report.keyspace.total(of: cluster.plainDatabaseZero)
         }
         for (number, counts) in databases.enumerated() where counts.keys > 0 {
             let time = counts.meanMilliseconds(now: wish.askedAt.wallMilliseconds)

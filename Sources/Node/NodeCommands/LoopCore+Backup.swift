@@ -1,0 +1,106 @@
+import Commands
+import Primitives
+import RESP
+import Sessions
+import ShardState
+
+/// `BACKUP.…`, which backup tools send to the cluster port.
+extension LoopCore {
+    /// Answers what holds for the whole cluster and is in no shard.
+    mutating func describeForBackup() {
+        let directory = services.cluster.directory
+        services.connections.writer.array(4)
+        services.connections.writer.bulk(directory.name)
+        services.connections.writer.bulk("\(directory.clusterID)")
+        services.connections.writer.integer(services.settings.limits.writeByteCount)
+        let texts = directory.backupParameters
+        services.connections.writer.array(texts.count)
+        for text in texts { services.connections.writer.bulk(text) }
+    }
+
+    /// Does what a client asks of one shard to back it up or to restore it.
+    mutating func backUp(
+        _ command: SessionCommand, _ request: borrowing Request, row: Int, for requester: Requester,
+        now: Moment
+    ) -> Disposition {
+        let isExporting = services.connections[requester.session].client?.isExporting == true
+        guard isExporting || !services.connections[requester.session].isStandaloneClient else {
+            return services.refuse(
+                requester, CommandError("ERR backups go through the cluster listener"))
+        }
+        let location: KeyLocation
+        do throws(CommandError) {
+            location = try backupLocation(command, request)
+        } catch {
+            return services.refuse(requester, error)
+        }
+        if isExporting,
+            replicas.shard(of: location.slot).map({ replicas.view(of: $0, now: now).isLeader })
+                != true
+        {
+            return send(request, row, isWrite: false, at: location, for: requester, now: now)
+        }
+        guard let shard = replicas.shard(of: location.slot) else {
+            return sendElsewhere(
+                request, row, isWrite: command == .backupWrite, at: location,
+                isForLeader: command != .backupRead, for: requester, now: now)
+        }
+        if command == .backupRead {
+            guard let index = request.integer(2).flatMap(UInt64.init(exactly:)),
+                let offset = request.integer(3).flatMap(Int.init(exactly:)), offset >= 0
+            else { return services.refuse(requester, .notInteger) }
+            return replicas.readSnapshot(
+                of: shard, LogIndex(index), offset: offset, for: requester, now: now,
+                using: &services)
+        }
+        let group = replicas.shards[shard].group
+        let view = replicas.view(of: shard, now: now)
+        guard view.isLeader else {
+            return redirect(slot: location.slot, group: group, for: requester, now: now)
+        }
+        if view.isHalted {
+            return services.refuse(requester, replicas.haltError(of: shard, using: services))
+        }
+        if command == .backupWrite {
+            return replicas.write(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+                ?? waitForLeader(group, for: requester, now: now)
+        }
+        // A leader that doesn't know yet of the next one may lack what that one has acknowledged.
+        let arrival = services.connections.arrival(
+            requester.session, waitingFor: .leader(group), now: now)
+        guard replicas.isReadable(shard, since: arrival, now: now, using: &services) else {
+            return waitForLeader(group, for: requester, now: now)
+        }
+        let reply = services.connections.beginReply(to: requester)
+        services.connections.writer.array(5)
+        services.connections.writer.integer(Int(group.rawValue))
+        services.connections.writer.integer(
+            Int(clamping: replicas.lastSeenIndex(of: shard).rawValue))
+        services.connections.writer.integer(
+            Int(max(replicas.shards[shard].appliedStamp, view.present)))
+        services.connections.writer.integer(replicas.shards[shard].ownedMachine.shownKeyCount)
+        let ranges = replicas.shards[shard].slots.ranges.map(\.slots)
+        services.connections.writer.array(ranges.count * 2)
+        for range in ranges {
+            services.connections.writer.integer(Int(range.lowerBound))
+            services.connections.writer.integer(Int(range.upperBound))
+        }
+        services.endReply(reply)
+        return .executed
+    }
+
+    private func backupLocation(
+        _ command: SessionCommand, _ request: borrowing Request
+    ) throws(CommandError) -> KeyLocation {
+        if command == .backupWrite {
+            let database = try BackupCommands.database(request[1])
+            return KeyLocation(
+                slot: database.slot ?? SlotID(key: request[2]), database: database)
+        }
+        guard let number = request.integer(1).flatMap(UInt16.init(exactly:)),
+            number < SlotID.count
+        else { throw CommandError("ERR Invalid slot") }
+        return KeyLocation(sharded: SlotID(number))
+    }
+}
