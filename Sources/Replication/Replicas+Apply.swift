@@ -3,7 +3,8 @@ import Primitives
 import Sessions
 import ShardState
 
-extension Replicas {
+/// Schedules committed entries for the ``EntryApplier``, and acts on what it reports.
+extension Replicas: ApplyHost {
     /// Applies what is committed, as far as one turn may go, and serves the reads that waited for it.
     ///
     /// Shards with little to apply share the turn evenly. One that is not finished within its share waits in
@@ -123,7 +124,7 @@ extension Replicas {
 
     /// Applies entries of one shard until they have cost `budget`.
     ///
-    /// - Returns: What they cost: 1 for each, and what ``runCommands(of:budget:now:using:)`` says.
+    /// - Returns: What they cost: 1 for each, and what their commands cost.
     private mutating func apply(
         _ index: ShardIndex, budget: Int, now: Moment, using services: inout LoopServices
     ) -> Int {
@@ -134,7 +135,7 @@ extension Replicas {
                 preconditionFailure(
                     "group \(shards[index].group) has committed entry \(next) and lost it")
             }
-            if let unknown = Self.unknownPart(
+            if let unknown = EntryApplier.unknownPart(
                 of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel),
                 services.settings.fault != .laterEntriesSkipped
             {
@@ -149,55 +150,38 @@ extension Replicas {
     /// Applies one entry, or as much of it as `budget` allows: the next turn goes on with it.
     ///
     /// - Returns: What its commands have cost.
-    package mutating func apply(
+    private mutating func apply(
         _ entry: LogEntry, to index: ShardIndex, budget: Int, now: Moment,
         using services: inout LoopServices
     ) -> Int {
         applyMark.begin(shards[index].group, shards[index].replica, entry.index)
         defer { applyMark.end() }
+        let applier = applier(for: index, now: now)
         var applying =
             if let position = partlyApplied.firstIndex(where: { $0.shard == index }) {
                 partlyApplied.remove(at: position)
             } else {
-                begin(entry, of: index, now: now, using: &services)
+                begin(entry, of: index, by: applier, now: now, using: &services)
             }
         var cost = 0
         switch entry.kind {
         case _
         where services.settings.fault == .laterEntriesSkipped
-            && Self.unknownPart(
+            && EntryApplier.unknownPart(
                 of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel)
                 != nil:
             applying.number = applying.commandCount
-        // The first entry of a term.
-        case .noop:
-            dropWaiters(of: index, now: now, using: &services)
-            beginTerm(of: entry, on: index, now: now, using: &services)
-            shards[index].ownedMachine.requestInParts = RequestInParts()
-            shards[index].ownedMachine.subscriberCounts = SubscriberCounts()
-            shards[index].local.memory.beginTerm(
-                stamp: entry.stamp,
-                isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)
-        case .configuration:
-            var reader = ByteReader(entry.payload.array)
-            if let configuration = try? Configuration(reading: &reader) {
-                shards[index].appliedConfiguration = configuration
-            }
-            // The home core waits until a configuration is committed.
-            shards[index].hasNews = true
-        case .command where shards[index].kind == .directory:
-            _ = shards[index].ownedMachine.directory.apply(entry.payload.array)
         case .command where entry.index == shards[index].lifecycle.splitIndex:
             guard applySplit(entry, to: index, budget: budget, now: now, using: &services) else {
                 partlyApplied.append(applying)
                 return budget
             }
-        case .command where shards[index].local.hasUnpublished:
-            shards[index].local.publishSlice(work: &services.executor.workInTurn)
-            partlyApplied.append(applying)
-            return budget
-        case .command:
-            cost = runCommands(of: &applying, budget: budget, now: now, using: &services)
+        case .command, .noop, .configuration:
+            // The entry may have waited long for its commit: what a read tells of remaining time counts from now.
+            let present = applying.batch == nil ? 0 : shards[index].stamp(now: now)
+            let isDone: Bool
+            (cost, isDone) = applier.run(
+                &applying, budget: budget, present: present, &self, &services)
             if applying.context.report.isSuspended {
                 partlyApplied.append(applying)
                 lend(index, now: now, using: &services)
@@ -210,12 +194,25 @@ extension Replicas {
                 }
                 halt(index, before: entry, unknown, using: &services)
             }
-            guard applying.isDone, !shards[index].local.hasUnpublished else {
+            guard isDone else {
                 partlyApplied.append(applying)
                 return cost
             }
         }
-        shards[index].local.endEntry()
+        if entry.kind == .noop {
+            beginTerm(of: entry, on: index, now: now, using: &services)
+            shards[index].local.memory.beginTerm(
+                stamp: entry.stamp,
+                isLeader: shards[index].isLeader && shards[index].raft.term == entry.term)
+        } else if entry.kind == .configuration {
+            var reader = ByteReader(entry.payload.array)
+            if let configuration = try? Configuration(reading: &reader) {
+                shards[index].appliedConfiguration = configuration
+            }
+            // The home core waits until a configuration is committed.
+            shards[index].hasNews = true
+        }
+        applier.end()
         shards[index].appliedIndex = entry.index
         shards[index].appliedTerm = entry.term
         if services.settings.tracksHistory {
@@ -241,7 +238,8 @@ extension Replicas {
     }
 
     private mutating func begin(
-        _ entry: LogEntry, of index: ShardIndex, now: Moment, using services: inout LoopServices
+        _ entry: LogEntry, of index: ShardIndex, by applier: EntryApplier, now: Moment,
+        using services: inout LoopServices
     ) -> PartlyAppliedEntry {
         settleLostBatches(of: index, before: entry, now: now, using: &services)
         var batch: Batch?
@@ -253,20 +251,52 @@ extension Replicas {
         }
         // A read between two of its commands must not use an earlier time than they did.
         shards[index].appliedStamp = max(shards[index].appliedStamp, entry.stamp)
-        // Looked up once: the shard would be copied otherwise.
-        let machine = shards[index].ownedMachine
-        var applying = PartlyAppliedEntry(
-            entry, of: index, kind: machine.kind, batch: consume batch)
-        applying.context.fault = services.executor.fault
-        applying.context.level = machine.raiseLevel(to: applying.context.level)
-        shards[index].local.beginEntry(
-            entry.index, term: entry.term, level: applying.context.level, now: now.boot)
-        if applying.context.level >= ApplyLevel.longCommands {
-            applying.context.inlineWork = services.settings.inlineWork
-        } else {
-            applying.context.scriptTerms = ScriptTerms().supported(at: applying.context.level)
+        return applier.begin(entry, batch: consume batch, services)
+    }
+
+    /// The applier of the shard's next entry. The state must not be lent.
+    @inline(__always)
+    func applier(for index: ShardIndex, now: Moment) -> EntryApplier {
+        EntryApplier(
+            index, of: shards[index].group,
+            after: (shards[index].appliedIndex, shards[index].appliedTerm),
+            on: shards[index].ownedMachine, shards[index].local, now: now)
+    }
+
+    @inline(never)
+    mutating func handle(
+        _ event: ApplyEvent, on shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        let (entry, local) = (shards[shard].appliedIndex.next, shards[shard].local)
+        switch event {
+        case .stateCheck: beginStateCheck(of: shard, at: entry, now: now)
+        case .slotsChanged:
+            shards[shard].slotsSince = entry
+            indexSlots(by: services.cluster)
+        case .expired(let reachedLimit):
+            // There may be more to do: the next tick goes on.
+            if reachedLimit { lastExpiryAt = .zero }
+            shards[shard].expiryPacer.noteStep(reachedLimit: reachedLimit)
+        case .evicted(let database, let byteCount, let history):
+            evictor.record(history)
+            memory.bursts.evictedByteCount += byteCount
+            (memory.hasNews, memory.hasFreed) = (true, true)
+            guard entry > shards[shard].recoveredIndex else { return }
+            services.warnOfRules(evictor.takeWarning(ofEvictionIn: database))
+        case .emptied(let database, let context):
+            for number in local.waitingReads.numbers
+            where local.waitingReads[number]?.database == database {
+                retryRead(number, on: shard, context: context, now: now, using: &services)
+            }
+        case .waitersLeft(let key): propose(.nextTurn, of: key, to: shard, using: &services)
+        case .unblocked(let number, let waiter, let ticket, let ending):
+            let place = WaitingPlace(shard: shard, number: number, isRead: false)
+            answerUnblocked(ticket, waiter, place, ending, using: &services)
+        case .dropped(let number, let slot, let ticket):
+            let place = WaitingPlace(shard: shard, number: number, isRead: false)
+            noteEnd(of: place, for: ticket, using: &services)
+            if let ticket { failRequest(ticket, slot: slot, of: shard, now: now, using: &services) }
         }
-        return applying
     }
 }
 

@@ -31,7 +31,7 @@ extension Replicas {
             local.audience.lastSplit = (SlotID(last + 1), .zero)
         }
         local.audience.open(entry.term, now: now.boot)
-        for order in takeRelayOrders(of: shard, now: now.boot)
+        for order in applier(for: shard, now: now).takeRelayOrders(now: now.boot)
         where services.settings.fault != .outboxNotResumed {
             add(.relays(order))
         }
@@ -163,79 +163,6 @@ extension Replicas {
         return isComplete
     }
 
-    /// Ends the reply to a write of an entry while the shard is heard, and tells of what it has done.
-    @inline(never)
-    mutating func endHeardWrite(
-        _ reply: consuming OpenReply, for ticket: ReplyTicket?, tag: RequestTag, stamp: Int64,
-        on shard: ShardIndex,
-        using services: inout LoopServices
-    ) {
-        let local = shards[shard].local
-        let machine = shards[shard].ownedMachine
-        if local.audience.hasChangedKeys {
-            local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
-        }
-        guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
-        guard machine.level < ApplyLevel.loggedMessages else {
-            return publishMessages(
-                ending: reply, for: ticket, tag: tag, stamp: stamp, on: shard, using: &services)
-        }
-        if tag.isSet {
-            local.receipts.add(
-                channelsOf: machine.loggedMessages, for: tag, at: shards[shard].appliedIndex.next)
-        }
-        var announcement = Announcement(messages: machine.loggedMessages, ticket: ticket)
-        machine.loggedMessages = []
-        guard ticket != nil || local.audience.term != nil else {
-            local.recentChannels.add(
-                announcement.messages, term: shards[shard].appliedTerm, stamp: stamp)
-            return services.endReply(reply)
-        }
-        local.recentChannels.hasSent = true
-        announcement.group = shards[shard].group
-        // What the client publishes next must come after these.
-        announcement.reply = services.connections.writer.takeReply()
-        services.connections.cancelReply(reply)
-        add(.announces(announcement))
-    }
-
-    /// Publishes a request's messages on this shard's channels, and moves the others to the outbox. The reply waits for their relay,
-    /// so that the client's next message overtakes none.
-    private mutating func publishMessages(
-        ending reply: consuming OpenReply, for ticket: ReplyTicket?, tag: RequestTag, stamp: Int64,
-        on shard: ShardIndex, using services: inout LoopServices
-    ) {
-        let (local, machine) = (shards[shard].local, shards[shard].ownedMachine)
-        var own = exchange(&machine.loggedMessages, with: [])
-        var foreign: [LoggedMessage] = []
-        if own.last?.outboxByteCount != 0 {
-            swap(&own, &foreign)
-            own = foreign.filter { machine.slots.serves($0.slot) }
-            if !own.isEmpty { foreign.removeAll { machine.slots.serves($0.slot) } }
-        }
-        local.publish(consume own, work: &services.executor.workInTurn)
-        // Spends the apply budget, so that the entry's next command waits for the remaining slices.
-        if local.hasUnpublished {
-            services.executor.workInTurn += services.settings.applyBatchCommandCount << 8
-        }
-        guard !foreign.isEmpty else { return services.endReply(reply) }
-        let number = machine.outbox.append(
-            foreign, term: local.audience.backlog.position.term, stamp: stamp)
-        if tag.isSet { local.outboxProgress.note(number, of: tag.attempt) }
-        guard ticket != nil || local.audience.term != nil else { return services.endReply(reply) }
-        var orders = takeRelayOrders(of: shard, now: services.executor.present.boot)
-        orders[orders.count - 1].ticket = ticket
-        orders[orders.count - 1].reply = services.connections.writer.takeReply()
-        services.connections.cancelReply(reply)
-        for order in orders { add(.relays(order)) }
-    }
-
-    private func takeRelayOrders(of shard: ShardIndex, now: Instant) -> [RelayOrder] {
-        let (local, group) = (shards[shard].local, shards[shard].group)
-        return local.outboxProgress.takeBatches(of: shards[shard].ownedMachine.outbox, now: now)
-            .map { RelayOrder(source: group, batch: $0) }
-    }
-
     /// Logs the removal of relayed messages.
     mutating func trimOutboxes(now: Moment, using services: inout LoopServices) {
         for shard in shards.indices where shards[shard].isLeader {
@@ -247,18 +174,6 @@ extension Replicas {
             bytes.append(littleEndian: number)
             appendCommand(bytes.span, at: .none, kind: .relayed, to: shard, using: &services)
         }
-    }
-
-    private func writer(
-        of ticket: ReplyTicket, _ services: borrowing LoopServices
-    ) -> (address: ForwardOrigin.Key, id: ConnectionID)? {
-        guard let session = services.connections.session(ticket.session) else { return nil }
-        if case .channel(let address) = services.connections[session].origin {
-            return (address.origin, address.key.connection)
-        }
-        let own = ForwardOrigin.Key(
-            node: services.settings.nodeID, loop: services.settings.loopIndex)
-        return (own, services.connections.id(of: session))
     }
 
     /// See ``RecentChannels``.

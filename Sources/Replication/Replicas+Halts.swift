@@ -9,29 +9,6 @@ import Topology
 extension Replicas {
     // MARK: Later releases
 
-    /// What a release can't read of an entry, or would do otherwise than the one that has written it; `nil`: nothing.
-    ///
-    /// It gets the machine and not the shard, which would be copied for each entry.
-    static func unknownPart(
-        of entry: LogEntry, for machine: StateMachine, knowing known: UInt16
-    ) -> String? {
-        guard entry.kind == .command else { return nil }
-        let level: UInt16
-        if machine.kind == .directory {
-            guard let command = try? DirectoryCommand(decoding: entry.payload.array) else {
-                return "it is an unknown command"
-            }
-            level = command.level
-        } else {
-            guard let header = try? EntryPayload.header(of: entry.payload.span) else {
-                return "its format is unknown"
-            }
-            level = header.level
-        }
-        return level <= known
-            ? nil : "its apply level is \(level), and this release knows \(known)"
-    }
-
     /// Has a replica go no further: without the entry its state would not be that of the others.
     mutating func halt(
         _ index: ShardIndex, before entry: LogEntry, _ unknown: String,

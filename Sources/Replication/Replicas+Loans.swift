@@ -56,60 +56,17 @@ extension Replicas {
             services.outbox.log(.warning, warning)
         }
 
-        var context = job.request.context
-        machine.heldNotifications.release(
-            to: &local.audience, in: context.database, work: &services.executor.workInTurn)
-        // The last blocked read may have ended meanwhile.
-        if !machine.hasWaiters { machine.forgetChanges(in: context.database) }
         applyMark.begin(job.entry.group, job.entry.replica, job.entry.index)
-        conclude(job.request, &outcome, on: index, &context, now: now, using: &services)
+        let context = applier(for: index, now: now).conclude(
+            job.request, &outcome, &self, &services)
         applyMark.end()
-        if !job.request.isRead {
-            local.replayWork += outcome.work
-            partlyApplied[position].context = context
-        }
-        partlyApplied[position].context.report.isSuspended = false
+        if !job.request.isRead { local.replayWork += outcome.work }
+        partlyApplied[position].resume(after: job.request, context: context)
         serveConfirmedReads(of: index, now: now, using: &services)
         // The writes that have waited must not be admitted by the former counts.
         if growth > 1 << 20 { watchMemory(now: now, using: &services) }
         scriptHeadroom.invalidate()
         shareScriptHeadroom(now: now, using: &services)
-    }
-
-    private mutating func conclude(
-        _ suspended: SuspendedRequest, _ outcome: inout WorkerJob.Outcome, on index: ShardIndex,
-        _ context: inout ExecutionContext,
-        now: Moment, using services: inout LoopServices
-    ) {
-        var frame = RequestFrame()
-        _ = services.executor.parseKept(suspended.bytes.span, into: &frame)
-        let request = Request(bytes: suspended.bytes.span, frame: frame)
-        let (row, ticket) = (suspended.row, suspended.ticket)
-        let location = KeyLocation(slot: context.slot ?? SlotID(0), database: context.database)
-        if let wait = context.report.wait {
-            return suspended.isRead
-                ? beginWait(
-                    wait, request, row: row, at: location, on: index, isRead: true, for: ticket,
-                    now: now, using: &services)
-                : beginWait(
-                    of: request, row: row, at: location, on: index, context.report, for: ticket,
-                    tag: suspended.tag, now: now,
-                    using: &services)
-        }
-        if suspended.tag.isSet {
-            shards[index].local.receipts.add(
-                outcome.reply.span, for: suspended.tag, at: LogIndex(context.index))
-        }
-        let reply = services.connections.beginReply(ticket, byteCount: outcome.reply.count)
-        services.relay(&outcome, of: suspended, request, to: reply.recipient)
-        guard !suspended.isRead, services.settings.fault != .workerWakesNobody else {
-            return services.endReply(reply)
-        }
-        endWrite(
-            request, row: row, reply, for: ticket, tag: suspended.tag, in: location.database,
-            on: index,
-            shards[index].ownedMachine, context: &context,
-            now: now, using: &services)
     }
 
     /// Gives a shard an empty state instead of one that is lent, since it is about to be replaced or dropped.

@@ -149,11 +149,41 @@ extension Replicas {
         awaitedTable = nil
     }
 
+    @inline(__always)
+    private func prefetchTable(of name: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
+        // A follower forwards all requests for the sharded keyspace.
+        guard let shard = readyShard(of: location.slot),
+            shards[shard].view.isLeader || !location.database.isSharded
+        else {
+            return KeyAhead()
+        }
+        return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
+    }
+
+    /// This event loop's replica of a numbered database, if it is ready.
+    @inline(always)
+    private func numberedDatabase(_ database: DatabaseID) -> NumberedDatabase? {
+        guard let number = database.number, let slot = database.slot,
+            let shard = readyShard(of: slot)
+        else { return nil }
+        return shards[shard].ownedMachine.numberedDatabases[number]
+    }
+
+    @inline(__always)
+    private func readyShard(of slot: SlotID) -> ShardIndex? {
+        guard let shard = shard(of: slot), shards[shard].machine?.isReady == true else {
+            return nil
+        }
+        return shard
+    }
+}
+
+extension CommandAhead {
     /// Parses the next commands of an entry, and prefetches their keys. It ends before one of an unknown kind.
     ///
     /// `count` commands begin at `offset` of `payload`; they are parsed into `ahead`.
     @inline(never)
-    func prefetchCommands(
+    static func prefetch(
         of payload: Span<UInt8>, from offset: Int, count: Int, on machine: StateMachine,
         into ahead: inout RequestsAhead<CommandAhead>, by table: borrowing DispatchTable
     ) {
@@ -222,34 +252,6 @@ extension Replicas {
         var frame = RequestFrame()
         guard case .complete? = try? parser.parse(bytes, into: &frame) else { return nil }
         return keyToPrefetch(of: Request(bytes: bytes, frame: frame), hasStreams: &hasStreams)
-    }
-
-    @inline(__always)
-    private func prefetchTable(of name: Span<UInt8>, at location: KeyLocation) -> KeyAhead {
-        // A follower forwards all requests for the sharded keyspace.
-        guard let shard = readyShard(of: location.slot),
-            shards[shard].view.isLeader || !location.database.isSharded
-        else {
-            return KeyAhead()
-        }
-        return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
-    }
-
-    /// This event loop's replica of a numbered database, if it is ready.
-    @inline(always)
-    private func numberedDatabase(_ database: DatabaseID) -> NumberedDatabase? {
-        guard let number = database.number, let slot = database.slot,
-            let shard = readyShard(of: slot)
-        else { return nil }
-        return shards[shard].ownedMachine.numberedDatabases[number]
-    }
-
-    @inline(__always)
-    private func readyShard(of slot: SlotID) -> ShardIndex? {
-        guard let shard = shard(of: slot), shards[shard].machine?.isReady == true else {
-            return nil
-        }
-        return shard
     }
 }
 

@@ -203,7 +203,8 @@ extension Replicas {
         }
         for index in shards.indices
         where !shards[index].isReady && !shards[index].isRetired && !awaitsParent(index) {
-            makeReady(index, state, fault: services.settings.fault)
+            shards[index].ownedMachine.makeReady(
+                as: shards[index].group, in: state, compactLimits, fault: services.settings.fault)
         }
         indexSlots(by: services.cluster)
         for group in state.shards.keys where goesByHints(of: group, services.cluster) {
@@ -231,22 +232,6 @@ extension Replicas {
         for shard in shards.indices where shards[shard].machine?.compactLimits != limits {
             shards[shard].machine?.compactLimits = limits
         }
-    }
-
-    /// A founded shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
-    mutating func makeReady(_ index: ShardIndex, _ state: DirectoryState, fault: NodeFault?) {
-        let group = shards[index].group
-        guard let record = state.shards[group.family] else { return }
-        let first =
-            fault == .childFromDirectory ? state.slots(of: group) : state.foundingSlots(of: group)
-        let slots = ServedSlots(
-            ranges: first.map {
-                ServedSlots.Range(
-                    first: SlotID($0.lowerBound), last: SlotID($0.upperBound),
-                    epoch: record.createdEpoch)
-            })
-        shards[index].ownedMachine.compactLimits = compactLimits
-        shards[index].ownedMachine.makeReady(hashSecret: state.hashSecret, slots: slots)
     }
 
     // MARK: Requests of the home core
@@ -524,3 +509,22 @@ extension Replicas {
 
 /// Memory for more operations is not kept.
 private let spareOperationCount = 4096
+
+extension StateMachine {
+    /// A founded shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
+    func makeReady(
+        as group: GroupID, in state: DirectoryState, _ limits: CompactLimits, fault: NodeFault?
+    ) {
+        guard let record = state.shards[group.family] else { return }
+        let first =
+            fault == .childFromDirectory ? state.slots(of: group) : state.foundingSlots(of: group)
+        let slots = ServedSlots(
+            ranges: first.map {
+                ServedSlots.Range(
+                    first: SlotID($0.lowerBound), last: SlotID($0.upperBound),
+                    epoch: record.createdEpoch)
+            })
+        compactLimits = limits
+        makeReady(hashSecret: state.hashSecret, slots: slots)
+    }
+}

@@ -137,7 +137,7 @@ extension Replicas {
         }
         guard let wait = context.report.wait else { return nil }
         beginWait(
-            wait, request, row: row, at: location, on: shard, isRead: true,
+            wait, ofRead: request, row: row, at: location, on: shard,
             for: services.connections.reserveReply(for: requester), now: now, using: &services)
         return .accepted
     }
@@ -237,8 +237,8 @@ extension Replicas {
             services.suspend(row, bytes, isRead: true, context, for: ticket)
         } else if let wait = context.report.wait, context.waiter == nil {
             beginWait(
-                wait, Request(bytes: bytes, frame: frame), row: row, at: location, on: shard,
-                isRead: true, for: ticket, now: now, using: &services)
+                wait, ofRead: Request(bytes: bytes, frame: frame), row: row, at: location,
+                on: shard, for: ticket, now: now, using: &services)
         }
         return isAnswered
     }
@@ -259,38 +259,6 @@ extension Replicas {
             kept: bytes.span.extracting(read.read), at: read.location, on: shard, &context,
             for: read.ticket, isBound: true, isFollowed: isFollowed, now: now, using: &services)
         return context.report.isSuspended
-    }
-
-    /// Runs a shadow read for its receipt. One that would need a worker thread leaves none.
-    func runShadow(
-        _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag, on shard: ShardIndex,
-        context: ExecutionContext, using services: inout LoopServices
-    ) {
-        let machine = shards[shard].ownedMachine
-        var frame = RequestFrame()
-        var context = context
-        guard machine.slots.serves(location.slot),
-            let row = services.executor.parseKept(bytes, into: &frame),
-            case .read = services.executor.table.rows[row].kind(onOneShard: true),
-            services.executor.table.rows[row].acceptsCount(frame.count),
-            // Only the leader knows the subscribers.
-            services.executor.table.heard[row].message == nil
-        else { return }
-        let request = Request(bytes: bytes, frame: frame)
-        guard shardedStream(in: request, row, at: location, on: shard, using: services) == nil
-        else { return }
-        services.executor.prepare(&context, forReadAt: location, isLast: false)
-        (context.mayWait, context.inlineWork) = (false, max(context.inlineWork, leastShadowWork))
-        let reply = services.connections.beginReply(nil, tag: tag)
-        services.executor.isForReceiptOnly = true
-        services.read(row, request, on: machine, &context, for: nil)
-        services.executor.isForReceiptOnly = false
-        guard !context.report.isSuspended, !services.connections.writer.isTooLong else {
-            services.executor.dropContinuation()
-            return services.connections.cancelReply(reply)
-        }
-        shards[shard].keepReceipt(services.connections.writer, for: tag)
-        services.endReply(reply)
     }
 
     // MARK: Read indexes
@@ -385,5 +353,3 @@ extension Replicas {
 
 /// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
 private var inlineWorkWithoutLog: Int { 1 << 30 }
-/// What a shadow read may cost even where other requests go to a worker thread sooner.
-private var leastShadowWork: Int { 1 << 20 }

@@ -60,17 +60,13 @@ extension Replicas {
         }
         let local = shards[index].local
         let machine = shards[index].ownedMachine
-        // Two leaders may have proposed it.
-        if machine.slots.serves(split.firstSlot) {
-            machine.beginSplit(
-                at: split.firstSlot, hashSecret: services.cluster.directory.hashSecret)
-            shards[index].slotsSince = entry.index
-            indexSlots(by: services.cluster)
-        }
-        guard machine.continueSplit(keyCount: budget * keysForCommand) else { return false }
+        let isDone = applier(for: index, now: now).divide(
+            by: split, hashSecret: services.cluster.directory.hashSecret,
+            keyCount: budget * keysForCommand, &self, &services)
+        guard isDone else { return false }
         if machine.heir != nil {
             if services.settings.fault != .waitersStayWithParent {
-                dropWaitersOfChild(of: index, now: now, using: &services)
+                dropWaitingReads(of: index, outside: machine.slots, now: now, using: &services)
             }
             local.audience.tellSplit(at: split.firstSlot)
             bringForth(split, of: index, at: entry, now: now, using: &services)

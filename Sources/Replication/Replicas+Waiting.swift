@@ -16,31 +16,33 @@ import ShardState
 extension Replicas {
     // MARK: Begin
 
-    /// Blocks a request that has just been tried. `ticket` is `nil` if it came to another replica.
+    /// Blocks a read that has just been tried.
     mutating func beginWait(
-        _ wait: CommandReport.Wait, _ request: borrowing Request, row: Int,
-        at location: KeyLocation, on shard: ShardIndex, isRead: Bool, for ticket: ReplyTicket?,
-        tag: RequestTag = .none, now: Moment, using services: inout LoopServices
+        _ wait: CommandReport.Wait, ofRead request: borrowing Request, row: Int,
+        at location: KeyLocation, on shard: ShardIndex, for ticket: ReplyTicket, now: Moment,
+        using services: inout LoopServices
     ) {
         let local = shards[shard].local
-        let machine = shards[shard].ownedMachine
-        let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
-        let waiter = WaiterQueue.Waiter(
-            database: location.database, slot: location.slot, line: wait.line,
-            request: wait.request ?? [UInt8](copying: request.bytes), tag: tag)
-        let number =
-            isRead
-            ? local.waitingReads.add(waiter, keys: keys) : machine.waiters.add(waiter, keys: keys)
-        let place = WaitingPlace(shard: shard, number: number, isRead: isRead)
+        let number = local.waitingReads.add(request, row: row, wait, at: location, services)
+        let place = WaitingPlace(shard: shard, number: number, isRead: true)
+        noteStart(of: wait, at: place, for: ticket, now: now, using: &services)
+    }
+
+    /// Connects a blocked request with its client, and starts its timeout. `ticket` is `nil` if it came to another replica.
+    mutating func noteStart(
+        of wait: CommandReport.Wait, at place: WaitingPlace, for ticket: ReplyTicket?, now: Moment,
+        using services: inout LoopServices
+    ) {
+        let (shard, number, isRead) = (place.shard, place.number, place.isRead)
         guard let ticket, let session = services.connections.session(ticket.session) else {
             // The client has left, or was answered `-UNCERTAIN`. Waits of earlier terms end with this term's first entry.
             guard isRead || shards[shard].appliedTerm == shards[shard].raft.term else { return }
             return endWait(at: place, .gone, now: now, using: &services)
         }
         if isRead {
-            local.waitingReads.setTicket(ticket, of: number)
+            shards[shard].local.waitingReads.setTicket(ticket, of: number)
         } else {
-            machine.waiters.setTicket(ticket, of: number)
+            shards[shard].ownedMachine.waiters.setTicket(ticket, of: number)
         }
         blocked.add(place, milliseconds: wait.milliseconds, now: now.boot)
         add(.waits(ticket, request: wait.request, number: isRead ? nil : number))
@@ -52,63 +54,12 @@ extension Replicas {
 
     // MARK: Serve
 
-    /// Takes what a write has changed, which must have been the last one on `machine`.
-    func changedKeys(
-        by request: borrowing Request, row: Int, in database: DatabaseID, on machine: StateMachine,
-        using services: inout LoopServices
-    ) -> ChangedKeys {
-        let changed = machine.takeChanges(in: database)
-        guard machine.level < ApplyLevel.changes else { return changed }
-        // There, a write changes what it names.
-        guard let named = services.executor.keyHashes(of: request, row: row, in: database) else {
-            return ChangedKeys(of: database)
-        }
-        var keys = ChangedKeys(named.filter { machine.mayWait(for: $0) })
-        keys.append(changed)
-        return keys
-    }
-
-    /// Serves the requests that waited for keys which have changed, and those that waited for what these change.
-    /// `context` is that of the entry being applied.
-    mutating func serveWaiters(
-        for keys: ChangedKeys, on shard: ShardIndex, context: inout ExecutionContext, now: Moment,
+    /// Retries the blocked reads of keys that the entry with `context` has changed.
+    mutating func wakeReads(
+        for changed: ChangedKeys, on shard: ShardIndex, context: ExecutionContext, now: Moment,
         using services: inout LoopServices
     ) {
-        if keys.isEmpty { return }
-        if let database = keys.emptied {
-            return serveWaiters(
-                of: database, on: shard, context: &context, now: now, using: &services)
-        }
         let local = shards[shard].local
-        let machine = shards[shard].ownedMachine
-        var changed = keys
-        var position = 0
-        var servedCount = 0
-        while position < changed.hashes.count {
-            lines: for line in machine.waiters.lines(waitingFor: changed.hashes[position]) {
-                var last: UInt64 = 0
-                while let number = machine.waiters.next(in: line, after: last) {
-                    guard servedCount < BlockedClients.batchLimit else {
-                        // Another entry serves the rest. If it is lost, so is the term, which ends their waits.
-                        propose(
-                            .nextTurn, of: changed.hashes[position], to: shard, using: &services)
-                        break lines
-                    }
-                    guard
-                        let served = retry(
-                            number, on: shard, mayWait: true, for: changed.hashes[position],
-                            context: &context, now: now, using: &services)
-                    else { break }
-                    // An element may move to a list whose line has had its turn.
-                    changed.append(
-                        served, from: machine.level < ApplyLevel.collections ? 0 : position)
-                    last = number
-                    servedCount += 1
-                }
-            }
-            position += 1
-        }
-        if local.waitingReads.isEmpty { return }
         for key in changed.hashes {
             for line in local.waitingReads.lines(waitingFor: key) {
                 guard let wakeup = blocked.wake(line, on: shard) else { continue }
@@ -156,89 +107,8 @@ extension Replicas {
         }
     }
 
-    /// Retries all requests that are blocked in a database that was emptied.
-    private mutating func serveWaiters(
-        of database: DatabaseID, on shard: ShardIndex, context: inout ExecutionContext, now: Moment,
-        using services: inout LoopServices
-    ) {
-        let local = shards[shard].local
-        let machine = shards[shard].ownedMachine
-        for number in machine.waiters.numbers where machine.waiters[number]?.database == database {
-            let served = retry(
-                number, on: shard, mayWait: true, context: &context, now: now, using: &services)
-            guard let served, machine.level >= ApplyLevel.collections else { continue }
-            serveWaiters(for: served, on: shard, context: &context, now: now, using: &services)
-        }
-        for number in local.waitingReads.numbers
-        where local.waitingReads[number]?.database == database {
-            retryRead(number, on: shard, context: context, now: now, using: &services)
-        }
-    }
-
-    /// Runs a waiting request again. If it is served, it waits no longer.
-    ///
-    /// - Returns: What it has changed; `nil` when it still waits.
-    private mutating func retry(
-        _ number: UInt64, on shard: ShardIndex, mayWait: Bool, for key: UInt64? = nil,
-        context: inout ExecutionContext, now: Moment, using services: inout LoopServices
-    ) -> ChangedKeys? {
-        let local = shards[shard].local
-        let machine = shards[shard].ownedMachine
-        guard let waiter = machine.waiters[number] else { return ChangedKeys() }
-        let ticket = machine.waiters.ticket(of: number)
-        context.begin(
-            in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
-        // It is a part of the write that serves it.
-        let inlineWork = exchange(&context.inlineWork, with: .max)
-        defer { context.inlineWork = inlineWork }
-        context.mayWait = mayWait
-        context.waiter = number
-        context.shard.servedKey = key
-        var frame = RequestFrame()
-        let bytes = waiter.request.span
-        let reply = services.connections.beginReply(ticket, tag: waiter.tag)
-        services.executor.calls.begin()
-        let errorCount = services.connections.writer.errorCount
-        let session = ticket.flatMap { services.connections.session($0.session) }
-        var row: Int?
-        if case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame) {
-            row = runWrite(
-                Request(bytes: bytes, frame: frame), row: -1, on: machine, context: &context,
-                for: session, using: &services)
-        } else {
-            services.connections.writer.error(unreadableRequestText)
-        }
-        services.executor.workInTurn += context.report.work
-        if local.audience.wantsKeys { local.audience.tellChangedKeys(by: nil) }
-        guard context.report.wait == nil else {
-            machine.forgetChanges(in: waiter.database)
-            services.connections.cancelReply(reply)
-            return nil
-        }
-        var changed = ChangedKeys()
-        if let row {
-            changed = changedKeys(
-                by: Request(bytes: bytes, frame: frame), row: row, in: waiter.database, on: machine,
-                using: &services)
-        }
-        machine.waiters.remove(number)
-        noteEnd(
-            of: WaitingPlace(shard: shard, number: number, isRead: false), for: ticket,
-            using: &services)
-        if ticket != nil, let row {
-            services.countCall(
-                row, bytes, of: session,
-                hasFailed: services.connections.writer.errorCount != errorCount, isFollowed: false)
-        }
-        if services.settings.fault != .servedWithoutReceipt {
-            shards[shard].keepReceipt(services.connections.writer, for: waiter.tag)
-        }
-        services.endReply(reply)
-        return changed
-    }
-
     /// Runs a waiting read again. If it is served, it waits no longer.
-    private mutating func retryRead(
+    mutating func retryRead(
         _ number: UInt64, on shard: ShardIndex, context: ExecutionContext, now: Moment,
         using services: inout LoopServices
     ) {
@@ -307,7 +177,7 @@ extension Replicas {
         }
     }
 
-    private mutating func propose(
+    mutating func propose(
         _ ending: WaitEnding, of number: UInt64, to shard: ShardIndex,
         using services: inout LoopServices
     ) {
@@ -346,62 +216,7 @@ extension Replicas {
         handleRaftEffects(of: shard, now: now, using: &services)
     }
 
-    /// Applies a command that ends a wait.
-    mutating func applyEndOfWait(
-        _ bytes: Span<UInt8>, on shard: ShardIndex, context: inout ExecutionContext, now: Moment,
-        using services: inout LoopServices
-    ) {
-        var reader = ByteReader([UInt8](copying: bytes))
-        guard let ending = (try? reader.read(UInt8.self, "ending")).flatMap(WaitEnding.init),
-            let number = try? reader.read(UInt64.self, "waiter")
-        else { return }
-        if ending == .nextTurn {
-            return serveWaiters(
-                for: ChangedKeys([number]), on: shard, context: &context, now: now, using: &services
-            )
-        }
-        let machine = shards[shard].ownedMachine
-        var keys = keysHeldUp(by: number, on: machine, using: &services)
-        if ending == .timeOut {
-            let served = retry(
-                number, on: shard, mayWait: false, context: &context, now: now, using: &services)
-            if let served, machine.level >= ApplyLevel.collections { keys.append(served) }
-            return serveWaiters(
-                for: keys, on: shard, context: &context, now: now, using: &services)
-        }
-        let (ticket, waiter) = (machine.waiters.ticket(of: number), machine.waiters[number])
-        if ending == .gone {
-            shards[shard].dropWaiter(number)
-        } else if let tag = waiter?.tag {
-            machine.waiters.remove(number)
-            let reply = Array("-\(CommandError.unblockedByClient.text)\r\n".utf8)
-            if tag.isSet {
-                shards[shard].local.receipts.add(reply.span, for: tag, at: LogIndex(context.index))
-            }
-        }
-        answerUnblocked(
-            ticket, waiter, WaitingPlace(shard: shard, number: number, isRead: false), ending,
-            using: &services)
-        serveWaiters(for: keys, on: shard, context: &context, now: now, using: &services)
-    }
-
-    /// The hashes of the keys for which others may have their turn when a request waits no longer: those of a lock,
-    /// where it may have been the one that had to be alone.
-    private func keysHeldUp(
-        by number: UInt64, on machine: StateMachine, using services: inout LoopServices
-    ) -> ChangedKeys {
-        guard let waiter = machine.waiters[number] else { return ChangedKeys() }
-        var frame = RequestFrame()
-        guard let row = services.executor.parseKept(waiter.request.span, into: &frame),
-            services.executor.table.rows[row].coordinates
-        else { return ChangedKeys() }
-        return ChangedKeys(
-            services.executor.keyHashes(
-                of: Request(bytes: waiter.request.span, frame: frame), row: row,
-                in: waiter.database) ?? [])
-    }
-
-    private mutating func answerUnblocked(
+    mutating func answerUnblocked(
         _ ticket: ReplyTicket?, _ waiter: WaiterQueue.Waiter?, _ place: WaitingPlace,
         _ ending: WaitEnding, using services: inout LoopServices
     ) {
@@ -464,5 +279,20 @@ extension Replicas {
         machine.waiters.forgetClient(of: place.number)
         noteEnd(of: place, for: ticket, using: &services)
         services.fail(ticket, CommandError.unknownFate.text)
+    }
+}
+
+extension WaiterQueue {
+    /// Adds a request that has reported `wait`, and returns its number.
+    @inline(__always)
+    mutating func add(
+        _ request: borrowing Request, row: Int, _ wait: CommandReport.Wait,
+        at location: KeyLocation, tag: RequestTag = .none, _ services: borrowing LoopServices
+    ) -> UInt64 {
+        let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
+        let waiter = Waiter(
+            database: location.database, slot: location.slot, line: wait.line,
+            request: wait.request ?? [UInt8](copying: request.bytes), tag: tag)
+        return add(waiter, keys: keys)
     }
 }

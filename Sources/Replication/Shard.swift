@@ -471,24 +471,10 @@ package struct Shard: ~Copyable {
         open.commandCount += 1
     }
 
-    /// Keeps the reply that was just written for a request of the entry being applied, if it has a tag.
-    @inline(__always)
-    func keepReceipt(_ writer: borrowing ReplyWriter, for tag: RequestTag) {
-        if tag.isSet { local.receipts.add(replyIn: writer, for: tag, at: appliedIndex.next) }
-    }
-
     /// While the state is lent, a write counts as waiting: to log the end of a wait that is over is harmless.
     func isWaiting(_ place: WaitingPlace) -> Bool {
         place.isRead
             ? local.waitingReads.has(place.number) : machine?.waiters.has(place.number) ?? true
-    }
-
-    /// Ends a wait without any effect, in the entry being applied.
-    func dropWaiter(_ number: UInt64) {
-        if let tag = ownedMachine.waiters[number]?.tag, tag.isSet {
-            local.receipts.addDropped(tag, at: appliedIndex.next)
-        }
-        ownedMachine.waiters.drop(number)
     }
 
     /// Adds a read to the open batch.

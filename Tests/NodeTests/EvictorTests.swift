@@ -63,8 +63,8 @@ import Testing
         let entry = LogEntry(
             term: Term(1), index: LogIndex(3), kind: .command, stamp: now.wallMilliseconds,
             payload: [UInt8]())
-        let step = evictor.apply(
-            eviction, of: entry, to: .sharded, in: shard, ComponentRig.settings())
+        let (step, _) = Evictor.apply(
+            eviction, of: entry, to: .sharded, in: machine, ComponentRig.settings())
         #expect(machine.keyCount(of: .sharded) == 1000 - (areRewritten ? 0 : eviction.prints.count))
         // A repeated request is reduced by what has been freed since.
         ask(shard)

@@ -189,11 +189,12 @@ package struct Evictor: ~Copyable {
     }
 
     /// Removes the victims that are unchanged since the leader chose them. Runs on every replica, whatever its own rules.
-    mutating func apply(
-        _ logged: Eviction, of entry: LogEntry, to database: DatabaseID, in shard: borrowing Shard,
+    static func apply(
+        _ logged: Eviction, of entry: LogEntry, to database: DatabaseID, in machine: StateMachine,
         _ settings: LoopSettings
-    ) -> StateMachine.EvictionStep {
-        let (machine, chosenAt) = (shard.ownedMachine, logged.scope.unchangedSince)
+    ) -> (step: StateMachine.EvictionStep, history: [AppliedEviction]) {
+        let chosenAt = logged.scope.unchangedSince
+        var history: [AppliedEviction] = []
         var eviction = logged
         eviction.scope.includesProtectedKeys = settings.fault == .protectedKeyEvicted
         if settings.fault == .rewrittenKeyEvicted {
@@ -206,11 +207,13 @@ package struct Evictor: ~Copyable {
             history.append(.init(chosenAt: chosenAt, changedAt: version, isRemoved: kept == nil))
         }
         step.work += eviction.prints.count * workOfEviction
-        shard.local.memory.noteFreed(step.byteCount, of: database, at: entry.index)
-        shard.local.memory.databases[database]?.noteEvicted(
+        machine.local?.memory.noteFreed(step.byteCount, of: database, at: entry.index)
+        machine.local?.memory.databases[database]?.noteEvicted(
             keyCount: step.keyCount, byteCount: step.byteCount)
-        return step
+        return (step, history)
     }
+
+    mutating func record(_ evictions: [AppliedEviction]) { history += evictions }
 
     package mutating func takeHistory() -> [AppliedEviction] { exchange(&history, with: []) }
 

@@ -72,36 +72,6 @@ extension Replicas {
             }
         }
     }
-
-    /// Does an eviction of the entry that is being applied.
-    ///
-    /// - Returns: Whether it can be read; else nothing was done.
-    @inline(never)
-    mutating func applyEviction(
-        _ bytes: Span<UInt8>, in applying: inout PartlyAppliedEntry, now: Moment,
-        using services: inout LoopServices
-    ) -> Bool {
-        guard var eviction = try? Eviction(decoding: [UInt8](copying: bytes)) else { return false }
-        let (shard, database) = (applying.shard, applying.context.database)
-        if services.settings.fault == .evictedByLeaderAlone, applying.batch == nil {
-            eviction.prints = []
-        }
-        let step = evictor.apply(
-            eviction, of: applying.entry, to: database, in: shards[shard], services.settings)
-        services.executor.workInTurn += step.work
-        memory.bursts.evictedByteCount += step.byteCount
-        (memory.hasNews, memory.hasFreed) = (true, true)
-        if applying.entry.index > shards[shard].recoveredIndex {
-            services.warnOfRules(evictor.takeWarning(ofEvictionIn: database))
-        }
-        if applying.batch != nil {
-            services.statistics.evictedKeys += step.keyCount
-            services.statistics.evictedByteCount += step.byteCount
-        }
-        serveWaiters(
-            for: step.changed, on: shard, context: &applying.context, now: now, using: &services)
-        return true
-    }
 }
 
 extension LoopServices {

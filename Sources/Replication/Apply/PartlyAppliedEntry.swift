@@ -73,6 +73,12 @@ struct PartlyAppliedEntry: Sendable {
         return operations[operation]
     }
 
+    /// Continues after a request that a worker has run. A read had a context of its own.
+    mutating func resume(after request: SuspendedRequest, context: ExecutionContext) {
+        if !request.isRead { self.context = context }
+        self.context.report.isSuspended = false
+    }
+
     /// Goes back before the present write, whose command this release doesn't know.
     @inline(never)
     mutating func stopBeforeUnknown(hadOperation: Bool) {
