@@ -281,7 +281,7 @@ let package = Package(
             "MartletTests",
             [
                 "martlet", "HTTP", "Settings", "Runtime", "EventLoop", "Simulation", "Primitives",
-                "Admin", "ControlPlane", "Node", "Telemetry", "Workloads",
+                "Admin", "ControlPlane", "Node", "NodeProtocol", "Telemetry", "Workloads",
                 .product(name: "Logging", package: "swift-log"),
             ]),
         tests("SimulationTests", ["Simulation", "Primitives", "Workloads"], exclude: ["Corpus"]),

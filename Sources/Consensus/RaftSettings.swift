@@ -1,13 +1,15 @@
+import Primitives
+
 /// The times and limits of a Raft group.
 package struct RaftSettings: Sendable {
-    package var heartbeatMilliseconds = 50
+    package var heartbeatMilliseconds: Int
     /// The least time without a leader before an election; the real one is drawn up to twice as long.
-    package var electionMilliseconds = 300
+    package var electionMilliseconds: Int
     /// The longest lease, counted from when a confirmed round was sent; the followers' promises may shorten it. With 0 there is no
     /// lease: each read is confirmed by a round.
-    package var leaseMilliseconds = 270
+    package var leaseMilliseconds: Int
     /// Whether the host serves reads as a follower, instead of forwarding them.
-    package var servesFollowerReads = true
+    package var servesFollowerReads: Bool
     /// The longest promise not to vote that the host can keep across a restart with other settings.
     package var promiseLimitMilliseconds = Int.max
     /// Entries sent to one follower and not yet acknowledged.
@@ -28,7 +30,13 @@ package struct RaftSettings: Sendable {
     /// The shortest election timeout that any release accepts. A follower that states no promise refuses votes at least this long.
     package static let shortestPromiseMilliseconds = 50
 
-    package init() {}
+    package init(_ node: NodeSettings = .standard) {
+        heartbeatMilliseconds = node.heartbeatMilliseconds
+        electionMilliseconds = node.electionMilliseconds
+        // Nine tenths, because clocks may differ in rate (docs/guarantees.md).
+        leaseMilliseconds = node.readsByQuorum ? 0 : node.electionMilliseconds * 9 / 10
+        servesFollowerReads = node.servesFollowerReads
+    }
 }
 
 /// A bug that can be planted in a group, so that tests can show that they would find it.

@@ -133,7 +133,7 @@ extension HomeCore {
         guard directory.departures[node]?.isOrderly == true, let watch = growth.nodes[node],
             watch.awayMilliseconds == nil, let ledAt = watch.ledAt
         else { return 0 }
-        return max(0, settings.growth.leaveMilliseconds - now.milliseconds(since: ledAt))
+        return max(0, settings.cluster.growth.leaveMilliseconds - now.milliseconds(since: ledAt))
     }
 
     // MARK: The node that leaves

@@ -53,10 +53,11 @@ extension HomeCore {
             guard isDue(proposals.createdAt, now: now) else { return }
             proposals.createdAt = now
             let founding = ClusterFounding(
-                clusterID: membership.clusterID, name: settings.clusterName,
+                clusterID: membership.clusterID, name: settings.cluster.name,
                 hashSecret: generator.next(),
-                replicationFactor: UInt8(clamping: settings.replicationFactor),
-                founders: membership.founders, plainDatabaseZero: settings.plainDatabaseZero)
+                replicationFactor: UInt8(clamping: settings.cluster.replicationFactor),
+                founders: membership.founders, plainDatabaseZero: settings.cluster.plainDatabaseZero
+            )
             return propose(.createCluster(founding), into: &effects)
         }
         noteWish(nodeID, settings.addresses, now: now)
@@ -177,7 +178,7 @@ extension HomeCore {
         proposals.formedAt = now
         let plans = Placement.initialShards(
             on: holders.keys, labels: settings.fault == .zoneIgnored ? SortedMap() : holders,
-            shardCount: settings.shardCount, replicationFactor: directory.replicationFactor)
+            shardCount: settings.cluster.shardCount, replicationFactor: directory.replicationFactor)
         propose(.createShards(plans), into: &effects)
     }
 }

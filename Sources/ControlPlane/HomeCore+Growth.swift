@@ -3,7 +3,9 @@ import Topology
 
 /// Gathers the facts that ``Balance`` plans by, and proposes its moves and splits (docs/decisions/0051, 0053).
 extension HomeCore {
-    var growthSettings: GrowthSettings { settings.growth.overridden(by: directory.parameters) }
+    var growthSettings: GrowthSettings {
+        settings.cluster.growth.overridden(by: directory.parameters)
+    }
 
     // MARK: Any node
 
@@ -50,7 +52,7 @@ extension HomeCore {
     }
 
     private mutating func watchShards(now: Instant) {
-        let period = settings.growth.periodMilliseconds
+        let period = settings.cluster.growth.periodMilliseconds
         for (group, report) in leaderReports where group != .directory && isFresh(report, now) {
             growth.nodes[report.leader]?.ledAt = now
         }

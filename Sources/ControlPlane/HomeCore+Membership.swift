@@ -57,7 +57,7 @@ extension HomeCore {
 
     /// A warning, if the cluster has another kind of database 0 than this node's setting says.
     var databaseZeroWarning: String? {
-        let (own, cluster) = (settings.plainDatabaseZero, directory.plainDatabaseZero)
+        let (own, cluster) = (settings.cluster.plainDatabaseZero, directory.plainDatabaseZero)
         guard directory.isCreated, own != cluster else { return nil }
         return
             "plain.database0 = \"\(own.kindName)\" of node \(label(nodeID)) has no effect: the cluster was "

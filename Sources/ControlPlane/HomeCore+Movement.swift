@@ -84,7 +84,8 @@ extension HomeCore {
         guard !directory.departures.values.contains(where: { $0.successor == node }) else {
             return 0
         }
-        let left = settings.growth.joinMilliseconds - (growth.nodes[node]?.wellMilliseconds ?? 0)
+        let left =
+            settings.cluster.growth.joinMilliseconds - (growth.nodes[node]?.wellMilliseconds ?? 0)
         return left < 0 ? 0 : left / 1000 + 1
     }
 

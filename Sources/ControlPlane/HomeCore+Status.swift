@@ -9,7 +9,8 @@ extension HomeCore {
         let group = shardStatus(.directory, desired: directory.founders, now: now.boot)
         var obstacle = founding.obstacle(standing, directory: directory, now: now.boot)
         // Then it is why the others don't answer.
-        if clusterID == nil, !settings.seeds.isEmpty, let text = strangerText(now: now.boot) {
+        if clusterID == nil, !settings.cluster.seeds.isEmpty, let text = strangerText(now: now.boot)
+        {
             obstacle = Obstacle(
                 text,
                 remedy:
@@ -18,14 +19,14 @@ extension HomeCore {
         }
         let plan = balancePlan(now: now.boot)
         return ClusterStatus(
-            node: nodeID, clusterID: clusterID, name: settings.clusterName,
+            node: nodeID, clusterID: clusterID, name: settings.cluster.name,
             epoch: directory.epoch, level: directory.level, isFormed: directory.isFormed,
             founderCount: founding.membership?.founders.count ?? 0,
             replicationFactor: directory.isCreated
-                ? directory.replicationFactor : settings.replicationFactor,
+                ? directory.replicationFactor : settings.cluster.replicationFactor,
             obstacle: obstacle?.text, remedy: obstacle?.remedy,
             plainDatabaseZero: directory.isCreated
-                ? directory.plainDatabaseZero : settings.plainDatabaseZero,
+                ? directory.plainDatabaseZero : settings.cluster.plainDatabaseZero,
             isBalancing: growthSettings.isBalancing,
             isLevelHeld: directory.parameters["hold-level"] == "yes",
             maxMemory: directory.number(ofParameter: "maxmemory"),

@@ -143,18 +143,16 @@ package struct HomeCore: ~Copyable {
     ) throws(IdentityError) {
         let known =
             if let identity {
-                try NodeIdentity(decoding: identity, clusterName: settings.clusterName)
+                try NodeIdentity(decoding: identity, clusterName: settings.cluster.name)
             } else {
-                NodeIdentity(node: newNodeID, clusterName: settings.clusterName)
+                NodeIdentity(node: newNodeID, clusterName: settings.cluster.name)
             }
         self.settings = settings
         self.sealer = sealer
         generator = SeededGenerator(seed: seed)
         var foundingSettings = FoundingSettings(
-            name: settings.clusterName, seeds: settings.seeds, addresses: settings.addresses)
-        foundingSettings.plainDatabaseZero = settings.plainDatabaseZero
+            cluster: settings.cluster, addresses: settings.addresses)
         foundingSettings.foundsAlone = settings.foundsAlone
-        foundingSettings.isBootstrapManual = settings.isBootstrapManual
         if let folder = settings.dataDirectory { foundingSettings.dataDirectory = folder }
         founding = Founding(
             identity: known, settings: foundingSettings,
@@ -162,7 +160,7 @@ package struct HomeCore: ~Copyable {
         gossip = GossipCore(
             self: known.node, addresses: settings.addresses,
             clusterID: founding.membership?.clusterID,
-            startIncarnation: UInt64(max(0, now.wallMilliseconds)), seeds: settings.seeds,
+            startIncarnation: UInt64(max(0, now.wallMilliseconds)), seeds: settings.cluster.seeds,
             settings: settings.gossip, seed: generator.next(), processSeed: processSeed,
             now: now.boot)
         process = processSeed

@@ -5,26 +5,16 @@ import Topology
 
 /// What the configuration tells a node's home, and its intervals.
 package struct HomeSettings: Sendable {
-    package var clusterName: String
-    /// The list of seeds; empty for a node that is a cluster of its own.
-    package var seeds: [Address]
-    /// Whether it may be one without having been told.
+    package var cluster: ClusterSettings
+    /// Whether a new node without seeds bootstraps a cluster of its own.
     package var foundsAlone = true
-    /// Whether bootstrap waits for `martlet cluster init`.
-    package var isBootstrapManual = false
     /// The path of the node's data folder, for people; `nil` where there is none.
     package var dataDirectory: String?
     /// Where other machines reach this node.
     package var addresses: AdvertisedAddresses
-    /// How many shards a cluster that this node founds has.
-    package var shardCount = Placement.defaultShardCount
-    /// How many replicas its shards have, nodes permitting.
-    package var replicationFactor = Placement.defaultReplicationFactor
     /// If it isn't 0, the shards are made once so many nodes have joined, and lie on all of them. So the simulator makes a
     /// large cluster at once.
     package var firstNodeCount = 0
-    /// What database 0 of the plain listener is in a cluster that this node founds.
-    package var plainDatabaseZero = DatabaseID.whole(0)
     /// How many loops this node has.
     package var loopCount = 1
     /// Where clients reach each of them; empty where they have no ports of their own.
@@ -38,8 +28,7 @@ package struct HomeSettings: Sendable {
     /// How long a node hears no leader before it sends its clients away. Less than their requests wait for one.
     package var cutOffMilliseconds = 3_000
     package var gossip = GossipSettings()
-    package var labels = NodeLabels()
-    package var growth = GrowthSettings()
+    package var labels: NodeLabels
 
     /// How often the leader of group 0 repeats a proposal that shows no effect, and a node its wish
     /// to be registered.
@@ -83,9 +72,9 @@ package struct HomeSettings: Sendable {
     /// A planted bug, for tests of the tests.
     package var fault: NodeFault?
 
-    package init(clusterName: String, seeds: [Address], addresses: AdvertisedAddresses) {
-        self.clusterName = clusterName
-        self.seeds = seeds
+    package init(cluster: ClusterSettings, labels: NodeLabels, addresses: AdvertisedAddresses) {
+        self.cluster = cluster
+        self.labels = labels
         self.addresses = addresses
     }
 }

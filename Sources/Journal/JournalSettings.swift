@@ -20,7 +20,8 @@ package struct JournalSettings: Equatable, Sendable {
     ///   - carriedByteCount: A sixteenth of a segment when `nil`.
     ///   - fault: The bug that a test plants.
     package init(
-        segmentByteCount: Int = 64 << 20, durability: Durability = .sync,
+        segmentByteCount: Int = NodeSettings.standard.segmentByteCount,
+        durability: Durability = NodeSettings.standard.durability,
         heldByteCount: Int? = nil, carriedByteCount: Int? = nil, fault: JournalFault? = nil
     ) {
         precondition(

@@ -6,19 +6,19 @@ import Telemetry
 /// The settings of a loop core. Every limit is in the unit that its name ends with.
 package struct LoopSettings: Sendable {
     package var loopIndex = 0
-    package var loopCount = 1
+    package var loopCount: Int
     /// Whether the shell moves connections to the loop that holds their data.
-    package var hasLoopAffinity = false
+    package var hasLoopAffinity: Bool
     package var nodeID: NodeID
-    package var durability = Durability.sync
-    package var raft = RaftSettings()
+    package var durability: Durability
+    package var raft: RaftSettings
     package var journal: JournalSettings
-    package var limits = NodeLimits()
-    package var growth = GrowthSettings()
+    package var limits: NodeLimits
+    package var growth: GrowthSettings
     /// How many file descriptors the process can have.
     package var descriptorCount = Int.max
     /// Nodes that found the cluster; 0 for a node of its own.
-    package var founderCount = 0
+    package var founderCount: Int
     /// The client address of a proxy, which is not in the metadata; `nil` on a node.
     package var proxyListener: Address?
     /// Empty on a node.
@@ -43,9 +43,9 @@ package struct LoopSettings: Sendable {
     /// About how much one turn adds to a snapshot; each key counts a little more than its bytes.
     package var snapshotSliceByteCount = 64 << 10
     /// How often the states of a shard's replicas are compared; 0 for never.
-    package var stateCheckMilliseconds = 0
+    package var stateCheckMilliseconds: Int
     /// Whether clients may use `DEBUG`.
-    package var allowsDebug = false
+    package var allowsDebug: Bool
     /// How many commands one turn may apply, for all shards together, so that heartbeats are not delayed; 256
     /// bytes of an entry count as one command.
     package var applyBatchCommandCount = 8_000
@@ -67,10 +67,10 @@ package struct LoopSettings: Sendable {
     /// For the simulator: the node applies nothing for this long, a quarter of the time, as if other shards had a backlog.
     package var applyPauseMilliseconds = 0
     /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.
-    package var plainDatabaseZero = DatabaseID.whole(0)
-    package var password: [UInt8]?
+    package var plainDatabaseZero: DatabaseID
+    package var password: Explicit<[UInt8]?>
     /// Whether the user `default` goes by the settings, whatever the directory has.
-    package var unlocksDefaultUser = false
+    package var unlocksDefaultUser: Bool
     /// How long requests wait after the start for the directory to catch up (``UserKnowledge``).
     package var userPatienceMilliseconds = 0
     /// Gives so many bytes that nobody can guess, for `ACL GENPASS` alone.
@@ -93,9 +93,33 @@ package struct LoopSettings: Sendable {
     /// A bug planted to see the simulator find it; never set outside it.
     package var fault: NodeFault?
 
-    package init(nodeID: NodeID, journal: JournalSettings) {
+    /// Derives one event loop's settings from the node's. The properties set here have no initial value, so that none is forgotten.
+    package init(nodeID: NodeID, _ node: NodeSettings, loopCount: Int) {
         self.nodeID = nodeID
+        self.loopCount = loopCount
+        hasLoopAffinity = node.hasLoopAffinity && loopCount > 1
+        durability = node.durability
+        raft = RaftSettings(node)
+        journal = JournalSettings(segmentByteCount: node.segmentByteCount, durability: durability)
+        journal.isArchived = node.retentionMilliseconds > 0
+        limits = node.limits
+        // The loops share it equally.
+        limits.snapshotTransferByteCount /= loopCount
+        growth = node.cluster.growth
+        founderCount = node.cluster.seeds.count
+        plainDatabaseZero = node.cluster.plainDatabaseZero
+        stateCheckMilliseconds = node.stateCheckMilliseconds
+        allowsDebug = node.allowsDebug
+        password = node.passwordBytes
+        unlocksDefaultUser = node.unlocksDefaultUser
+        scaleLeaderWaits(electionMilliseconds: node.electionMilliseconds)
+    }
+
+    /// The defaults without state checks, for an event loop outside a running node.
+    package init(nodeID: NodeID, journal: JournalSettings) {
+        self.init(nodeID: nodeID, .standard, loopCount: 1)
         self.journal = journal
+        stateCheckMilliseconds = 0
     }
 
     /// Lets requests outlast an election with one split vote: each round takes up to two timeouts.

@@ -39,7 +39,7 @@ final class Archive: @unchecked Sendable {
             folder.journalPath($0) + "/" + JournalFile.archiveName
         }
         marksPath = folder.path + "/" + CommitMarks.fileName
-        guard configuration.retentionMilliseconds == 0 else { return }
+        guard configuration.settings.retentionMilliseconds == 0 else { return }
         guard (try? items().isEmpty) == false else { return nil }
         configuration.log(
             .warning,
@@ -104,16 +104,16 @@ final class Archive: @unchecked Sendable {
     }
 
     private func store(_ news: [CommitMark]) throws(SystemError) {
-        guard !news.isEmpty, configuration.retentionMilliseconds > 0 else { return }
+        guard !news.isEmpty, configuration.settings.retentionMilliseconds > 0 else { return }
         for mark in news { marks.add(mark) }
-        marks.expire(afterMilliseconds: configuration.retentionMilliseconds)
+        marks.expire(afterMilliseconds: configuration.settings.retentionMilliseconds)
         try FileSystem.replace(marksPath, with: marks.encode())
     }
 
     private func prune() throws(SystemError) {
         let now = SystemClock.now().wallMilliseconds
-        let retention = Int64(configuration.retentionMilliseconds)
-        let room = try FileSystem.room(at: configuration.dataDirectory)
+        let retention = Int64(configuration.settings.retentionMilliseconds)
+        let room = try FileSystem.room(at: configuration.settings.dataDirectory)
         let wanted = leastFreeByteCount(ofDisk: room.byteCount)
         // Some file systems report freed space late, so the shortfall is counted down instead of measured again.
         var shortfall = room.byteCount == 0 ? 0 : wanted - room.availableByteCount
@@ -139,10 +139,10 @@ final class Archive: @unchecked Sendable {
     }
 
     private func leastFreeByteCount(ofDisk size: Int) -> Int {
-        let chosen = configuration.retentionFreeByteCount
+        let chosen = configuration.settings.retentionFreeByteCount
         return max(
             chosen > 0 ? chosen : min(size / 4, 10 << 30),
-            2 * folders.count * configuration.segmentByteCount)
+            2 * folders.count * configuration.settings.segmentByteCount)
     }
 
     /// Oldest first.

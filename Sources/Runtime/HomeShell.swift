@@ -131,7 +131,7 @@ final class HomeShell {
         let admission = core.admit(peer.node, starts: peer.starts, now: now, into: &effects)
         if admission == .admitted, peer.passwordMark != 0 {
             let own = shell.secrets.map {
-                $0.mark(ofPassword: shell.context.configuration.password)
+                $0.mark(ofPassword: shell.context.configuration.settings.passwordBytes)
             }
             core.compared(
                 password: own.contains(peer.passwordMark), with: peer.node, into: &effects)
@@ -148,7 +148,7 @@ final class HomeShell {
         shown.certificateEnd = credentials.context?.expiry
         shown.problem = credentials.problem
         shown.warnings = credentials.warnings
-        shown.isUnlocked = shell.context.configuration.unlocksDefaultUser
+        shown.isUnlocked = shell.context.configuration.settings.unlocksDefaultUser
         core.credentials = shown
     }
 

@@ -160,7 +160,7 @@ final class IncomingLink {
             handshake = nil
             if shell.context.folder.probation.isActive {
                 embargo = CopyProbation.Embargo(
-                    electionMilliseconds: shell.context.configuration.raft.electionMilliseconds,
+                    electionMilliseconds: shell.context.configuration.settings.electionMilliseconds,
                     now: SystemClock.now().boot)
             }
             shell.admitted(self)

@@ -25,47 +25,50 @@ final class Listeners {
     ) throws(StartError) {
         // Each new one may close the oldest that has not proven the secret. A few at a time give nodes time to do so.
         let peer = try Self.open(
-            "peer", configuration.peerListen, on: loop, acceptCount: 4, fail
+            "peer", configuration.settings.peerListen, on: loop, acceptCount: 4, fail
         ) { accept($0, nil, nil) }
         // TCP and UDP of the peer listener have the same port.
-        let peerAddress = peer.boundAddress ?? configuration.peerListen
+        let peerAddress = peer.boundAddress ?? configuration.settings.peerListen
         packets = try Self.refusing("peer (UDP)", peerAddress) { () throws(SystemError) in
             guard let address = SocketAddress(peerAddress) else {
                 throw SystemError(code: 22, operation: "bind UDP")
             }
             return try UDPSocket(loop: loop, address: address, onReceive: receive)
         }
-        let cluster = try Self.open("cluster", configuration.clusterListen, on: loop, fail) {
+        let cluster = try Self.open("cluster", configuration.settings.clusterListen, on: loop, fail)
+        {
             accept($0, .cluster, nil)
         }
         var plain: TCPListener?
-        if let address = configuration.plainListen {
+        if let address = configuration.settings.plainListen {
             plain = try Self.open("plain", address, on: loop, fail) { accept($0, .plain, nil) }
         }
         var all = [peer, cluster] + (plain.map { [$0] } ?? [])
-        if let address = configuration.sentinelListen {
+        if let address = configuration.settings.sentinelListen {
             let bound = try sentinel.start(
-                on: address, loop, names: configuration.sentinel.masterNames)
-            advertisedSentinel = configuration.sentinelAdvertise ?? bound
+                on: address, loop, names: configuration.settings.sentinel.masterNames)
+            advertisedSentinel = configuration.sentinelAddress ?? bound
         } else {
             advertisedSentinel = nil
         }
-        if let address = configuration.replicaListen {
+        if let address = configuration.settings.replicaListen {
             let listener = try Self.open("replica", address, on: loop, fail) {
                 accept($0, .replica, nil)
             }
             all.append(listener)
-            advertisedReplica = configuration.replicaAdvertise ?? listener.boundAddress
+            advertisedReplica = configuration.replicaAddress ?? listener.boundAddress
         } else {
             advertisedReplica = nil
         }
-        let clusterAddress = cluster.boundAddress ?? configuration.clusterListen
-        let (step, told) = (configuration.loopPortStep, configuration.advertised.cluster.port)
+        let clusterAddress = cluster.boundAddress ?? configuration.settings.clusterListen
+        let (step, told) = (
+            configuration.settings.loopPortStep, configuration.advertised.cluster.port
+        )
         advertisedLoopPorts = try Self.loopPorts(
             behind: told == 0 ? clusterAddress.port : told, step, count: loopCount)
         let loopPorts = try Self.loopPorts(behind: clusterAddress.port, step, count: loopCount)
         for (number, port) in loopPorts.enumerated() {
-            let address = Address(host: configuration.clusterListen.host, port: port)
+            let address = Address(host: configuration.settings.clusterListen.host, port: port)
             all.append(
                 try Self.open("event loop (listen.loop-step)", address, on: loop, fail) {
                     accept($0, .loop, number)

@@ -117,7 +117,7 @@ extension LoopShell {
         }
         let connection = client.connection
         if core.hasOutput(id), !connection.isFlushing {
-            let pauseByteCount = context.configuration.limits.outputPauseByteCount
+            let pauseByteCount = context.configuration.settings.limits.outputPauseByteCount
             core.sendOutput(of: id) { bytes in
                 // The core may hold requests back until there is room for their replies.
                 if bytes.count >= pauseByteCount / 2 { needsEndOfTurn = true }

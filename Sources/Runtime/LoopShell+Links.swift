@@ -16,7 +16,8 @@ extension LoopShell {
         var identity = LinkIdentity(
             protocols: Self.protocols, applyLevels: applyLevels, cluster: cluster,
             node: nodeID, starts: starts, loop: UInt16(index), kind: kind)
-        identity.passwordMark = secrets[0].mark(ofPassword: context.configuration.password)
+        identity.passwordMark = secrets[0].mark(
+            ofPassword: context.configuration.settings.passwordBytes)
         identity.isProxy = proxy != nil
         // Any node may answer at a seed's address, and must not take this link for the successor of the proxy's regular one.
         let isDiscovery = identity.isProxy && kind == .consensus
@@ -108,7 +109,7 @@ extension LoopShell {
 
     /// The loop that most of a peer's frames are for. With equal loop counts, a shard is on the same loop of every node.
     func preferredLoop(for peer: LinkIdentity) -> Int {
-        guard context.configuration.hasLoopAffinity else { return index }
+        guard context.configuration.settings.hasLoopAffinity else { return index }
         return peer.isProxy ? core.loopOfDatabaseZero ?? index : Int(peer.loop) % context.loopCount
     }
 

@@ -393,7 +393,7 @@ final class LoopShell {
     private func perform(_ request: DiskRequest, now: Moment) {
         guard let disk, let journal else { return NullDisk.complete(request, of: self, now: now) }
         if case .write(_, _, let bytes, sync: false) = request,
-            context.configuration.durability == .periodic, disk.outstandingCount == 0,
+            context.configuration.settings.durability == .periodic, disk.outstandingCount == 0,
             bytes.count <= Self.inlineWriteByteCount, let outcome = journal.performAtOnce(request)
         {
             needsEndOfTurn = true

@@ -62,7 +62,7 @@ struct LoopThread: Sendable {
                 // A second signal means: don't wait.
                 if context.state.exitReason == nil {
                     context.state.end(.signal(signal))
-                    let leaves = signal == SIGTERM && context.configuration.leavesOnStop
+                    let leaves = signal == SIGTERM && context.configuration.settings.leavesOnStop
                     mailboxes[0].post(leaves ? .leave : .drain)
                 } else {
                     for mailbox in mailboxes { mailbox.post(.abandon) }
@@ -98,9 +98,9 @@ struct LoopThread: Sendable {
         }
         let journal = JournalFolder(
             path: context.folder.journalPath(index),
-            zeros: context.configuration.durability == .periodic ? .setAside : .written,
+            zeros: context.configuration.settings.durability == .periodic ? .setAside : .written,
             shortage: context.shortage,
-            archiveFailed: context.configuration.retentionMilliseconds > 0 ? warn : nil)
+            archiveFailed: context.configuration.settings.retentionMilliseconds > 0 ? warn : nil)
         let core = try makeCore(nodeID, journal, now: now)
         let shell = LoopShell(
             context: context, index: index, nodeID: nodeID, loop: loop, journal: journal,
@@ -125,16 +125,10 @@ struct LoopThread: Sendable {
     private func makeHome(_ listeners: Listeners, now: Moment) throws(StartError) -> HomeCore {
         let configuration = context.configuration
         var settings = HomeSettings(
-            clusterName: configuration.clusterName, seeds: configuration.seeds,
+            cluster: configuration.settings.cluster, labels: configuration.settings.labels,
             addresses: listeners.advertised(configuration.advertised))
         settings.foundsAlone = configuration.foundsAlone
-        settings.isBootstrapManual = configuration.isBootstrapManual
         settings.dataDirectory = context.folder.path
-        settings.shardCount = configuration.shardCount
-        settings.replicationFactor = configuration.replicaCount
-        settings.labels = configuration.labels
-        settings.growth = configuration.growth
-        settings.plainDatabaseZero = configuration.plainDatabaseZero
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
         settings.sentinelAddress = listeners.advertisedSentinel
@@ -142,9 +136,9 @@ struct LoopThread: Sendable {
         // The last report's age, and two elections with the longest timeout.
         settings.cutOffMilliseconds = max(
             settings.cutOffMilliseconds,
-            settings.reportMilliseconds + 4 * configuration.raft.electionMilliseconds)
+            settings.reportMilliseconds + 4 * configuration.settings.electionMilliseconds)
         settings.masterDownMilliseconds = max(
-            settings.masterDownMilliseconds, 2 * configuration.raft.electionMilliseconds)
+            settings.masterDownMilliseconds, 2 * configuration.settings.electionMilliseconds)
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,
@@ -164,29 +158,11 @@ struct LoopThread: Sendable {
     func makeSettings(_ nodeID: NodeID) -> LoopSettings {
         let configuration = context.configuration
         var settings = LoopSettings(
-            nodeID: nodeID,
-            journal: JournalSettings(
-                segmentByteCount: configuration.segmentByteCount,
-                durability: configuration.durability))
-        settings.journal.isArchived = configuration.retentionMilliseconds > 0
+            nodeID: nodeID, configuration.settings, loopCount: context.loopCount)
         settings.loopIndex = index
-        settings.hasLoopAffinity = configuration.hasLoopAffinity && context.loopCount > 1
         settings.isDataCopied = context.dataFolder?.probation.isCopy ?? false
-        settings.loopCount = context.loopCount
-        settings.durability = configuration.durability
-        settings.plainDatabaseZero = configuration.plainDatabaseZero
-        settings.raft = configuration.raft
-        settings.scaleLeaderWaits(electionMilliseconds: configuration.raft.electionMilliseconds)
-        settings.growth = configuration.growth
-        settings.limits = configuration.limits
-        // The loops share it equally.
-        settings.limits.snapshotTransferByteCount /= context.loopCount
+        settings.raft.promiseLimitMilliseconds = configuration.promiseLimitMilliseconds
         settings.descriptorCount = context.descriptorCount
-        settings.founderCount = configuration.seeds.count
-        settings.stateCheckMilliseconds = configuration.stateCheckMilliseconds
-        settings.allowsDebug = configuration.allowsDebug
-        settings.password = configuration.password
-        settings.unlocksDefaultUser = configuration.unlocksDefaultUser
         settings.userPatienceMilliseconds = 2000
         settings.drawSecret = { SystemRandom.bytes($0) }
         settings.serverVersion = configuration.serverVersion

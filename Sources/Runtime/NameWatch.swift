@@ -19,13 +19,13 @@ struct NameWatch {
             ("advertise.peer", advertised.peer), ("advertise.cluster", advertised.cluster),
             ("advertise.plain", advertised.plain), ("advertise.admin", advertised.admin),
         ]
-        if let address = configuration.sentinelAdvertise {
+        if let address = configuration.sentinelAddress {
             own.append(("advertise.sentinel", address))
         }
-        if let address = configuration.replicaAdvertise {
+        if let address = configuration.replicaAddress {
             own.append(("advertise.replica", address))
         }
-        names = (configuration.seeds.map { ("cluster.seeds", $0) } + own).filter {
+        names = (configuration.settings.cluster.seeds.map { ("cluster.seeds", $0) } + own).filter {
             SocketAddress($0.1) == nil
         }
     }

@@ -45,26 +45,27 @@ package final class NodeRuntime: Sendable {
         SignalWatcher.ignoreBrokenPipes()
         Heap.keepFreedMemory()
         // If this fails, nothing was created. It is done again below, as an old folder may have more loops.
-        _ = try allowDescriptors(configuration, loopCount: configuration.loopCount)
+        _ = try allowDescriptors(configuration, loopCount: configuration.settings.loopCount)
         let folder = try DataFolder(
-            path: configuration.dataDirectory, journalCount: configuration.loopCount)
+            path: configuration.settings.dataDirectory,
+            journalCount: configuration.settings.loopCount)
         if folder.journalCount == 1 || Heap.isAddressSpaceLimited { Heap.shareOneHeap() }
-        if folder.journalCount != configuration.loopCount {
+        if folder.journalCount != configuration.settings.loopCount {
             configuration.log(
                 .warning,
                 "the data directory was created with loops = \(folder.journalCount), so the node runs as many event "
-                    + "loops; loops = \(configuration.loopCount) applies only to new data directories"
+                    + "loops; loops = \(configuration.settings.loopCount) applies only to new data directories"
             )
         }
-        if folder.journalCount == 1, configuration.loopPortStep > 0 {
+        if folder.journalCount == 1, configuration.settings.loopPortStep > 0 {
             configuration.log(
                 .warning, "listen.loop-step has no effect with one event loop")
         }
         let promise = PromiseFile(directory: folder.path).renew(
-            milliseconds: configuration.raft.electionMilliseconds
+            milliseconds: configuration.settings.electionMilliseconds
         ) { [log = configuration.log] in log(.warning, $0) }
         var configuration = configuration
-        configuration.raft.promiseLimitMilliseconds = promise
+        configuration.promiseLimitMilliseconds = promise
         limitMemory(&configuration, loopCount: folder.journalCount)
         let secrets = configuration.credentials.secrets
         let bootID: UInt64
@@ -90,14 +91,14 @@ package final class NodeRuntime: Sendable {
     private static func limitMemory(_ configuration: inout NodeConfiguration, loopCount: Int) {
         var origin = "by limits.max-memory"
         if let available = configuration.availableMemory {
-            configuration.limits.memoryByteCount = available.dataLimit(
-                configuration.limits, loopCount: loopCount)
+            configuration.settings.limits.memoryByteCount = available.dataLimit(
+                configuration.settings.limits, loopCount: loopCount)
             origin =
                 "of the \(available.byteCount >> 20) MB that "
                 + (available.isOfCgroup ? "the process's cgroup allows" : "the machine has")
                 + " (limits.max-memory is \"auto\")"
         }
-        let limit = configuration.limits.memoryByteCount
+        let limit = configuration.settings.limits.memoryByteCount
         let size =
             limit == 0
             ? "unlimited" : limit % (1 << 20) == 0 ? "\(limit >> 20) MB" : "\(limit) bytes"
@@ -114,11 +115,12 @@ package final class NodeRuntime: Sendable {
     ) throws(StartError) -> Int {
         let plan = DescriptorPlan(
             count: DescriptorLimit.greatest, loopCount: loopCount,
-            nodeCount: max(1, configuration.seeds.count))
+            nodeCount: max(1, configuration.settings.cluster.seeds.count))
         guard plan.count > plan.reservedCount else {
             throw .tooFewDescriptors(count: plan.count, needed: plan.reservedCount + 1)
         }
-        let needed = plan.reservedCount + plan.clientCount(of: configuration.limits.clientCount)
+        let needed =
+            plan.reservedCount + plan.clientCount(of: configuration.settings.limits.clientCount)
         let allowed = DescriptorLimit.raise(to: needed)
         return allowed < needed ? allowed : plan.count
     }

@@ -62,7 +62,7 @@ final class SentinelServer {
         let id = lastID
         clients[id] = Client(
             connection, from: remote, context.clients.take(),
-            SentinelSession(id: id, settings: context.configuration.sentinel))
+            SentinelSession(id: id, settings: context.configuration.settings.sentinel))
         connection.keepAlive(seconds: shell.core.keepAliveSeconds)
         connection.onReceive = { [unowned self] _, bytes in
             guard let client = clients[id] else { return }

@@ -28,23 +28,23 @@ extension NodeSettings {
     ) -> Void
 
     private func checkCluster(_ refuse: Refusal) {
-        if !seeds.isEmpty, secret == nil {
+        if !cluster.seeds.isEmpty, secret == nil {
             refuse(
                 "cluster.secret", "", "no value",
                 "the secret that all nodes share, since cluster.seeds names some")
         }
-        if !seeds.isEmpty, isStandalone {
+        if !cluster.seeds.isEmpty, cluster.isStandalone {
             refuse(
                 "cluster.standalone", "", "true, though cluster.seeds names others",
                 "one of the two settings")
         }
-        for (index, seed) in seeds.enumerated() {
+        for (index, seed) in cluster.seeds.enumerated() {
             if HostKind(seed.host) == .wildcard {
                 refuse(
                     "cluster.seeds", "[\(index)]", "the wildcard address \(seed)",
                     "an address at which other nodes reach it")
             }
-            if seeds[..<index].contains(seed) {
+            if cluster.seeds[..<index].contains(seed) {
                 refuse("cluster.seeds", "[\(index)]", "\(seed) again", "each seed once")
             }
         }

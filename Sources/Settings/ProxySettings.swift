@@ -1,29 +1,6 @@
-import Primitives
+package import Primitives
 
 extension Setting {
-    static let proxy: [Setting] = [
-        Setting(
-            "proxy.secret", .secret(\.proxySecret, lengths: SecretFile.lengths),
-            absence: "none: the node accepts no proxies",
-            example: "\"file:/etc/martlet/proxy-secret\"",
-            """
-            Shared secret of proxies and nodes; must differ from cluster.secret and security.password. Grants \
-            access to all data and users. With "file:PATH", nodes also accept secrets on later lines. Read at startup.
-            """),
-        Setting(
-            "proxy.timeout", .milliseconds(\.proxyTimeoutMilliseconds, 2000...3_600_000),
-            """
-            On a proxy: how long it serves clients after a node last confirmed its metadata. On a node: how \
-            long it keeps the state of a disconnected proxy.
-            """),
-        Setting(
-            "proxy.lossy-channels", .optionalText(\.proxyLossyChannels),
-            """
-            On a proxy: glob patterns, separated by spaces, or "off". Subscribers of these channels stay connected \
-            through a long outage, although they may miss messages. The default names Celery's and RQ's control channels.
-            """),
-    ]
-
     /// Whether `martlet proxy` accepts this setting.
     package var appliesToProxy: Bool {
         let dataLimits = [
@@ -39,16 +16,6 @@ extension Setting {
 }
 
 extension NodeSettings {
-    package var proxyLossyPatterns: [String] {
-        guard let text = proxyLossyChannels, text != "off" else { return [] }
-        return text.split(whereSeparator: \.isWhitespace).map(String.init)
-    }
-
-    /// A proxy uses the first; a node accepts all.
-    package var proxySecrets: [String] {
-        proxySecret.map { [$0] + (proxySecretFile?.others ?? []) } ?? []
-    }
-
     func checkProxySecret(_ refuse: Refusal) {
         if proxySecrets.contains(where: { $0 == password }) {
             refuse(
@@ -67,7 +34,7 @@ extension NodeSettings {
         {
             refuse(setting.key, "", "a setting for nodes", "one listed by martlet proxy --help")
         }
-        if seeds.isEmpty {
+        if cluster.seeds.isEmpty {
             refuse("cluster.seeds", "", "no value", "the peer address of at least one node")
         }
         if proxySecret == nil { refuse("proxy.secret", "", "no value", "the nodes' proxy.secret") }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Where a value came from.
 package enum SettingOrigin: Equatable, Sendable {
     case standard

@@ -7,27 +7,30 @@ struct RefusedValue: Error {
     var expected: String?
 }
 
+/// What reading the values has found besides them.
+struct ReadingNotes {
+    var warnings: [SettingWarning] = []
+    /// By the key of the secret.
+    var secretFiles = SortedMap<String, SecretFile>()
+}
+
 extension Setting {
-    /// Writes `found` into `settings`.
+    /// Replaces the value with what a file, variable or flag has.
     ///
-    /// - Parameters:
-    ///   - found: What the file or the flag has.
-    ///   - settings: Changed only when the value is one that this setting takes.
-    ///   - files: Reads the file that a secret names.
     /// - Throws: ``RefusedValue`` for a wrong type or an impossible value.
-    func store(
-        _ found: FoundValue, in settings: inout NodeSettings, files: SettingsFiles
+    mutating func read(
+        _ found: FoundValue, notes: inout ReadingNotes, files: SettingsFiles
     ) throws(RefusedValue) {
         switch kind {
-        case .text(let path, let lengths, _):
+        case .text(let lengths):
             let text = try text(found)
             guard lengths.contains(text.utf8.count), text.utf8.allSatisfy(isNameByte) else {
                 throw refused(found)
             }
-            settings[keyPath: path] = text
-        case .names(let path, let lengths, let limit):
-            settings[keyPath: path] = try names(found, lengths: lengths, countLimit: limit)
-        case .databaseRules(let path):
+            value = text
+        case .names(let lengths, let limit):
+            value = try names(found, lengths: lengths, countLimit: limit)
+        case .databaseRules:
             let text = try text(found)
             do {
                 _ = try EvictionRules(except: text)
@@ -35,62 +38,55 @@ extension Setting {
                 throw RefusedValue(
                     found: found.description, expected: "rules for databases, but \(error.text)")
             }
-            settings[keyPath: path] = text
-        case .secret(let path, let lengths):
+            value = text
+        case .secret(let lengths):
             let (secret, file) = try secret(found, lengths: lengths, files: files)
-            settings[keyPath: path] = secret
-            if path == \.secret { settings.secretFile = file }
-            if path == \.proxySecret { settings.proxySecretFile = file }
+            value = secret
+            notes.secretFiles[key] = file
             // A wrong key password needs no warning: the key fails to load.
-            if path == \.tls.keyPassword { break }
+            if key == "tls.key-file-pass" { break }
             setWarning(
                 file == nil ? InlineSecret.warning(for: secret, files: files) : file?.warning,
-                in: &settings)
-        case .path(let path):
-            let value = try filePath(found, warningIn: &settings, files: files)
-            settings[keyPath: path] = value
-        case .optionalPath(let path):
-            let value = try filePath(found, warningIn: &settings, files: files)
-            settings[keyPath: path] = value
-        case .optionalText(let path):
-            settings[keyPath: path] = try nonEmpty(found)
-        case .integer(let path, let range):
+                in: &notes)
+        case .path, .optionalPath: value = try filePath(found, warningIn: &notes, files: files)
+        case .optionalText:
+            value = try nonEmpty(found)
+        case .integer(let range):
             guard case .integer(let value) = found, range.contains(value) else {
                 throw refused(found)
             }
-            settings[keyPath: path] = value
-        case .byteCount(let path, let range):
-            settings[keyPath: path] = try byteCount(found, range: range)
-        case .optionalByteCount(let path, let range):
-            settings[keyPath: path] =
-                found == .text("auto") ? nil : try byteCount(found, range: range)
-        case .milliseconds(let path, let range):
+            self.value = value
+        case .byteCount(let range):
+            value = try byteCount(found, range: range)
+        case .optionalByteCount(let range):
+            value = found == .text("auto") ? nil : try byteCount(found, range: range)
+        case .milliseconds(let range):
             guard let value = parseMilliseconds(try text(found)) else {
                 throw refused(found, units: "ms, s, m, h or d")
             }
             guard range.contains(value) else { throw refused(found) }
-            settings[keyPath: path] = value
-        case .flag(let path):
+            self.value = value
+        case .flag:
             guard case .flag(let value) = found else { throw refused(found) }
-            settings[keyPath: path] = value
-        case .choice(let path, let choices):
+            self.value = value
+        case .choice(let choices):
             let text = try text(found)
             guard choices.contains(text) else { throw refused(found) }
-            settings[keyPath: path] = text
-        case .listener(let path): settings[keyPath: path] = try listener(found)
-        case .optionalListener(let path):
-            settings[keyPath: path] = found == .text("off") ? nil : try listener(found)
-        case .optionalAddress(let path):
-            settings[keyPath: path] = try address(found)
-        case .optionalHost(let path):
+            value = text
+        case .listener: value = try listener(found)
+        case .optionalListener:
+            value = found == .text("off") ? nil : try listener(found)
+        case .optionalAddress:
+            value = try address(found)
+        case .optionalHost:
             let host = try nonEmpty(found)
             // A name with a colon is one with a port.
             guard
                 HostKind(host) != .name || !host.utf8.contains(where: { isBlank($0) || $0 == 0x3A })
             else { throw refused(found) }
-            settings[keyPath: path] = host
-        case .addresses(let path):
-            settings[keyPath: path] = try addresses(found)
+            value = host
+        case .addresses:
+            value = try addresses(found)
         }
     }
 
@@ -124,19 +120,19 @@ extension Setting {
     }
 
     /// Also drops the warning about a value that this one overrides.
-    private func setWarning(_ reason: String?, in settings: inout NodeSettings) {
-        settings.warnings.removeAll { $0.key == key }
-        if let reason { settings.warnings.append(SettingWarning(key: key, reason)) }
+    private func setWarning(_ reason: String?, in notes: inout ReadingNotes) {
+        notes.warnings.removeAll { $0.key == key }
+        if let reason { notes.warnings.append(SettingWarning(key: key, reason)) }
     }
 
     private func filePath(
-        _ found: FoundValue, warningIn settings: inout NodeSettings, files: SettingsFiles
+        _ found: FoundValue, warningIn notes: inout ReadingNotes, files: SettingsFiles
     ) throws(RefusedValue) -> String {
         let path = files.expandingTilde(in: try nonEmpty(found))
         setWarning(
             path.hasPrefix("~")
                 ? "\(path) is used literally, relative to the working directory; write ./\(path) if that is intended"
-                : nil, in: &settings)
+                : nil, in: &notes)
         return path
     }
 

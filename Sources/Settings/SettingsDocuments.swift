@@ -1,3 +1,5 @@
+import Primitives
+
 /// What is generated from the settings table; a test compares the files in the repository with it.
 package enum SettingsDocuments {
     /// `cluster.example.toml`: every setting with its default, so that it loads as the defaults.
@@ -17,7 +19,7 @@ package enum SettingsDocuments {
             }
             text += "\n" + comment(setting.summary)
             text += comment("Takes \(setting.expectation).")
-            if let literal = setting.literal(in: NodeSettings()) {
+            if let literal = setting.literal {
                 text += "\(setting.name) = \(literal)\n"
             } else {
                 text += comment("Default: \(setting.absence ?? "none").")
@@ -40,7 +42,7 @@ package enum SettingsDocuments {
                 text += "| key | default | values | description |\n|---|---|---|---|\n"
             }
             let standard =
-                setting.literal(in: NodeSettings()).map { "`\($0)`" } ?? setting.absence ?? "none"
+                setting.literal.map { "`\($0)`" } ?? setting.absence ?? "none"
             text +=
                 "| `\(setting.key)` | \(standard) | \(setting.expectation) | \(setting.summary) |\n"
         }
@@ -50,7 +52,7 @@ package enum SettingsDocuments {
     /// The flags of `martlet serve`, for its help and the manual page.
     package static var flags: String {
         Setting.all.map { setting in
-            let standard = setting.literal(in: NodeSettings()) ?? setting.absence ?? "none"
+            let standard = setting.literal ?? setting.absence ?? "none"
             return "  --\(setting.key)  (default: \(standard))\n"
                 + lines(setting.summary, beginning: "     ", width: 78)
         }.joined(separator: "\n")

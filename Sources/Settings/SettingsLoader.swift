@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 extension NodeSettings {
     /// Puts all that a node is given together: a flag overrides the environment, and that the file.
@@ -25,9 +25,10 @@ extension NodeSettings {
         loader.readEnvironment(environment.filter { !ignored.contains($0.key) })
         loader.readFlags(flags)
         guard loader.problems.isEmpty else { throw SettingsError(loader.problems) }
-        let problems = loader.settings.contradictions(isProxy: isProxy, origin: loader.origin(of:))
+        let settings = loader.settings
+        let problems = settings.contradictions(isProxy: isProxy, origin: loader.origin(of:))
         guard problems.isEmpty else { throw SettingsError(problems) }
-        return loader.settings
+        return settings
     }
 }
 
@@ -35,13 +36,24 @@ extension NodeSettings {
 private struct SettingsLoader {
     let files: SettingsFiles
     let runtimeParameters: [String]
-    var settings = NodeSettings()
     var problems: [SettingProblem] = []
+    private var given: [Setting] = []
+    private var notes = ReadingNotes()
+    private var literals = SortedMap<String, String>()
     private var origins = SortedMap<String, SettingOrigin>()
 
     init(files: SettingsFiles, runtimeParameters: [String]) {
         self.files = files
         self.runtimeParameters = runtimeParameters
+    }
+
+    var settings: NodeSettings {
+        var settings = NodeSettings(given: given)
+        settings.secretFile = notes.secretFiles["cluster.secret"]
+        settings.proxySecretFile = notes.secretFiles["proxy.secret"]
+        settings.warnings = notes.warnings
+        settings.literals = literals
+        return settings
     }
 
     func origin(of key: String) -> SettingOrigin { origins[key] ?? .standard }
@@ -139,7 +151,10 @@ private struct SettingsLoader {
 
     private mutating func store(_ found: FoundValue, in setting: Setting, origin: SettingOrigin) {
         do throws(RefusedValue) {
-            try setting.store(found, in: &settings, files: files)
+            var changed = setting
+            try changed.read(found, notes: &notes, files: files)
+            given.append(changed)
+            literals[setting.key] = changed.literal == setting.literal ? nil : changed.literal
             origins[setting.key] = origin
         } catch {
             problems.append(

@@ -33,7 +33,7 @@ extension Founding {
 
     /// Whether nobody has said yet if the node shall be a cluster of its own or belong to one.
     var isUndecided: Bool {
-        identity.phase == .fresh && settings.seeds.isEmpty && !settings.foundsAlone
+        identity.phase == .fresh && settings.cluster.seeds.isEmpty && !settings.foundsAlone
     }
 
     static let undecided = Obstacle(
@@ -48,12 +48,14 @@ extension Founding {
             + "mounted, or list its other nodes in cluster.seeds and restart this node.")
 
     func problem(now: Instant) -> (key: UInt8, text: String)? {
-        if let other = contacts.first(where: { $0.answer.map { $0.name != settings.name } ?? false }
+        if let other = contacts.first(where: {
+            $0.answer.map { $0.name != settings.cluster.name } ?? false
+        }
         ) {
             return (
                 1,
                 "\(other.address) belongs to a cluster named \"\(other.answer?.name ?? "")\", not "
-                    + "\"\(settings.name)\": correct cluster.name or cluster.seeds"
+                    + "\"\(settings.cluster.name)\": correct cluster.name or cluster.seeds"
             )
         }
         let clusters = clustersHeard
@@ -101,7 +103,7 @@ extension Founding {
 
     /// A seed that would found a cluster with another kind of database 0.
     private func otherDatabaseZero() -> String? {
-        let own = settings.plainDatabaseZero
+        let own = settings.cluster.plainDatabaseZero
         for contact in contacts {
             guard let answer = contact.answer, answer.plainDatabaseZero != own else { continue }
             return

@@ -28,7 +28,7 @@ enum ClusterRank: Comparable, Sendable {
 extension Founding {
     /// The cluster of this name at an address of the list, if it isn't this node's own.
     func otherCluster(at contact: Contact) -> ClusterID? {
-        guard let membership, let answer = contact.answer, answer.name == settings.name,
+        guard let membership, let answer = contact.answer, answer.name == settings.cluster.name,
             answer.clusterID != membership.clusterID
         else { return nil }
         return answer.clusterID
@@ -52,8 +52,8 @@ extension Founding {
         let others = otherMembers(now: now)
         let rank = self.rank(membership, directory)
         if others.contains(where: { $0.rank > rank }) { return .yields }
-        let listed = contacts.filter { settings.seeds.contains($0.address) }
-        let rivals = others.filter { settings.seeds.contains($0.address) }
+        let listed = contacts.filter { settings.cluster.seeds.contains($0.address) }
+        let rivals = others.filter { settings.cluster.seeds.contains($0.address) }
         let hasMost = listed.count { isOwn($0, directory) } * 2 > listed.count
         // No answer can make it yield.
         if rank == .joint, hasMost { return .serves }
@@ -73,7 +73,7 @@ extension Founding {
         }
         // Without seeds it learns of another cluster only when that one asks, twice.
         let mayBeUnaware =
-            settings.seeds.isEmpty
+            settings.cluster.seeds.isEmpty
             && now.milliseconds(since: startedAt) < settings.patienceMilliseconds
         return !mayBeUnaware || rank(membership, directory) > .alone
     }
@@ -197,7 +197,7 @@ extension Founding {
                     + "clusters that you don't need, or correct cluster.seeds."
             }
         return Obstacle(
-            "there are other clusters named \"\(settings.name)\": \(list), and this node has "
+            "there are other clusters named \"\(settings.cluster.name)\": \(list), and this node has "
                 + "\(membership.clusterID)", remedy: remedy)
     }
 
@@ -207,7 +207,7 @@ extension Founding {
         var texts: [String] = []
         if standing == .serves {
             texts = otherMembers(now: now).map { other in
-                "\(other.address) has another cluster named \"\(settings.name)\", \(other.cluster), and this "
+                "\(other.address) has another cluster named \"\(settings.cluster.name)\", \(other.cluster), and this "
                     + "node has \(membership.clusterID): "
                     + (other.rank > .alone
                         ? "correct cluster.seeds here or there"

@@ -167,7 +167,7 @@ package struct Founding: Sendable {
         case .question(let question):
             note(question, from: source, now: now)
             if let joining = question.joining, joining == membership?.clusterID,
-                question.name == settings.name, question.sender != node,
+                question.name == settings.cluster.name, question.sender != node,
                 directory.nodes[question.sender] == nil,
                 takesNewNodes(directory: directory, now: now)
             {
@@ -193,7 +193,7 @@ package struct Founding: Sendable {
         }
         if let obstacle = existingCluster.obstacle { return obstacle.sentence }
         // Members ask their seeds once a second.
-        if settings.isBootstrapManual, isYoung(now: now) {
+        if settings.cluster.isBootstrapManual, isYoung(now: now) {
             return "checking for an existing cluster"
         }
         approvedDigest = set.digest
@@ -222,7 +222,7 @@ package struct Founding: Sendable {
     private mutating func ask(now: Instant, into effects: inout [FoundingEffect]) {
         if membership != nil {
             contacts.removeAll {
-                !settings.seeds.contains($0.address)
+                !settings.cluster.seeds.contains($0.address)
                     && now.milliseconds(since: $0.answeredAt) > settings.memoryMilliseconds
             }
         }
@@ -238,7 +238,7 @@ package struct Founding: Sendable {
                 }
             contacts[index].nonces = contacts[index].nonces.suffix(7) + [nonce]
             let question = FoundingMessage.Question(
-                nonce: nonce, sender: node, name: settings.name, joining: joining,
+                nonce: nonce, sender: node, name: settings.cluster.name, joining: joining,
                 addresses: settings.addresses)
             effects.append(.send(.question(question), to: contacts[index].address))
         }
@@ -249,7 +249,7 @@ package struct Founding: Sendable {
         existingCluster.expire(now: now)
         let nonce = existingCluster.questionNonce(using: &generator)
         let question = FoundingMessage.Question(
-            nonce: nonce, sender: node, name: settings.name, joining: nil,
+            nonce: nonce, sender: node, name: settings.cluster.name, joining: nil,
             addresses: settings.addresses)
         for (sender, asker) in askers
         where now.milliseconds(since: asker.askedAt) <= settings.patienceMilliseconds
@@ -262,7 +262,7 @@ package struct Founding: Sendable {
     private mutating func note(
         _ question: FoundingMessage.Question, from source: Address, now: Instant
     ) {
-        guard question.sender != node, question.name == settings.name else { return }
+        guard question.sender != node, question.name == settings.cluster.name else { return }
         // A server that was emptied is another node at the same place.
         askers.removeAll { $0 != question.sender && $1.source == source }
         if askers.count >= Self.maxAskerCount, askers[question.sender] == nil {
@@ -287,9 +287,10 @@ package struct Founding: Sendable {
         _ question: FoundingMessage.Question, directory: DirectoryState, now: Instant
     ) -> FoundingMessage.Answer {
         var answer = FoundingMessage.Answer(
-            nonce: question.nonce, sender: node, name: settings.name, seen: nil, promise: nil,
+            nonce: question.nonce, sender: node, name: settings.cluster.name, seen: nil,
+            promise: nil,
             clusterID: nil, founders: [], replica: nil,
-            plainDatabaseZero: settings.plainDatabaseZero)
+            plainDatabaseZero: settings.cluster.plainDatabaseZero)
         switch identity.phase {
         case .fresh: answer.seen = visibleSet(now: now)?.digest
         case .promised(let set): answer.promise = set.digest
@@ -325,8 +326,8 @@ package struct Founding: Sendable {
         var seeds: [FoundingSet.Seed] = []
         var peers: [Address] = []
         for contact in contacts {
-            guard let answer = contact.answer, answer.name == settings.name,
-                answer.plainDatabaseZero == settings.plainDatabaseZero,
+            guard let answer = contact.answer, answer.name == settings.cluster.name,
+                answer.plainDatabaseZero == settings.cluster.plainDatabaseZero,
                 now.milliseconds(since: contact.answeredAt) <= settings.freshMilliseconds,
                 !seeds.contains(where: { $0.node == answer.sender }),
                 let peer = peerAddress(of: answer.sender), !peers.contains(peer)
@@ -334,7 +335,7 @@ package struct Founding: Sendable {
             peers.append(peer)
             seeds.append(FoundingSet.Seed(address: contact.address, node: answer.sender))
         }
-        let set = seeds.isEmpty ? nil : FoundingSet(name: settings.name, seeds: seeds)
+        let set = seeds.isEmpty ? nil : FoundingSet(name: settings.cluster.name, seeds: seeds)
         return set?.contains(node) == true ? set : nil
     }
 
@@ -348,7 +349,7 @@ package struct Founding: Sendable {
     var clustersHeard: [ClusterID] {
         var clusters: [ClusterID] = []
         for contact in contacts {
-            guard let answer = contact.answer, answer.name == settings.name,
+            guard let answer = contact.answer, answer.name == settings.cluster.name,
                 let cluster = answer.clusterID, !clusters.contains(cluster)
             else { continue }
             clusters.append(cluster)
@@ -363,7 +364,7 @@ package struct Founding: Sendable {
         case .fresh:
             guard clustersHeard.isEmpty else { return join(into: &effects) }
             guard let set = agreedSet(now: now), isApproved(set) else { return }
-            if settings.seeds.isEmpty {
+            if settings.cluster.seeds.isEmpty {
                 found(set, into: &effects)
             } else {
                 enter(.promised(set), into: &effects)
@@ -381,22 +382,23 @@ package struct Founding: Sendable {
 
     /// The set that a fresh node could bootstrap now.
     private func agreedSet(now: Instant) -> FoundingSet? {
-        guard settings.seeds.isEmpty else {
+        guard settings.cluster.seeds.isEmpty else {
             return visibleSet(now: now).flatMap { isSeenByAll($0) ? $0 : nil }
         }
         let alone = FoundingSet.Seed(address: settings.addresses.peer, node: node)
-        return settings.foundsAlone ? FoundingSet(name: settings.name, seeds: [alone]) : nil
+        return settings.foundsAlone ? FoundingSet(name: settings.cluster.name, seeds: [alone]) : nil
     }
 
     /// One seed's promise carries the approval to the others.
     private func isApproved(_ set: FoundingSet) -> Bool {
-        !settings.isBootstrapManual || approvedDigest == set.digest
+        !settings.cluster.isBootstrapManual || approvedDigest == set.digest
             || contacts.contains { $0.answer?.promise == set.digest }
     }
 
     /// Whether only `martlet cluster init` is missing.
     func awaitsApproval(now: Instant) -> Bool {
-        guard settings.isBootstrapManual, identity.phase == .fresh, let set = agreedSet(now: now)
+        guard settings.cluster.isBootstrapManual, identity.phase == .fresh,
+            let set = agreedSet(now: now)
         else { return false }
         return !isApproved(set)
     }
@@ -414,7 +416,7 @@ package struct Founding: Sendable {
         }
         effects.append(
             .note(
-                "bootstrapped cluster \(membership.clusterID), named \"\(settings.name)\", with "
+                "bootstrapped cluster \(membership.clusterID), named \"\(settings.cluster.name)\", with "
                     + "\(membership.founders.count) voting nodes"))
         enter(.member(membership), into: &effects)
     }
@@ -433,7 +435,7 @@ package struct Founding: Sendable {
                 return
             }
             guard let replica = answer.replica else { continue }
-            effects.append(.note("joined cluster \(cluster), named \"\(settings.name)\""))
+            effects.append(.note("joined cluster \(cluster), named \"\(settings.cluster.name)\""))
             let membership = Membership(
                 clusterID: cluster, replica: replica, founders: answer.founders)
             enter(.member(membership), into: &effects)
@@ -459,7 +461,7 @@ package struct Founding: Sendable {
         var all: [Address] = []
         var promised: [Address] = []
         if case .promised(let set) = identity.phase { promised = set.seeds.map(\.address) }
-        for address in settings.seeds + promised where !all.contains(address) {
+        for address in settings.cluster.seeds + promised where !all.contains(address) {
             all.append(address)
         }
         return all

@@ -5,20 +5,13 @@ package struct FoundingSettings: Equatable, Sendable {
     /// The most addresses that a list of seeds may have: an answer must fit a datagram.
     package static let maxSeedCount = 32
 
-    /// The cluster's name.
-    package var name: String
-    /// The list of seeds. Empty: the node founds a cluster of its own, if it may.
-    package var seeds: [Address]
-    /// Whether it may: somebody has said so, or started the node by itself.
+    package var cluster: ClusterSettings
+    /// Whether a new node without seeds bootstraps a cluster of its own.
     package var foundsAlone = true
-    /// Whether bootstrap waits for `martlet cluster init`.
-    package var isBootstrapManual = false
     /// The path of the node's data folder, for people.
     package var dataDirectory = "its data directory"
     /// This node's.
     package var addresses: AdvertisedAddresses
-    /// What database 0 of the plain listener is in a cluster that this node founds. All founders must want the same.
-    package var plainDatabaseZero = DatabaseID.whole(0)
     /// How often each address is asked.
     package var askMilliseconds = 200
     /// How often a member asks each address, and how long it remembers who was there.
@@ -31,9 +24,8 @@ package struct FoundingSettings: Equatable, Sendable {
     /// How often one problem is reported.
     package var reportMilliseconds = 60_000
 
-    package init(name: String, seeds: [Address], addresses: AdvertisedAddresses) {
-        self.name = name
-        self.seeds = seeds
+    package init(cluster: ClusterSettings, addresses: AdvertisedAddresses) {
+        self.cluster = cluster
         self.addresses = addresses
     }
 }

@@ -2,11 +2,6 @@ package import Primitives
 
 /// Plans where replicas live and who leads. The same input gives the same plan on every machine.
 package enum Placement {
-    /// How many shards a new cluster has unless told otherwise.
-    package static let defaultShardCount = 16
-    /// How many replicas a shard has unless told otherwise, nodes permitting.
-    package static let defaultReplicationFactor = 3
-
     /// The first shards of a cluster: equal shares of the slots, replicas as ``InitialLayout`` assigns them, and leaders
     /// spread by weight. Without zones and weights, two nodes differ by at most one replica and one leader.
     ///
@@ -18,8 +13,8 @@ package enum Placement {
     /// - Returns: Shards 1…`shardCount`.
     package static func initialShards(
         on nodes: [NodeID], labels: SortedMap<NodeID, NodeLabels> = SortedMap(),
-        shardCount: Int = defaultShardCount,
-        replicationFactor: Int = defaultReplicationFactor
+        shardCount: Int = NodeSettings.standard.cluster.shardCount,
+        replicationFactor: Int = NodeSettings.standard.cluster.replicationFactor
     ) -> [ShardPlan] {
         precondition(!nodes.isEmpty && replicationFactor > 0, "nothing to place replicas on")
         precondition((1...SlotID.count).contains(shardCount), "\(shardCount) shards")

@@ -72,8 +72,8 @@ enum HomeFuzz {
             peer: FuzzSeeds.address, cluster: FuzzSeeds.address, plain: FuzzSeeds.address,
             admin: FuzzSeeds.address)
         let settings = HomeSettings(
-            clusterName: "fuzz", seeds: [Address(host: "127.0.0.1", port: 7001)],
-            addresses: addresses)
+            cluster: ClusterSettings(name: "fuzz", seeds: [Address(host: "127.0.0.1", port: 7001)]),
+            labels: NodeLabels(), addresses: addresses)
         let founder = Member(replica: ReplicaID(1), node: FuzzSeeds.node)
         let membership = Membership(
             clusterID: ClusterID(9), replica: founder.replica, founders: [founder])

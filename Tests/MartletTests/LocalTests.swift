@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import Primitives
 import Settings
 import Testing
 
@@ -84,7 +85,7 @@ struct LocalTests {
         #expect(attributes[.posixPermissions] as? Int == 0o600)
         let settings = try NodeSettings.load(file: folder + "/node-2/node.toml")
         #expect(settings.clusterListen.port == 9001)
-        #expect(settings.seeds.map(\.port) == [19000, 19001, 19002])
+        #expect(settings.cluster.seeds.map(\.port) == [19000, 19001, 19002])
         #expect(settings.secret?.utf8.count == 64)
         #expect(settings.nodeName == "node-2")
     }

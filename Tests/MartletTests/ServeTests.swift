@@ -1,4 +1,5 @@
 import EventLoop
+import NodeProtocol
 import Primitives
 import Runtime
 import Settings
@@ -27,57 +28,35 @@ struct ServeTests {
                 "--journal.snapshot-after=8mb",
             ])
         let node = NodeConfiguration(loaded) { _, _ in }
-        #expect(node.durability == .periodic)
-        #expect(node.dataDirectory == "d")
-        #expect(node.loopCount == 3)
-        #expect(node.clusterListen.port == 1)
-        #expect(node.peerListen.port == 2)
-        #expect(node.plainListen?.port == 9)
+        let loop = LoopSettings(nodeID: NodeID(1), node.settings, loopCount: 3)
+        #expect(loop.durability == .periodic)
+        #expect(node.settings.dataDirectory == "d")
+        #expect(node.settings.loopCount == 3)
+        #expect(node.settings.clusterListen.port == 1)
+        #expect(node.settings.peerListen.port == 2)
+        #expect(node.settings.plainListen?.port == 9)
         #expect(node.advertised.plain == Address(host: "q", port: 10))
         #expect(node.advertised.cluster == Address(host: "c", port: 4))
         #expect(node.advertised.peer == Address(host: "p", port: 5))
         #expect(node.advertised.admin == Address(host: "a", port: 6))
-        #expect(node.clusterName == "n")
+        #expect(node.settings.cluster.name == "n")
         let credentials = try CredentialWatch(loaded) { _, _ in }.current
         #expect(credentials.secrets == [Array("0123456789abcdef".utf8)])
-        #expect(node.seeds.map(\.port) == [7, 8])
-        #expect(node.shardCount == 9)
-        #expect(node.replicaCount == 5)
-        #expect(node.password == Array("pw".utf8))
-        #expect(node.limits.requests.argumentCount == 100)
-        #expect(node.limits.requests.bulkByteCount == 2000)
-        #expect(node.limits.queryBufferByteCount == 70000)
-        #expect(node.limits.writeByteCount == 3000)
-        #expect(node.limits.outputPauseByteCount == 20000)
-        #expect(node.limits.entryCacheByteCount == 2 << 20)
-        #expect(node.raft.heartbeatMilliseconds == 100)
-        #expect(node.raft.electionMilliseconds == 1000)
-        #expect(node.raft.leaseMilliseconds == 900)
-        #expect(node.segmentByteCount == 4 << 20)
-        #expect(node.limits.snapshotLogByteCount == 8 << 20)
-    }
-
-    @Test("leaves the runtime's own defaults where nothing is set")
-    func defaults() {
-        let node = NodeConfiguration(NodeSettings()) { _, _ in }
-        let plain = NodeConfiguration(
-            dataDirectory: node.dataDirectory, peerListen: node.peerListen,
-            clusterListen: node.clusterListen, advertised: node.advertised,
-            clusterName: node.clusterName, log: { _, _ in })
-        #expect(node.durability == plain.durability)
-        #expect(node.shardCount == plain.shardCount)
-        #expect(node.replicaCount == plain.replicaCount)
-        #expect(node.loopCount == plain.loopCount)
-        #expect(node.limits.requests == plain.limits.requests)
-        #expect(node.limits.queryBufferByteCount == plain.limits.queryBufferByteCount)
-        #expect(node.limits.writeByteCount == plain.limits.writeByteCount)
-        #expect(node.limits.outputPauseByteCount == plain.limits.outputPauseByteCount)
-        #expect(node.limits.entryCacheByteCount == plain.limits.entryCacheByteCount)
-        #expect(node.segmentByteCount == plain.segmentByteCount)
-        #expect(node.limits.snapshotLogByteCount == plain.limits.snapshotLogByteCount)
-        #expect(node.raft.heartbeatMilliseconds == plain.raft.heartbeatMilliseconds)
-        #expect(node.raft.electionMilliseconds == plain.raft.electionMilliseconds)
-        #expect(node.raft.leaseMilliseconds == plain.raft.leaseMilliseconds)
+        #expect(node.settings.cluster.seeds.map(\.port) == [7, 8])
+        #expect(node.settings.cluster.shardCount == 9)
+        #expect(node.settings.cluster.replicationFactor == 5)
+        #expect(loop.password == Array("pw".utf8))
+        #expect(loop.limits.requests.argumentCount == 100)
+        #expect(loop.limits.requests.bulkByteCount == 2000)
+        #expect(loop.limits.queryBufferByteCount == 70000)
+        #expect(loop.limits.writeByteCount == 3000)
+        #expect(loop.limits.outputPauseByteCount == 20000)
+        #expect(loop.limits.entryCacheByteCount == 2 << 20)
+        #expect(loop.raft.heartbeatMilliseconds == 100)
+        #expect(loop.raft.electionMilliseconds == 1000)
+        #expect(loop.raft.leaseMilliseconds == 900)
+        #expect(loop.journal.segmentByteCount == 4 << 20)
+        #expect(loop.limits.snapshotLogByteCount == 8 << 20)
     }
 
     @Test(
@@ -86,7 +65,8 @@ struct ServeTests {
     func memory(text: String?, byteCount: Int?) throws {
         let flags = text.map { ["--limits.max-memory=\($0)"] } ?? []
         let node = NodeConfiguration(try NodeSettings.load(file: nil, flags: flags)) { _, _ in }
-        #expect((node.availableMemory == nil ? node.limits.memoryByteCount : nil) == byteCount)
+        #expect(
+            (node.availableMemory == nil ? node.settings.limits.memoryByteCount : nil) == byteCount)
     }
 
     @Test(

@@ -148,12 +148,12 @@ final class HomeWorld {
         let other = Address(host: peer.host, port: advertisedPort ?? 7000)
         if machines[index].seeds.isEmpty { peer = Address(host: "127.0.0.1", port: 17000) }
         var settings = HomeSettings(
-            clusterName: "demo", seeds: machines[index].seeds,
+            cluster: ClusterSettings(name: "demo", seeds: machines[index].seeds),
+            labels: machines[index].labels,
             addresses: AdvertisedAddresses(peer: peer, cluster: other, plain: other, admin: other))
-        settings.shardCount = shardCount
-        settings.replicationFactor = replicationFactor
-        settings.growth = growth
-        settings.labels = machines[index].labels
+        settings.cluster.shardCount = shardCount
+        settings.cluster.replicationFactor = replicationFactor
+        settings.cluster.growth = growth
         let home = HomeBox(
             try HomeCore(
                 settings: settings, identity: machines[index].file,

@@ -12,7 +12,7 @@ import Topology
     func restart(loopCount: Int) throws {
         let folder = try TemporaryFolder()
         var configuration = TestNode.configuration(folder: folder.path + "/data")
-        configuration.loopCount = loopCount
+        configuration.settings.loopCount = loopCount
         var firstID: NodeID?
         do {
             let node = try NodeRuntime.start(configuration)
@@ -38,7 +38,7 @@ import Topology
         var configuration = TestNode.configuration(folder: folder.path + "/data")
         configuration.availableMemory = AvailableMemory(byteCount: 512 << 20, isOfCgroup: true)
         for loopCount in [2, 1] {
-            configuration.loopCount = loopCount
+            configuration.settings.loopCount = loopCount
             let node = try NodeRuntime.start(configuration)
             #expect(try TestNode.ask(node, "CONFIG GET maxmemory").contains("\(320 << 20)"))
             node.requestStop()
@@ -98,7 +98,7 @@ import Topology
     func periodic() throws {
         let folder = try TemporaryFolder()
         var configuration = TestNode.configuration(folder: folder.path)
-        configuration.durability = .periodic
+        configuration.settings.durability = .periodic
         do {
             let node = try NodeRuntime.start(configuration)
             #expect(try TestNode.ask(node, "SET a 1") == "+OK\r\n")
@@ -122,12 +122,12 @@ import Topology
         }
         #expect("\(try #require(sameFolder))".contains("is in use by process"))
         var other = TestNode.configuration(folder: folder.path + "/two")
-        other.clusterListen = node.listeners.cluster
+        other.settings.clusterListen = node.listeners.cluster
         #expect(throws: StartError.portTaken(listener: "cluster", node.listeners.cluster)) {
             try NodeRuntime.start(other)
         }
         other = TestNode.configuration(folder: folder.path + "/two")
-        other.clusterListen = Address(host: "192.0.2.1", port: 7000)
+        other.settings.clusterListen = Address(host: "192.0.2.1", port: 7000)
         let notOurs = #expect(throws: StartError.self) { try NodeRuntime.start(other) }
         #expect("\(try #require(notOurs))".contains("192.0.2.1:7000: address not available"))
         node.requestStop()
@@ -144,7 +144,7 @@ import Topology
             node.requestStop()
             #expect(node.run() == .requested)
         }
-        configuration.clusterName = "another"
+        configuration.settings.cluster.name = "another"
         let error = #expect(throws: StartError.self) { try NodeRuntime.start(configuration) }
         guard case .identity = try #require(error) else {
             Issue.record("refused for another reason: \(String(describing: error))")

@@ -12,12 +12,17 @@ enum TestNode {
 
     static func configuration(folder: String) -> NodeConfiguration {
         var configuration = NodeConfiguration(
-            dataDirectory: folder, peerListen: anyPort, clusterListen: anyPort,
+            settings: .standard,
             advertised: AdvertisedAddresses(
                 peer: anyPort, cluster: anyPort, plain: anyPort, admin: anyPort),
-            clusterName: "test", log: { _, _ in })
-        configuration.segmentByteCount = 1 << 20
-        configuration.shardCount = 4
+            sentinelAddress: nil, replicaAddress: nil, log: { _, _ in })
+        configuration.settings.dataDirectory = folder
+        configuration.settings.peerListen = anyPort
+        configuration.settings.clusterListen = anyPort
+        configuration.settings.plainListen = nil
+        configuration.settings.cluster.name = "test"
+        configuration.settings.segmentByteCount = 1 << 20
+        configuration.settings.cluster.shardCount = 4
         configuration.handlesSignals = false
         return configuration
     }
@@ -30,11 +35,11 @@ enum TestNode {
         let seeds = ports.map { Address(host: "127.0.0.1", port: $0) }
         return (0..<count).map { number in
             var node = configuration(folder: "\(folder)/node-\(number)")
-            node.peerListen = seeds[number]
+            node.settings.peerListen = seeds[number]
             node.advertised.peer = seeds[number]
             node.credentials.secrets = [Array("the secret".utf8)]
-            node.seeds = seeds
-            node.loopCount = loopCount
+            node.settings.cluster.seeds = seeds
+            node.settings.loopCount = loopCount
             return node
         }
     }

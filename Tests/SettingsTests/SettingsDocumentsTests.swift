@@ -1,4 +1,5 @@
 import Foundation
+import Primitives
 import Settings
 import Testing
 
@@ -22,7 +23,7 @@ struct SettingsDocumentsTests {
     @Test("cluster.example.toml loads as the defaults")
     func exampleLoads() throws {
         let path = Self.root.appending(path: "cluster.example.toml").path
-        #expect(try NodeSettings.load(file: path) == NodeSettings())
+        #expect(try NodeSettings.load(file: path) == .standard)
     }
 
     @Test("docs/reference/configuration.md holds the table")
@@ -46,7 +47,7 @@ struct SettingsDocumentsTests {
     )
     func flagsCoverAll() throws {
         for setting in Setting.all where !setting.isSecret {
-            let literal = try #require(setting.literal(in: NodeSettings()) ?? setting.example)
+            let literal = try #require(setting.literal ?? setting.example)
             let text = literal == "[]" ? literal : literal.filter { !"\"[]".contains($0) }
             let settings = try NodeSettings.load(file: nil, flags: ["--\(setting.key)", text])
             #expect(

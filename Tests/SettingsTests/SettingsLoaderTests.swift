@@ -33,8 +33,19 @@ private func refusal(
 struct SettingsLoaderTests {
     @Test("are the defaults without a file or flags")
     func defaults() throws {
-        #expect(try NodeSettings.load(file: nil) == NodeSettings())
-        #expect(try load("") == NodeSettings())
+        #expect(try NodeSettings.load(file: nil) == .standard)
+        #expect(try load("") == .standard)
+    }
+
+    @Test("record what differs from the defaults, also where the last value is none")
+    func changes() throws {
+        let settings = try NodeSettings.load(
+            file: nil, environment: [("MARTLET_LIMITS_MAX_MEMORY", "1gb")],
+            flags: ["--limits.max-memory=auto", "--listen.plain=off", "--raft.heartbeat=60ms"])
+        #expect(settings.limits == NodeLimits())
+        #expect(settings.plainListen == nil)
+        #expect(Array(settings.literals.keys) == ["listen.plain", "raft.heartbeat"])
+        #expect(settings.literals["listen.plain"] == "\"off\"")
     }
 
     @Test("come from the file, and a flag overrides it")
@@ -57,10 +68,10 @@ struct SettingsLoaderTests {
             text, flags: ["--node.loops", "4", "--cluster.name=other", "--log.format", "json"])
         #expect(settings.durability == .periodic)
         #expect(settings.loopCount == 4)
-        #expect(settings.clusterName == "other")
+        #expect(settings.cluster.name == "other")
         #expect(settings.logFormat == .json)
         #expect(
-            settings.seeds == [
+            settings.cluster.seeds == [
                 Address(host: "a.example", port: 17000), Address(host: "::1", port: 17001),
             ])
         #expect(settings.limits.requests.bulkByteCount == 1_048_576)
@@ -80,7 +91,7 @@ struct SettingsLoaderTests {
         let settings = try load(
             "\u{FEFF}[cluster]\nname = \"prod\"\nsecret = \"file:keys/secret\"",
             others: [("keys/secret", "\u{FEFF}\n0123456789abcdef\n")])
-        #expect(settings.clusterName == "prod")
+        #expect(settings.cluster.name == "prod")
         #expect(settings.secret == "0123456789abcdef")
     }
 
@@ -294,10 +305,10 @@ struct SettingsLoaderTests {
                 "MARTLET": "/usr/bin/martlet", "PATH": "/bin",
             ],
             flags: ["--node.loops", "4"], others: [("keys/secret", "0123456789abcdef\n")])
-        #expect(settings.clusterName == "environment")
+        #expect(settings.cluster.name == "environment")
         #expect(settings.loopCount == 4)
         #expect(settings.logFormat == .json)
-        #expect(settings.seeds.map(\.host) == ["a", "b"])
+        #expect(settings.cluster.seeds.map(\.host) == ["a", "b"])
         #expect(settings.secret == "0123456789abcdef")
     }
 

@@ -181,7 +181,8 @@ import Topology
         world.run(milliseconds: 4000)
         let node = try #require(world.machines[0].founding?.node)
         let settings = FoundingSettings(
-            name: "demo", seeds: world.machines[0].seeds, addresses: Samples.addresses(1))
+            cluster: ClusterSettings(name: "demo", seeds: world.machines[0].seeds),
+            addresses: Samples.addresses(1))
         var founding = Founding(
             identity: NodeIdentity(node: node, clusterName: "demo"),
             settings: settings, seed: 1, now: .zero)

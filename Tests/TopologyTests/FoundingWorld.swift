@@ -221,12 +221,12 @@ struct FoundingWorld {
     private mutating func start(_ index: Int) {
         let address = machines[index].address
         var settings = FoundingSettings(
-            name: "demo", seeds: machines[index].seeds,
+            cluster: ClusterSettings(name: "demo", seeds: machines[index].seeds),
             addresses: AdvertisedAddresses(
                 peer: machines[index].claimedAddress ?? address, cluster: address, plain: address,
                 admin: address))
         settings.foundsAlone = machines[index].foundsAlone
-        settings.plainDatabaseZero = machines[index].plainDatabaseZero
+        settings.cluster.plainDatabaseZero = machines[index].plainDatabaseZero
         let identity: NodeIdentity
         if let file = machines[index].file,
             let read = try? NodeIdentity(decoding: file, clusterName: "demo")

@@ -2,7 +2,7 @@ package import ControlPlane
 import HTTP
 package import Primitives
 package import Runtime
-package import Settings
+import Settings
 import Telemetry
 
 /// Answers the admin port while the node reads its data directory, and knows nothing else of its cluster.
@@ -30,8 +30,8 @@ package struct RecoveryStatusSource: StatusSource {
         var report = StatusReport(
             node: id,
             cluster: StatusReport.Cluster(
-                id: status.clusterID?.description, name: settings.clusterName, epoch: 0,
-                formed: false, founders: 0, replicas: settings.replicaCount),
+                id: status.clusterID?.description, name: settings.cluster.name, epoch: 0,
+                formed: false, founders: 0, replicas: settings.cluster.replicationFactor),
             warnings: [], nodes: [own], shards: [])
         report.starting = true
         report.problems = [

@@ -1,3 +1,5 @@
+import Primitives
+
 /// A parameter that `CONFIG GET` shows (Redis 7.0: "Redis configuration").
 package struct Parameter: Sendable {
     /// What setting it does here.
@@ -26,6 +28,8 @@ package struct Parameter: Sendable {
         case otherRole
     }
 
+    package typealias Overridable = (limits: NodeLimits, growth: GrowthSettings)
+
     package let name: String
     /// An older name, which Redis shows as a parameter of its own.
     package let alias: String?
@@ -35,6 +39,8 @@ package struct Parameter: Sendable {
     package let effect: Effect
     /// What it does here, for the docs; empty where ``effect`` says it all.
     package let note: String
+    /// Reads the node setting that applies until the parameter is set, if there is one.
+    package private(set) var setting: (@Sendable (Overridable) -> String)?
 
     init(
         _ name: String, alias: String? = nil, _ kind: ParameterKind, _ standard: String,
@@ -46,6 +52,15 @@ package struct Parameter: Sendable {
         self.standard = standard
         self.effect = effect
         self.note = note
+    }
+
+    /// A parameter that overrides a node setting, and has that setting's default.
+    init(
+        _ name: String, _ kind: ParameterKind,
+        overriding setting: @escaping @Sendable (Overridable) -> String, note: String
+    ) {
+        self.init(name, kind, setting((NodeLimits(), GrowthSettings())), .works, note: note)
+        self.setting = setting
     }
 
     /// Whether `CONFIG SET` stores it in the cluster metadata.

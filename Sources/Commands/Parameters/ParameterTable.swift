@@ -38,12 +38,14 @@ package enum ParameterTable {
 
     private static let limits = [
         Parameter(
-            "proto-max-bulk-len", .memory(1 << 20...UInt64(Int64.max)), "536870912", .works,
+            "proto-max-bulk-len", .memory(1 << 20...UInt64(Int64.max)),
+            overriding: { "\($0.limits.requests.bulkByteCount)" },
             note:
                 "Maximum size of one argument. Overrides `limits.max-bulk-length`; `limits.max-write-size` also "
                 + "applies."),
         Parameter(
-            "client-query-buffer-limit", .memory(1 << 20...UInt64(Int64.max)), "1073741824", .works,
+            "client-query-buffer-limit", .memory(1 << 20...UInt64(Int64.max)),
+            overriding: { "\($0.limits.queryBufferByteCount)" },
             note: "Maximum unprocessed input per client. Overrides `limits.query-buffer`."),
         Parameter(
             "timeout", .integer(count), "0", .works,
@@ -54,7 +56,8 @@ package enum ParameterTable {
                 "Seconds for which a client may leave TCP keepalive probes unanswered; 0: no probes. Probing starts after "
                 + "as many idle seconds, at most 60. Applies to new connections."),
         Parameter(
-            "maxclients", .integer(1...Int64(UInt32.max)), "10000", .works,
+            "maxclients", .integer(1...Int64(UInt32.max)),
+            overriding: { "\($0.limits.clientCount)" },
             note:
                 "Maximum clients per node. Overrides `limits.max-clients`. The reported value is capped by the "
                 + "file descriptor limit."),
@@ -149,16 +152,16 @@ package enum ParameterTable {
 
     private static let memory = [
         Parameter(
-            "maxmemory", .memory(0...UInt64.max), "0", .works,
+            "maxmemory", .memory(0...UInt64.max), overriding: { "\($0.limits.memoryByteCount)" },
             note:
                 "Data memory limit per node; 0: no limit. At the limit, keys are evicted or writes that need "
                 + "memory are refused. Overrides `limits.max-memory`."),
         Parameter(
             "maxmemory-policy",
-            .choice(EvictionPolicy.names), "noeviction", .works,
+            .choice(EvictionPolicy.names), overriding: { $0.limits.evictionPolicy },
             note: "Eviction policy. Overrides `limits.eviction-policy`."),
         Parameter(
-            "maxmemory-databases", .databaseRules, "", .works,
+            "maxmemory-databases", .databaseRules, overriding: { $0.limits.databaseRules },
             note:
                 "Per-database eviction policies and quotas. Overrides `limits.databases`. Martlet only."
         ),
@@ -209,9 +212,9 @@ package enum ParameterTable {
                 "aclfile", .text, "", Parameter.immutable,
                 note: "Users are stored in the cluster metadata."),
             Parameter(
-                "tls-mode", .choice(TLSSettings.Mode.allCases.map(\.rawValue)), "off",
-                .settled,
-                note: "Overrides `tls.mode`. Martlet only."),
+                "tls-mode", .choice(TLSSettings.Mode.allCases.map(\.rawValue)),
+                TLSSettings().modeName, .settled,
+                note: "Shows `tls.mode`, which SIGHUP reloads. Martlet only."),
             Parameter(
                 "tls-port", .text, "0",
                 .fixed(refusal: "TLS is on the ports that there are: set tls.mode"),
@@ -276,31 +279,36 @@ package enum ParameterTable {
                 "Pins the feature version during an upgrade, so that nodes can be rolled back. Martlet only."
         ),
         Parameter(
-            "cluster-balance", .yesNo, "yes", .works,
+            "cluster-balance", .yesNo, overriding: { $0.growth.isBalancing ? "yes" : "no" },
             note:
                 "Enables automatic rebalancing. Overrides `cluster.balance`. Martlet only."
         ),
         Parameter(
-            "cluster-move-rate", .memory(1 << 20...UInt64(1 << 30)), "33554432", .works,
+            "cluster-move-rate", .memory(1 << 20...UInt64(1 << 30)),
+            overriding: { "\($0.growth.moveByteCount)" },
             note:
                 "Rebalancing bandwidth per node, in bytes per second. Overrides `cluster.move-rate`. Martlet only."
         ),
         Parameter(
-            "cluster-replace-after", .integer(1...2_592_000), "900", .works,
+            "cluster-replace-after", .integer(1...2_592_000),
+            overriding: { "\($0.growth.absenceMilliseconds / 1000)" },
             note:
                 "Seconds before an unreachable node's replicas are rebuilt elsewhere. Overrides "
                 + "`cluster.replace-after`. Martlet only."),
         Parameter(
-            "cluster-shards-per-node", .integer(0...64), "3", .works,
+            "cluster-shards-per-node", .integer(0...64),
+            overriding: { "\($0.growth.shardsPerNode)" },
             note:
                 "Target shards per node. Overrides `cluster.shards-per-node`. Martlet only."),
         Parameter(
-            "cluster-split-size", .memory(1 << 20...UInt64(1 << 40)), "536870912", .works,
+            "cluster-split-size", .memory(1 << 20...UInt64(1 << 40)),
+            overriding: { "\($0.growth.splitByteCount)" },
             note:
                 "Memory size above which a shard splits. Overrides `cluster.split-size`. Martlet only."
         ),
         Parameter(
-            "cluster-split-requests", .integer(100...100_000_000), "50000", .works,
+            "cluster-split-requests", .integer(100...100_000_000),
+            overriding: { "\($0.growth.splitRequestRate)" },
             note:
                 "Requests per second above which a shard splits. Overrides `cluster.split-requests`. Martlet only."
         ),

@@ -128,7 +128,7 @@ final class ProxyRouter {
         func matches(_ password: [UInt8]?) -> Bool {
             secrets.contains { $0.mark(ofPassword: password) == peer.passwordMark }
         }
-        if matches(shell.context.configuration.password) { return true }
+        if matches(shell.context.configuration.settings.passwordBytes) { return true }
         if matches(nil) { throw .proxy(.noPassword) }
         shell.linkFailed(
             "a proxy at \(host)", "its security.password differs from this node's",
@@ -163,7 +163,7 @@ final class ProxyRouter {
     private func tellCore(of route: ProxyRoute, isUp: Bool) {
         guard !route.isDiscovery else { return }
         let now = shell.eventTime()
-        let timeout = shell.context.configuration.proxyTimeoutMilliseconds
+        let timeout = shell.context.configuration.settings.proxyTimeoutMilliseconds
         departures[route.proxy] = isUp ? nil : now.boot.advanced(milliseconds: timeout)
         shell.core.linkChanged(
             route.proxy, .bulk, isUp: isUp, applyLevel: route.applyLevel, now: now)

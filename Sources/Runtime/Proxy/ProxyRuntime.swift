@@ -66,8 +66,8 @@ extension LoopThread {
     func makeProxyShell(_ loop: Loop) throws(StartError) -> LoopShell {
         let id = NodeID(max(SystemRandom.number(), 1))
         var settings = makeSettings(id)
-        settings.proxyListener = context.configuration.plainListen
-        settings.lossyChannels = LossyChannels(context.configuration.proxyLossyPatterns)
+        settings.proxyListener = context.configuration.settings.plainListen
+        settings.lossyChannels = LossyChannels(context.configuration.settings.proxyLossyPatterns)
         settings.preparesScripts = false
         let shell: LoopShell
         do {

@@ -30,7 +30,8 @@ final class ProxyShell {
         self.shell = shell
         let configuration = shell.context.configuration
         core = ProxyCore(
-            seeds: configuration.seeds, timeoutMilliseconds: configuration.proxyTimeoutMilliseconds)
+            seeds: configuration.settings.cluster.seeds,
+            timeoutMilliseconds: configuration.settings.proxyTimeoutMilliseconds)
     }
 
     func listen(on address: Address) throws(StartError) {
@@ -132,7 +133,7 @@ final class ProxyShell {
 
     private func accepted(_ socket: consuming AcceptedSocket) {
         let limit = shell.core.descriptorPlan.clientCount(
-            of: shell.context.configuration.limits.clientCount)
+            of: shell.context.configuration.settings.limits.clientCount)
         guard !core.isServing, held.count < limit else { return admitOrRefuse(socket) }
         held.append(HeldClient(socket))
     }

@@ -52,7 +52,7 @@ package struct LoopServices: ~Copyable {
     /// unless an operator has lowered `limits.max-write-size`.
     package var largeWriteByteLimit: Int {
         let limit = settings.limits.writeByteCount
-        guard limit >= NodeLimits().writeByteCount,
+        guard limit >= NodeLimits.standardWriteByteCount,
             cluster.directory.level >= ApplyLevel.longCommands
         else { return limit }
         return max(limit, min(8 * limit, executor.scriptTerms.memoryLimit / 2))

@@ -50,7 +50,7 @@ package struct RequestInParts: Sendable {
 
     /// Whether it is very large, and has at least ten words.
     var isBulkInsert: Bool {
-        wholeByteCount > NodeLimits().writeByteCount && bytes.count > 2
+        wholeByteCount > NodeLimits.standardWriteByteCount && bytes.count > 2
             && bytes[2] != UInt8(ascii: "\r")
     }
 

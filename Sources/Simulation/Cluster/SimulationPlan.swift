@@ -274,7 +274,8 @@ package struct SimulationPlan: Sendable {
     /// Turns the plan into one of a large cluster to which nothing happens but that one more node joins.
     mutating func adapt(nodeCount count: Int, shardCount shards: Int) {
         (nodeCount, seedNodeCount, shardCount) = (count + 1, 3, shards)
-        (loopCount, replicationFactor, durability) = (1, Placement.defaultReplicationFactor, .sync)
+        (loopCount, durability) = (1, .sync)
+        replicationFactor = NodeSettings.standard.cluster.replicationFactor
         growth = GrowthPlan(firstNodeCount: count)
         raft = RaftSettings()
         weather = Weather()

@@ -82,18 +82,18 @@ extension World {
         let address = nodes[node].address
         let client = nodes[node].clientAddress
         var settings = HomeSettings(
-            clusterName: "simulated",
-            seeds: nodes[..<plan.seedNodeCount].map(\.address),
+            cluster: ClusterSettings(
+                name: "simulated", seeds: nodes[..<plan.seedNodeCount].map(\.address)),
+            labels: plan.growth?.labels[node] ?? NodeLabels(),
             addresses: AdvertisedAddresses(
                 peer: address, cluster: client, plain: Address(host: client.host, port: 6379),
                 admin: Address(host: client.host, port: 7080)))
-        settings.shardCount = plan.shardCount
-        settings.replicationFactor = plan.replicationFactor
-        settings.plainDatabaseZero = plan.plainDatabaseZero
+        settings.cluster.shardCount = plan.shardCount
+        settings.cluster.replicationFactor = plan.replicationFactor
+        settings.cluster.plainDatabaseZero = plan.plainDatabaseZero
         settings.loopCount = plan.loopCount
         settings.minuteMilliseconds = 2_000
-        settings.growth = growthSettings
-        settings.labels = plan.growth?.labels[node] ?? NodeLabels()
+        settings.cluster.growth = growthSettings
         settings.firstNodeCount = plan.growth?.firstNodeCount ?? 0
         settings.awayMilliseconds = 1_500
         settings.applyLevel = nodes[node].applyLevel

@@ -247,7 +247,7 @@ struct LocalCluster {
         if settings.replicaListen == nil, let port = state.replicaPort(number) {
             flags.append("--listen.replica=127.0.0.1:\(port)")
         }
-        if settings.maxMemoryByteCount == nil {
+        if settings.limits.maxMemoryByteCount == nil {
             let limit = AvailableMemory.current().dataLimit(
                 settings.limits, loopCount: settings.loopCount,
                 nodeCount: state.nodes.count { $0.isRemoved != true } + laterNodeCount)

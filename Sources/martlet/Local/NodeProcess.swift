@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Primitives
 import Settings
 
 /// A process that was started as a node, told by its command line from any other that was given

@@ -1,6 +1,7 @@
 import Admin
 import FoundationEssentials
 import Logging
+import Primitives
 import Settings
 
 /// Makes one line of each event: for people, or a JSON object.

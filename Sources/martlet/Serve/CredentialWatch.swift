@@ -179,7 +179,7 @@ final class CredentialWatch: @unchecked Sendable {
 
     private func logChangesNeedingRestart(in settings: NodeSettings) {
         for setting in Setting.all where setting.section != "tls" && setting.key != Self.secretKey {
-            guard setting.literal(in: settings) != setting.literal(in: initialSettings) else {
+            guard settings.literals[setting.key] != initialSettings.literals[setting.key] else {
                 continue
             }
             let advice =

@@ -75,7 +75,8 @@ struct ServeCommand: ParsableCommand {
                     $0.map(CredentialWatch.isStream) == true
                 }
             try NodeServer(
-                settings: loaded, writer: writer, foundsAlone: !service || loaded.isStandalone
+                settings: loaded, writer: writer,
+                foundsAlone: !service || loaded.cluster.isStandalone
             ).run { isRepeatable ? load() : nil }
         }
     }

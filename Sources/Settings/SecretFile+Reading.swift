@@ -1,19 +1,6 @@
-import Primitives
+package import Primitives
 
-/// A file with a secret in its first line. That of the cluster may have others below, while it is being changed.
-package struct SecretFile: Equatable, Sendable {
-    package let first: String
-    /// Without comments, and lines that can't be a secret.
-    package let others: [String]
-    /// The comments below the first line.
-    package let comments: [String]
-    /// Set if the first line looks like a comment or a header. It is the secret all the same: skipping it would change the
-    /// key of an existing cluster.
-    package let warning: String?
-    package let path: String
-
-    /// The bytes of the cluster's secret.
-    package static let lengths = 16...1024
+extension SecretFile {
     private static let otherLimit = 7
 
     /// - Throws: What is wrong, in words that can follow "found".
@@ -28,7 +15,7 @@ package struct SecretFile: Equatable, Sendable {
         }
         let lines = content.split(whereSeparator: \.isNewline)
             .filter { !$0.utf8.elementsEqual(ByteOrderMark.bytes) }.map(String.init)
-        first = lines.first ?? ""
+        self.init(path: path, first: lines.first ?? "")
         guard lengths.contains(first.utf8.count) else {
             throw FileFailure(
                 reason: "the file \(path), whose first line has \(first.utf8.count) bytes")
@@ -38,7 +25,6 @@ package struct SecretFile: Equatable, Sendable {
         }
         others = Array(secrets.prefix(Self.otherLimit))
         comments = lines.dropFirst().filter { $0.drop(while: \.isWhitespace).hasPrefix("#") }
-        self.path = path
         warning = Self.kind(ofFirstLine: first, isOnlyLine: lines.count == 1).map {
             "the first line of \(path) looks like \($0), but is used as the secret "
                 + "(docs/security.md, Secret files)"
