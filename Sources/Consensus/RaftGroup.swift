@@ -233,12 +233,6 @@ package struct RaftGroup: Sendable {
     /// What to write to disk so that the shard clock outlives a restart.
     package func persistedClock(now: Moment) -> PersistedClock? { clock.persisted(now: now) }
 
-    /// Wall time minus the shard clock, in milliseconds.
-    package func clockDifference(now: Moment) -> Int64 { clock.wallDifference(now: now) }
-
-    /// Whether the shard clock is more than a minute off wall time.
-    package func isClockSkewed(now: Moment) -> Bool { clock.isSkewed(now: now) }
-
     // MARK: Inputs
 
     /// Lets time pass: called about every 10 ms.

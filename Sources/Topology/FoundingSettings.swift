@@ -2,9 +2,6 @@ package import Primitives
 
 /// Settings of ``Founding``: those from the configuration, and its intervals.
 package struct FoundingSettings: Equatable, Sendable {
-    /// The most addresses that a list of seeds may have: an answer must fit a datagram.
-    package static let maxSeedCount = 32
-
     package var cluster: ClusterSettings
     /// Whether a new node without seeds bootstraps a cluster of its own.
     package var foundsAlone = true
