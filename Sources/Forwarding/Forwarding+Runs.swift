@@ -41,16 +41,17 @@ extension Forwarding {
         return true
     }
 
-    /// Keeps a run of new requests that a shard of this event loop has accepted.
+    /// Keeps a run of new requests that a shard of this event loop has accepted. It is the end of `bytes`, and `last` is its last reply.
     package mutating func noteRunHere(
-        _ run: borrowing RequestRun, _ bytes: Span<UInt8>, from first: ReplyTicket,
+        _ run: borrowing RequestRun, ending bytes: Span<UInt8>, at last: ReplyTicket,
         of group: GroupID, using services: borrowing LoopServices
     ) {
-        let session = first.session.index
+        let session = last.session.index
         clients[session].requests.forget(before: services.connections[session].replies.head)
         clients[session].requests.append(
-            run, bytes, sequence: first.sequence, number: nil, group: group, version: first.version,
-            since: .zero, now: .zero)
+            run, bytes.extracting(last: run.byteCount),
+            sequence: last.sequence &- UInt64(run.count &- 1), number: nil, group: group,
+            version: last.version, since: .zero, now: .zero)
     }
 
     /// Delivers replies as long as each is its client's oldest pending one, and returns the item behind them.

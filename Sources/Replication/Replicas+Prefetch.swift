@@ -24,6 +24,7 @@ extension Replicas {
         var (isQueued, mayHaveRun) = (false, false)
         var recent = RecentCommands()
         let numbered = numberedDatabase(database)
+        let byteLimit = services.settings.limits.writeByteCount
         ahead.removeAll()
         while !ahead.isFull, used < bytes.count {
             let rest = bytes.extracting(droppingFirst: used)
@@ -37,13 +38,12 @@ extension Replicas {
                     outline = Outline(request)
                 }
                 let facts = recent.facts
-                (hints.row, hints.isOnlyLogged) = (facts.row, facts.isOnlyLogged)
-                (hints.isSimple, hints.isSimpleRead) = (facts.isSimple, facts.isSimpleRead)
-                if facts.isSimpleRead {
+                (hints.row, hints.path) = (facts.row, facts.path)
+                if facts.path == .read {
                     mayHaveRun = true
-                } else if facts.isOnlyLogged {
+                } else if facts.path == .write {
                     (mayHaveRun, needsKey) = (true, false)
-                } else if !facts.isSimple {
+                } else if !facts.path.isSimple {
                     // The requests behind it would be parsed again after its reply.
                     if facts.alwaysBlocks {
                         ahead.append(parsed, hints)
@@ -58,6 +58,8 @@ extension Replicas {
             used &+= outline.byteCount
             if let key = outline.key {
                 let name = rest.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
+                hints.path = hints.path.restricted(
+                    key: name, byteCount: outline.byteCount, limit: byteLimit)
                 let slot = database.slot ?? SlotID(key: name)
                 // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
                 if database.isSharded { hints.slot = slot }
@@ -101,17 +103,18 @@ extension Replicas {
                 let rest = frame.extracting(droppingFirst: item.bytes.lowerBound)
                 let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
                 var note = ForwardedAhead(item)
-                if parsed.byteCount == item.bytes.count, recent.facts.isSimple {
-                    (note.simpleRow, note.isSimpleRead) = (
-                        recent.facts.row, recent.facts.isSimpleRead
-                    )
-                    if !recent.facts.isOnlyLogged {
-                        let request = ahead.request(parsed, in: rest)
+                if parsed.byteCount == item.bytes.count, recent.facts.path.isSimple {
+                    let key = ahead.request(parsed, in: rest)[1]
+                    note.simpleRow = recent.facts.row
+                    note.path = recent.facts.path.restricted(
+                        key: key, byteCount: item.bytes.count,
+                        limit: services.settings.limits.writeByteCount)
+                    if recent.facts.path != .write {
                         let slot = item.location.slot
                         if item.location.database.isSharded {
-                            keys.append(machine.keyspace.prefetchTable(of: request[1], slot: slot))
+                            keys.append(machine.keyspace.prefetchTable(of: key, slot: slot))
                         } else {
-                            keys.append(numbered.keyspace.prefetchTable(of: request[1], slot: slot))
+                            keys.append(numbered.keyspace.prefetchTable(of: key, slot: slot))
                         }
                     }
                 }
@@ -258,9 +261,9 @@ extension CommandAhead {
 /// A forwarded request that is about to be run.
 package struct ForwardedAhead {
     package let item: ForwardFrame.OrdinaryRequest
-    /// Its row, if it is parsed and ``RequestHints/isSimple``; else -1.
+    /// Its row, if it is parsed and ``DispatchTable/Row/isSimple``; else -1.
     package fileprivate(set) var simpleRow: Int16 = -1
-    package fileprivate(set) var isSimpleRead = false
+    package fileprivate(set) var path = FastPath.general
 
     package init(_ item: ForwardFrame.OrdinaryRequest) { self.item = item }
 }

@@ -60,4 +60,11 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case acl
     /// `HELP` of a container.
     case help
+
+    package var changesSubscriptions: Bool {
+        switch self {
+        case .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe: true
+        default: false
+        }
+    }
 }

@@ -186,7 +186,7 @@ extension LoopCore {
                         using: &services)
                 }
             last = nil
-            if note.isSimpleRead, ahead.peek(after: 1)?.note.isSimpleRead == true,
+            if note.path == .read, ahead.peek(after: 1)?.note.path == .read,
                 ahead.peek(after: 1)?.note.item.channel == item.channel,
                 let end = PipelineRuns.read(
                     &ahead, in: frame, of: index, now: now, &replicas, &incoming, &services)
@@ -196,7 +196,7 @@ extension LoopCore {
             }
             ahead.skip(1)
             var hints = RequestHints()
-            (hints.row, offset) = (note.simpleRow, item.bytes.upperBound)
+            (hints.row, hints.path, offset) = (note.simpleRow, note.path, item.bytes.upperBound)
             let bytes = frame.extracting(item.bytes)
             guard hints.row >= 0, bytes.count <= services.settings.partByteCount,
                 services.connections[index].waitReason == nil,

@@ -126,21 +126,26 @@ extension LoopCore {
             case .complete(bytes.count)? = try? services.connections.parser(for: index).parse(
                 bytes, into: &frame), frame.count > 1
         else { return false }
+        let request = Request(bytes: bytes, frame: frame)
+        let database = services.connections[index].database
+        let name = request[1]
+        let slot = database.slot ?? SlotID(key: name)
+        var hints = RequestHints(slot: database.isSharded ? slot : nil)
+        hints.classify(
+            request, byteLimit: services.settings.limits.writeByteCount, services.executor.table)
         // A pipelined or large `PUBLISH` would overtake a deferred subscription.
-        let command = Request(bytes: bytes, frame: frame)[0]
-        if command.count >= 9, command.extracting(last: 9).equalsIgnoringCase(text: "subscribe") {
+        if hints.path == .general, hints.row >= 0,
+            case .session(let command) = services.executor.table.rows[Int(hints.row)].kind,
+            command.changesSubscriptions
+        {
             return false
         }
-        let database = services.connections[index].database
-        let name = Request(bytes: bytes, frame: frame)[1]
-        let slot = database.slot ?? SlotID(key: name)
+        services.connections[index].loneRequest.keep(request, hints)
         replicas.awaitKey(name, at: KeyLocation(slot: slot, database: database))
         services.connections[index].input.append(copying: bytes)
         services.connections[index].hasArrived = true
         arrivals.append(
-            Arrival(
-                session: services.connections.reference(to: index),
-                slot: database.isSharded ? slot : nil))
+            Arrival(session: services.connections.reference(to: index), slot: hints.slot))
         return true
     }
 
@@ -175,11 +180,20 @@ extension LoopCore {
         if followerReads.suspend(index, before: bytes, now: now, replicas, &services) { return 0 }
         services.executor.calls.pause()
         var ahead = RequestsAhead(blank: RequestHints())
-        if let arrival { ahead.append(.none, RequestHints(slot: arrival.slot)) }
+        var (mayHaveKeys, mayHaveRun) = (true, false)
+        if services.connections[index].loneRequest.isKept,
+            services.connections[index].loneRequest.byteCount == bytes.count
+        {
+            ahead.append(services.connections[index].loneRequest)
+            // A follower serves it as a run of one.
+            mayHaveRun = arrival == nil && ahead.peek()?.note.path == .read
+        } else if arrival != nil {
+            ahead.append(.none, services.connections[index].loneRequest.hints)
+        }
+        services.connections[index].loneRequest.forget()
         services.connections.areKeysPrefetched = arrival != nil
         var used = 0
         var parser = services.connections.parser(for: index)
-        var (mayHaveKeys, mayHaveRun) = (true, false)
         defer {
             services.connections.areKeysPrefetched = false
             services.executor.calls.pause()
@@ -221,20 +235,20 @@ extension LoopCore {
                     ahead.request(parsed, in: rest), for: Requester(index), hints,
                     isFollowed: usedByteCount < rest.count, now: now)
                 if case .accepted = disposition, services.connections[index].forwardedByteCount > 0,
-                    ahead.peek()?.note.isSimple == true
+                    ahead.peek()?.note.path.isSimple == true
                 {
                     usedByteCount += PipelineRuns.forward(
                         &ahead, in: rest.extracting(droppingFirst: usedByteCount), of: index,
                         now: now, &replicas, &forwarding, &services)
                 } else if case .accepted = disposition, services.connections[index].isPublishing,
-                    subscribers.ignoresMessages(of: index)
+                    ahead.peek()?.note.path == .message, subscribers.ignoresMessages(of: index)
                 {
                     usedByteCount += PipelineRuns.publish(
                         &ahead, row: hints.row, in: rest.extracting(droppingFirst: usedByteCount),
                         of: index, now: now, &replicas, &forwarding, &services)
                 }
             } else if let done = parseAndExecute(
-                rest, by: parser, of: index, slot: hints.slot, now: now)
+                rest, by: parser, of: index, hints, now: now)
             {
                 (disposition, usedByteCount) = done
             } else {
@@ -270,7 +284,8 @@ extension LoopCore {
     /// - Returns: `nil` when it isn't whole, or can't be read.
     @inline(never)
     private mutating func parseAndExecute(
-        _ bytes: Span<UInt8>, by parser: RequestParser, of index: SessionIndex, slot hint: SlotID?,
+        _ bytes: Span<UInt8>, by parser: RequestParser, of index: SessionIndex,
+        _ hints: RequestHints,
         now: Moment
     ) -> (Disposition, byteCount: Int)? {
         var frame = RequestFrame()
@@ -289,8 +304,7 @@ extension LoopCore {
                 services.connections[index].goToSubrequest()
                 let disposition = execute(
                     Request(bytes: bytes.extracting(0..<byteCount), frame: frame),
-                    for: Requester(index), slot: hint, isFollowed: byteCount < bytes.count, now: now
-                )
+                    for: Requester(index), hints, isFollowed: byteCount < bytes.count, now: now)
                 return (disposition, byteCount)
             }
         } catch {
@@ -327,17 +341,16 @@ extension LoopCore {
     /// - Parameters:
     ///   - request: The request; not kept beyond the call.
     ///   - requester: Who asked.
-    ///   - hint: The slot of the first argument, where it is known.
+    ///   - hints: What is already known about it.
     ///   - isFollowed: Whether more of a pipeline follows.
     ///   - now: The time.
     /// - Returns: Whether the request is used up.
     @inline(never)
     mutating func execute(
-        _ request: borrowing Request, for requester: Requester, slot hint: SlotID? = nil,
+        _ request: borrowing Request, for requester: Requester, _ hints: RequestHints = .init(),
         isFollowed: Bool = false, now: Moment
     ) -> Disposition {
-        executeInPlace(
-            request, for: requester, RequestHints(slot: hint), isFollowed: isFollowed, now: now)
+        executeInPlace(request, for: requester, hints, isFollowed: isFollowed, now: now)
     }
 
     /// The same without a call, for the loop through a pipeline.
@@ -348,10 +361,17 @@ extension LoopCore {
     ) -> Disposition {
         services.executor.calls.begin()
         let errorCount = services.connections.writer.errorCount
-        var row =
-            hints.row >= 0 ? Int(hints.row) : services.executor.table.names.find(request[0]) ?? -1
+        var hints = hints
+        if hints.row < 0 {
+            hints.classify(
+                request, byteLimit: services.settings.limits.writeByteCount, services.executor.table
+            )
+        }
+        var row = Int(hints.row)
         let disposition: Disposition
-        if let done = takeShortWay(request, row, for: requester, slot: hints.slot, now: now) {
+        if hints.path.isSimple,
+            let done = takeShortWay(request, row, for: requester, slot: hints.slot, now: now)
+        {
             disposition = done
         } else {
             if row >= 0 { services.beginCall(row) }
@@ -383,7 +403,7 @@ extension LoopCore {
 
     // MARK: The short way
 
-    /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a simple command to which nothing special
+    /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a ``FastPath/isSimple`` request to which nothing special
     /// applies, on a shard that this loop leads.
     ///
     /// - Returns: `nil`, and nothing is done, for any other request.
@@ -397,18 +417,16 @@ extension LoopCore {
             requester.sequence == nil
                 ? services.connections[index].hasSocket
                 : services.connections[index].isRemote && requester.formerWait == nil,
-            services.settings.takesShortWay, row >= 0, services.executor.table.rows[row].isSimple,
-            services.executor.table.rows[row].acceptsCount(request.count),
-            case .admitted = RequestAdmission(index, &services).verdict(
-                level: services.executor.table.rows[row].level)
+            RequestAdmission.allowsFastPath(
+                index, level: services.executor.table.rows[row].level, &services)
         else { return nil }
         let database = services.connections[index].database
         let slot = if let slot = database.slot ?? hint { slot } else { SlotID(key: request[1]) }
         let location = KeyLocation(slot: slot, database: database)
         let mayForward = services.connections[index].forwardsToPeers
-        guard
-            let shard = shardOfShortWay(
-                request, at: location, mayForward: mayForward, now: now),
+        guard let shard = replicas.shard(of: slot),
+            !mayForward || request.bytes.count < replicas.memory.obtainable,
+            replicas.servesAnyKey(shard, now: now),
             !mayForward || beginRequestHere(of: index, on: shard)
         else { return nil }
         if requester.sequence == nil { services.statistics.commands += 1 }
@@ -451,93 +469,19 @@ extension LoopCore {
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
         mayHaveRun: inout Bool, now: Moment
     ) -> Int {
-        guard let next = ahead.peek()?.note,
-            next.isOnlyLogged
-                || next.isSimpleRead && services.connections[index].hasNoPendingReplies,
+        guard let path = ahead.peek()?.note.path,
+            path == .write || path == .read && services.connections[index].hasNoPendingReplies,
             services.connections[index].isOrdinary
         else { return 0 }
         let used =
-            next.isOnlyLogged
-            ? takeWrites(&ahead, in: bytes, of: index, now: now)
+            path == .write
+            ? PipelineRuns.write(
+                &ahead, in: bytes, of: index, now: now, &replicas, &forwarding, &services)
             : PipelineRuns.read(
                 &ahead, in: bytes, of: index, now: now, &replicas, &followerReads, &forwarding,
                 &services)
         mayHaveRun = used > 0
         return used
-    }
-
-    /// The short way for a run of an ordinary client's writes that only the log can answer: what concerns the client is asked once.
-    ///
-    /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
-    @inline(never)
-    private mutating func takeWrites(
-        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
-        now: Moment
-    ) -> Int {
-        guard services.settings.takesShortWay,
-            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
-            services.connections[index].muting.isIdle,
-            services.connections[index].roundReadCount == 0,
-            services.connections[index].forwardedByteCount <= services.settings.forwardedByteCount
-        else { return 0 }
-        let database = services.connections[index].database
-        let mayForward = services.connections[index].forwardsToPeers
-        let limit =
-            services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
-        if mayForward, let slot = database.slot {
-            return PipelineRuns.write(
-                &ahead, in: bytes, at: KeyLocation(slot: slot, database: database), of: index,
-                limit: limit, now: now, &replicas, &forwarding, &services)
-        }
-        var ticket = ReplyTicket(
-            session: services.connections.reference(to: index), sequence: 0,
-            version: services.connections[index].version)
-        var (count, used, row): (Int, Int, Int16) = (0, 0, -1)
-        while count < limit, let (parsed, hints) = ahead.peek(after: count), hints.isOnlyLogged,
-            let slot = database.slot ?? hints.slot
-        {
-            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
-            let location = KeyLocation(slot: slot, database: database)
-            guard
-                let shard = shardOfShortWay(
-                    request, at: location, mayForward: mayForward, now: now),
-                replicas.hasCertainRoom(shard, for: request.bytes.count, services),
-                !mayForward || beginRequestHere(of: index, on: shard)
-            else { break }
-            ticket.sequence = services.connections[index].replies.append()
-            replicas.take(
-                request.bytes,
-                as: PendingOperation(ticket: ticket, location: location, row: hints.row), on: shard,
-                using: &services)
-            if mayForward {
-                forwarding.noteRequestHere(
-                    request, ticket, isWrite: true, at: location, of: replicas.shards[shard].group,
-                    using: services)
-            }
-            (count, used, row) = (count &+ 1, used &+ request.bytes.count, hints.row)
-        }
-        ahead.skip(count)
-        services.statistics.commands += count
-        if count > 0 { services.connections[index].noteCommand(Int(row)) }
-        return used
-    }
-
-    /// The shard of a simple request, if this loop leads it, and the request is certainly not for a sharded stream nor too long to
-    /// be forwarded.
-    @inline(__always)
-    private mutating func shardOfShortWay(
-        _ request: borrowing Request, at location: KeyLocation, mayForward: Bool, now: Moment
-    ) -> ShardIndex? {
-        guard !PartitionKey.isOne(request[1]), let shard = replicas.shard(of: location.slot) else {
-            return nil
-        }
-        if mayForward {
-            guard request.bytes.count <= services.settings.limits.writeByteCount,
-                request.bytes.count < replicas.memory.obtainable,
-                !location.database.isSharded || services.cluster.shardedStreams.isEmpty
-            else { return nil }
-        }
-        return replicas.servesAnyKey(shard, now: now) ? shard : nil
     }
 
     /// Whether a standalone client's next request to a shard of this loop can't overtake one that went elsewhere.

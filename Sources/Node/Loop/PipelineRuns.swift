@@ -21,17 +21,14 @@ enum PipelineRuns {
         _ services: inout LoopServices
     ) -> Int {
         let database = services.connections[index].database
-        guard services.settings.takesShortWay, services.connections[index].hasSocket,
-            services.connections[index].isStandaloneClient,
-            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
-            services.connections[index].muting.isIdle, !services.isTurnSpent,
-            !database.isSharded || services.cluster.shardedStreams.isEmpty
+        guard services.connections[index].hasSocket, services.connections[index].isStandaloneClient,
+            RequestAdmission.allowsRun(index, &services), !services.isTurnSpent
         else { return 0 }
         let sizeLimit = min(
             services.settings.limits.writeByteCount, services.settings.partByteCount,
             replicas.memory.obtainable)
         var used = 0
-        while let first = ahead.peek()?.note, first.isSimple,
+        while let first = ahead.peek()?.note, first.path.isSimple,
             services.connections.replyWaitReason(of: index) == nil,
             let firstSlot = database.slot ?? first.slot,
             let group = services.cluster.directory.shard(of: firstSlot)
@@ -45,17 +42,14 @@ enum PipelineRuns {
             var run = RequestRun(
                 database: database, isWrite: services.executor.table.rows[Int(row)].kind.isWrite)
             while run.count < countLimit, run.byteCount <= byteLimit,
-                let (parsed, hints) = ahead.peek(after: run.count), hints.isSimple,
+                let (parsed, hints) = ahead.peek(after: run.count), hints.path.isSimple,
                 parsed.byteCount < sizeLimit,
                 hints.row == row
                     || services.executor.table.rows[Int(hints.row)].kind.isWrite == run.isWrite,
                 let slot = database.slot ?? hints.slot,
                 slot == firstSlot || services.cluster.directory.shard(of: slot) == group
             {
-                let request = ahead.request(
-                    parsed, in: bytes.extracting(droppingFirst: used &+ run.byteCount))
-                if PartitionKey.isOne(request[1]) { break }
-                run.append(slot: slot, byteCount: request.bytes.count)
+                run.append(slot: slot, byteCount: Int(parsed.byteCount))
                 row = hints.row
             }
             guard run.count > 0,
@@ -76,50 +70,77 @@ enum PipelineRuns {
         return used
     }
 
-    /// Logs up to `limit` ``RequestHints/isOnlyLogged`` writes of an admitted standalone client to a numbered database that this event
-    /// loop leads. They share one shard lookup, and one copy for resending.
+    /// Logs an ordinary client's ``FastPath/write`` requests on shards that this event loop leads. Consecutive writes to one shard share
+    /// its checks, and one copy for resending.
     ///
     /// - Returns: How many of `bytes` it has used. They begin with the request that `ahead` has next.
     @inline(never)
     static func write(
-        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, at location: KeyLocation,
-        of index: SessionIndex,
-        limit: Int, now: Moment, _ replicas: inout Replicas, _ forwarding: inout Forwarding,
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
+        now: Moment, _ replicas: inout Replicas, _ forwarding: inout Forwarding,
         _ services: inout LoopServices
     ) -> Int {
-        guard let shard = replicas.shard(of: location.slot), replicas.servesAnyKey(shard, now: now)
+        guard RequestAdmission.allowsRun(index, &services),
+            services.connections[index].roundReadCount == 0,
+            services.connections[index].forwardedByteCount <= services.settings.forwardedByteCount
         else { return 0 }
-        let group = replicas.shards[shard].group
-        let first = ReplyTicket(
+        let database = services.connections[index].database
+        let mayForward = services.connections[index].forwardsToPeers
+        let limit =
+            services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+        var operation = PendingOperation(ticket: nextTicket(of: index, services), location: .none)
+        var run = RequestRun(database: database, isWrite: true)
+        var (count, used, shard) = (0, 0, ShardIndex(-1))
+        while count < limit, let (parsed, hints) = ahead.peek(after: count), hints.path == .write,
+            let slot = database.slot ?? hints.slot
+        {
+            if count == 0 || slot != operation.location.slot {
+                guard let next = replicas.shard(of: slot),
+                    next == shard || replicas.servesAnyKey(next, now: now)
+                else { break }
+                if run.count > 0, next != shard {
+                    forwarding.noteRunHere(
+                        run, ending: bytes.extracting(first: used), at: operation.ticket,
+                        of: replicas.shards[shard].group, using: services)
+                    run.removeAll()
+                }
+                (shard, operation.location) = (next, KeyLocation(slot: slot, database: database))
+            }
+            let request = bytes.extracting(used..<used &+ Int(parsed.byteCount))
+            guard replicas.hasCertainRoom(shard, for: request.count, services) else { break }
+            if mayForward {
+                guard request.count < replicas.memory.obtainable,
+                    run.count > 0
+                        || forwarding.beginRequest(
+                            of: Requester(index), to: replicas.shards[shard].group,
+                            at: .here(replicas.shards[shard].view.term), using: services)
+                else { break }
+                run.append(slot: slot, byteCount: request.count)
+            }
+            operation.ticket.sequence = services.connections[index].replies.append()
+            operation.row = hints.row
+            replicas.take(request, as: operation, on: shard, using: &services)
+            (count, used) = (count &+ 1, used &+ request.count)
+        }
+        if run.count > 0 {
+            forwarding.noteRunHere(
+                run, ending: bytes.extracting(first: used), at: operation.ticket,
+                of: replicas.shards[shard].group, using: services)
+        }
+        ahead.skip(count)
+        services.statistics.commands += count
+        if count > 0 { services.connections[index].noteCommand(Int(operation.row)) }
+        return used
+    }
+
+    @inline(always)
+    private static func nextTicket(of index: SessionIndex, _ services: borrowing LoopServices)
+        -> ReplyTicket
+    {
+        ReplyTicket(
             session: services.connections.reference(to: index),
             sequence: services.connections[index].replies.next,
             version: services.connections[index].version)
-        var operation = PendingOperation(ticket: first, location: location)
-        var run = RequestRun(database: location.database, isWrite: true)
-        while run.count < limit, let (parsed, hints) = ahead.peek(after: run.count),
-            hints.isOnlyLogged
-        {
-            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: run.byteCount))
-            guard !PartitionKey.isOne(request[1]), request.bytes.count < replicas.memory.obtainable,
-                replicas.hasCertainRoom(shard, for: request.bytes.count, services),
-                run.count > 0
-                    || forwarding.beginRequest(
-                        of: Requester(index), to: group,
-                        at: .here(replicas.shards[shard].view.term), using: services)
-            else { break }
-            (operation.ticket.sequence, operation.row) = (
-                services.connections[index].replies.append(), hints.row
-            )
-            replicas.take(request.bytes, as: operation, on: shard, using: &services)
-            run.append(slot: location.slot, byteCount: request.bytes.count)
-        }
-        guard run.count > 0 else { return 0 }
-        forwarding.noteRunHere(
-            run, bytes.extracting(first: run.byteCount), from: first, of: group, using: services)
-        ahead.skip(run.count)
-        services.statistics.commands += run.count
-        services.connections[index].noteCommand(Int(operation.row))
-        return run.byteCount
     }
 
     /// Logs or forwards the `PUBLISH` requests that follow an accepted one, whose command is `row`, in a standalone client's pipeline.
@@ -150,31 +171,26 @@ enum PipelineRuns {
             services.settings.limits.writeByteCount, services.settings.partByteCount)
         var run = RequestRun(database: location.database, isWrite: true)
         while run.count < limit, let (parsed, hints) = ahead.peek(after: run.count),
-            hints.row == row,
+            hints.row == row, hints.path == .message,
             run.byteCount + Int(parsed.byteCount) < byteLimit
         {
-            let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: run.byteCount))
-            guard request.count == 3, !PartitionKey.isOne(request[1]) else { break }
-            run.append(slot: location.slot, byteCount: request.bytes.count)
+            run.append(slot: location.slot, byteCount: Int(parsed.byteCount))
         }
         guard run.count > 0 else { return 0 }
         let requests = bytes.extracting(first: run.byteCount)
         if case .here = target, let shard {
             guard replicas.hasCertainRoom(shard, for: run.byteCount, services) else { return 0 }
-            let first = ReplyTicket(
-                session: services.connections.reference(to: index),
-                sequence: services.connections[index].replies.next,
-                version: services.connections[index].version)
-            var (operation, end) = (
-                PendingOperation(ticket: first, location: location, row: row), 0
-            )
+            var operation = PendingOperation(
+                ticket: nextTicket(of: index, services), location: location, row: row)
+            var end = 0
             for item in 0..<run.count {
                 let start = exchange(&end, with: end + run[item].byteCount)
                 operation.ticket.sequence = services.connections[index].replies.append()
                 replicas.take(
                     requests.extracting(start..<end), as: operation, on: shard, using: &services)
             }
-            forwarding.noteRunHere(run, requests, from: first, of: group, using: services)
+            forwarding.noteRunHere(
+                run, ending: requests, at: operation.ticket, of: group, using: services)
         } else if !forwarding.send(
             run, requests, of: index, to: group, at: target, now: now, using: &services)
         {
@@ -198,10 +214,7 @@ enum PipelineRuns {
     ) -> Int {
         let database = services.connections[index].database
         let mayForward = services.connections[index].forwardsToPeers
-        guard services.settings.takesShortWay, let first = ahead.peek()?.note, first.isSimpleRead,
-            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
-            services.connections[index].muting.isIdle,
-            !mayForward || !database.isSharded || services.cluster.shardedStreams.isEmpty
+        guard let first = ahead.peek()?.note, RequestAdmission.allowsRun(index, &services)
         else { return 0 }
         let room =
             services.settings.limits.outputPauseByteCount
@@ -213,9 +226,8 @@ enum PipelineRuns {
         var machine: StateMachine?
         var (count, used, row, isFollower) = (0, 0, 0, false)
         services.executor.calls.begin()
-        while let (parsed, hints) = ahead.peek(after: count), hints.isSimpleRead,
+        while let (parsed, hints) = ahead.peek(after: count), hints.path == .read,
             let slot = database.slot ?? hints.slot, let shard = replicas.shard(of: slot),
-            parsed.byteCount <= services.settings.limits.writeByteCount,
             services.connections.writer.buffer.count &- start <= room, !services.isTurnSpent
         {
             if shard != reader.shard {
@@ -236,8 +248,7 @@ enum PipelineRuns {
             if hints.row != command.row { command = PlainReader.Command(Int(hints.row), services) }
             let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
             let location = KeyLocation(slot: slot, database: database)
-            guard !PartitionKey.isOne(request[1]), let machine,
-                reader.run(request, command, at: location, on: machine, &services)
+            guard let machine, reader.run(request, command, at: location, on: machine, &services)
             else { break }
             (count, used, row) = (count &+ 1, used &+ request.bytes.count, Int(hints.row))
             if isFollower { followerReads.accesses.add(reader.usedKeyHash, in: database) }
@@ -268,10 +279,10 @@ enum PipelineRuns {
         now: Moment, _ replicas: inout Replicas, _ incoming: inout IncomingChannels,
         _ services: inout LoopServices
     ) -> Int? {
-        guard let next = ahead.peek()?.note, next.isSimpleRead, case let first = next.item,
+        guard let next = ahead.peek()?.note, next.path == .read, case let first = next.item,
             !first.isSubrequest,
             case .channel(let address) = services.connections[index].origin,
-            case .admitted = RequestAdmission(index, &services).verdict(level: ApplyLevel.newest),
+            RequestAdmission.allowsRun(index, &services),
             services.connections[index].waitReason == nil, !services.outbox.hasLongItems,
             !services.connections.hasCancelledWaits,
             let term = incoming.term(ifNext: first.number, in: index),
@@ -289,7 +300,7 @@ enum PipelineRuns {
         var (encoder, head) = (ForwardFrame.ReplyRunEncoder(), first.head)
         services.executor.calls.begin()
         while longReplyStart == nil, let (parsed, note) = ahead.peek(after: count),
-            note.isSimpleRead, case let item = note.item, item.number == number,
+            note.path == .read, case let item = note.item, item.number == number,
             !services.isTurnSpent
         {
             if item.head != head {

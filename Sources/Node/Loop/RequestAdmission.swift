@@ -1,3 +1,4 @@
+import Primitives
 import Sessions
 import ShardState
 
@@ -49,5 +50,28 @@ extension RequestAdmission {
         isServing = services.cluster.standing == .serves
         needsScreening = services.connections.needsScreening
         clusterLevel = services.cluster.directory.level
+    }
+
+    /// Whether the session's simple requests, of commands up to `level`, may skip general routing.
+    @inline(always)
+    static func allowsFastPath(
+        _ session: SessionIndex, level: UInt16, _ services: inout LoopServices
+    )
+        -> Bool
+    {
+        guard services.settings.takesShortWay,
+            case .admitted = RequestAdmission(session, &services).verdict(level: level)
+        else { return false }
+        // Only general routing looks for the keys of known sharded streams.
+        return !services.connections[session].forwardsToPeers
+            || !services.connections[session].database.isSharded
+            || services.cluster.shardedStreams.isEmpty
+    }
+
+    /// The same for a whole run, whatever its commands.
+    @inline(always)
+    static func allowsRun(_ session: SessionIndex, _ services: inout LoopServices) -> Bool {
+        allowsFastPath(session, level: ApplyLevel.newest, &services)
+            && services.connections[session].muting.isIdle
     }
 }

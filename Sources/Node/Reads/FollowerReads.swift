@@ -79,6 +79,12 @@ struct FollowerReads: ~Copyable {
     private static func beginsWithPlainRead(
         _ input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices
     ) -> Bool {
+        if services.connections[index].loneRequest.isKept,
+            case let row = Int(services.connections[index].loneRequest.hints.row), row >= 0,
+            services.executor.table.rows[row].subcommands.isEmpty
+        {
+            return services.executor.table.rows[row].isPlainRead
+        }
         // A request that arrives in many pieces must not be parsed from its start each time.
         let bytes = input.extracting(
             first: services.connections[index].partial.isEmpty ? 64 << 10 : 512)

@@ -28,6 +28,8 @@ package struct RequestRun: ~Copyable {
         self.byteCount &+= byteCount
     }
 
+    package mutating func removeAll() { (count, byteCount, hasOneSlot) = (0, 0, true) }
+
     package subscript(index: Int) -> (slot: SlotID, byteCount: Int) {
         @inline(__always) get { (items[index].slot, Int(items[index].byteCount)) }
     }

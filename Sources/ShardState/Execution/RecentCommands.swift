@@ -8,12 +8,8 @@ package struct RecentCommands {
     package struct Facts {
         /// In the ``DispatchTable``; -1 where it is to be looked for.
         package var row: Int16 = -1
-        /// See ``RequestHints/isOnlyLogged``.
-        package var isOnlyLogged = false
-        /// See ``RequestHints/isSimple``.
-        package var isSimple = false
-        /// See ``RequestHints/isSimpleRead``.
-        package var isSimpleRead = false
+        /// Before ``FastPath/restricted(key:byteCount:limit:)``.
+        package var path = FastPath.general
         /// Whether it is a ``DispatchTable/Row/isPlainWrite``, or a message, with the right count.
         package var isPlainWrite = false
         /// Whether its one key is the first argument, and no stream's.
@@ -114,13 +110,10 @@ package struct RecentCommands {
         (last.argumentCount, last.name) = (request.count, request.arguments[0])
         last.facts.row = Int16(row)
         guard table.rows[row].acceptsCount(request.count) else { return }
-        last.facts.isOnlyLogged = request.count < table.rows[row].onlyLoggedCount
+        last.facts.path = FastPath(row: row, argumentCount: request.count, table)
         last.facts.beginsWithKey = table.rows[row].keys.first == 1
         last.facts.alwaysBlocks = table.rows[row].alwaysBlocks
-        last.facts.isSimple = table.rows[row].isSimple
-        last.facts.isSimpleRead = table.rows[row].isPlainRead && last.facts.isSimple
-        last.facts.isPlainWrite = table.rows[row].isPlainWrite
-        if table.rows[row].isMessage { last.facts.isPlainWrite = true }
+        last.facts.isPlainWrite = table.rows[row].isPlainWrite || last.facts.path == .message
         if table.rows[row].isSimple { last.facts.hasPlainKey = !table.rows[row].isOfStreams }
     }
 }

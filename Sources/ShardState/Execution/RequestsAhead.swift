@@ -108,20 +108,12 @@ package struct ParsedRequest: Sendable {
     package static var none: ParsedRequest { ParsedRequest() }
 }
 
-/// What is known of a client's request before it is routed.
-package struct RequestHints: Sendable {
-    /// Of its command in the ``DispatchTable``; -1 where it is to be looked for.
-    package var row: Int16 = -1
-    /// Of its first argument.
-    package var slot: SlotID?
-    /// Whether it is a simple write, with the right count of arguments, of which nothing can be said before it is applied.
-    package var isOnlyLogged = false
-    /// Whether it is ``DispatchTable/Row/isSimple``, with the right count of arguments.
-    package var isSimple = false
-    /// Whether it is also a ``DispatchTable/Row/isPlainRead``.
-    package var isSimpleRead = false
-
-    package init(slot: SlotID? = nil) {
-        self.slot = slot
+extension RequestsAhead<RequestHints> {
+    @inline(always)
+    package mutating func append(_ lone: borrowing LoneRequest) {
+        for index in 0..<lone.argumentCount {
+            arguments[argumentCount &+ index] = lone.arguments[index]
+        }
+        append(keep(lone.argumentCount, byteCount: lone.byteCount), lone.hints)
     }
 }

@@ -1,0 +1,88 @@
+import Keyspace
+import Primitives
+import RESP
+
+/// Which fast paths a request is eligible for. It is computed once, when the request is parsed. The paths themselves check only the
+/// session and the shard, whose state may change within a pipeline.
+package enum FastPath: UInt8, Sendable {
+    /// The request needs general routing.
+    case general
+    /// `PUBLISH` or `SPUBLISH`.
+    case message
+    /// A ``DispatchTable/Row/isSimple`` request that its shard takes singly.
+    case single
+    /// A simple ``DispatchTable/Row/isPlainRead``.
+    case read
+    /// A simple write that only the log can answer.
+    case write
+
+    package var isSimple: Bool { rawValue >= Self.single.rawValue }
+
+    /// The part of the rule that requests with the same command and argument count share.
+    @inline(always)
+    init(row: Int, argumentCount: Int, _ table: borrowing DispatchTable) {
+        if !table.rows[row].acceptsCount(argumentCount) {
+            self = .general
+        } else if !table.rows[row].isSimple {
+            self = table.rows[row].isMessage ? .message : .general
+        } else if table.rows[row].isPlainRead {
+            self = .read
+        } else {
+            self = argumentCount < table.rows[row].onlyLoggedCount ? .write : .single
+        }
+    }
+
+    /// The rest of the rule: oversized requests and the partitions of sharded streams need general routing.
+    @inline(always)
+    package func restricted(key: Span<UInt8>, byteCount: Int, limit: Int) -> FastPath {
+        byteCount > limit || PartitionKey.isOne(key) ? .general : self
+    }
+}
+
+/// What is known of a client's request before it is routed.
+package struct RequestHints: Sendable {
+    /// Of its command in the ``DispatchTable``; -1 if it is unknown or not classified yet.
+    package var row: Int16 = -1
+    /// Of its first argument.
+    package var slot: SlotID?
+    package var path = FastPath.general
+
+    package init(slot: SlotID? = nil) {
+        self.slot = slot
+    }
+
+    /// Sets ``row`` and ``path`` for a request outside a pipeline.
+    @inline(always)
+    package mutating func classify(
+        _ request: borrowing Request, byteLimit: Int, _ table: borrowing DispatchTable
+    ) {
+        guard let found = table.names.find(request[0]) else { return }
+        row = Int16(truncatingIfNeeded: found)
+        path = FastPath(row: found, argumentCount: request.count, table)
+        guard path != .general else { return }
+        path = path.restricted(key: request[1], byteCount: request.bytes.count, limit: byteLimit)
+    }
+}
+
+/// The parse of an unpipelined request, kept while it waits for the end of the turn or for a read index.
+package struct LoneRequest: Sendable {
+    package private(set) var hints = RequestHints()
+    package private(set) var byteCount = 0
+    private(set) var argumentCount = 0
+    private(set) var arguments = InlineArray<8, Argument>(
+        repeating: Argument(offset: 0, byteCount: 0))
+
+    package init() {}
+
+    package var isKept: Bool { argumentCount > 0 }
+
+    /// A request with too many arguments is not kept, and so is parsed again.
+    @inline(always)
+    package mutating func keep(_ request: borrowing Request, _ hints: RequestHints) {
+        (self.hints, byteCount) = (hints, request.bytes.count)
+        argumentCount = request.count <= arguments.count ? request.count : 0
+        for index in 0..<argumentCount { arguments[index] = request.arguments[index] }
+    }
+
+    package mutating func forget() { (argumentCount, hints) = (0, RequestHints()) }
+}
