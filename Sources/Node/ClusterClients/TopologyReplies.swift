@@ -164,20 +164,13 @@ struct TopologyReplies {
 
     private func write(_ node: Primary, role: String, into writer: inout ReplyWriter) {
         writer.map(7)
-        writer.bulk("id")
-        writer.bulk(node.id.clusterName)
-        writer.bulk("port")
-        writer.integer(Int(node.address.port))
-        writer.bulk("ip")
-        writer.bulk(node.address.host)
-        writer.bulk("endpoint")
-        writer.bulk(node.address.host)
-        writer.bulk("role")
-        writer.bulk(role)
-        writer.bulk("replication-offset")
-        writer.integer(0)
-        writer.bulk("health")
-        writer.bulk(cluster.absentNodes.contains(node.node.id) ? "fail" : "online")
+        writer.pair("id", node.id.clusterName)
+        writer.pair("port", node.address.port)
+        writer.pair("ip", node.address.host)
+        writer.pair("endpoint", node.address.host)
+        writer.pair("role", role)
+        writer.pair("replication-offset", 0)
+        writer.pair("health", cluster.absentNodes.contains(node.node.id) ? "fail" : "online")
     }
 
     private func line(of node: Primary, as own: NodeID, now: Moment) -> String {

@@ -468,17 +468,15 @@ extension LoopCore {
 
     /// Logs how many clients can connect, if that is fewer than the operator has set; once for each number.
     mutating func noteClientLimit() {
-        guard services.settings.loopIndex == 0, administration.clientLimit != services.clientLimit
-        else {
-            return
-        }
-        administration.clientLimit = services.clientLimit
+        let limit = services.clientLimit
+        guard services.settings.loopIndex == 0, administration.clientLimit != limit else { return }
+        administration.clientLimit = limit
         let (wanted, plan) = (services.wantedClientCount, descriptorPlan)
-        guard services.clientLimit < wanted else { return }
+        guard limit < wanted else { return }
         services.outbox.log(
             .warning,
             "the file descriptor limit is \(plan.count) and the node reserves \(plan.reservedCount): only "
-                + "\(services.clientLimit) clients can connect at a time, not \(wanted); raise the limit to "
+                + "\(limit) clients can connect at a time, not \(wanted); raise the limit to "
                 + "\(wanted + plan.reservedCount) (ulimit -n, or LimitNOFILE= in systemd), or lower "
                 + "limits.max-clients")
     }

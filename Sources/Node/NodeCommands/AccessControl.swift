@@ -16,6 +16,7 @@ struct AccessControl {
         case blockedRequest(CommandError)
     }
 
+    private let addressOnly = AddressOnly()
     private(set) var users: UserTable
     private(set) var knowledge = UserKnowledge.none
     /// Without a leader, a restarted node can't tell which entries were committed, so its whole log counts.

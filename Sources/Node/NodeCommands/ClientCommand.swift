@@ -94,8 +94,7 @@ enum ClientCommand {
         writer.bulk("flags")
         writer.set(flags.count)
         for flag in flags { writer.bulk(flag) }
-        writer.bulk("redirect")
-        writer.integer(ClientList.redirection(of: index, subscribers))
+        writer.pair("redirect", ClientList.redirection(of: index, subscribers))
         writer.bulk("prefixes")
         writer.array(prefixes.count)
         for prefix in prefixes.sorted(by: { $0.lexicographicallyPrecedes($1) }) {

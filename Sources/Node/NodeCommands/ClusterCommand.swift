@@ -76,18 +76,12 @@ enum ClusterCommand {
         writer.array(links.count)
         for (node, since) in links {
             writer.map(6)
-            writer.bulk("direction")
-            writer.bulk("to")
-            writer.bulk("node")
-            writer.bulk(node.clusterName)
-            writer.bulk("create-time")
-            writer.integer(since.wallMilliseconds)
-            writer.bulk("events")
-            writer.bulk("rw")
-            writer.bulk("send-buffer-allocated")
-            writer.integer(0)
-            writer.bulk("send-buffer-used")
-            writer.integer(0)
+            writer.pair("direction", "to")
+            writer.pair("node", node.clusterName)
+            writer.pair("create-time", since.wallMilliseconds)
+            writer.pair("events", "rw")
+            writer.pair("send-buffer-allocated", 0)
+            writer.pair("send-buffer-used", 0)
         }
     }
 }

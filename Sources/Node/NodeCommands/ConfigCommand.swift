@@ -57,10 +57,7 @@ struct ConfigCommand {
             }
         }
         writer.map(names.count)
-        for name in names {
-            writer.bulk(name)
-            writer.bulk(value(of: name))
-        }
+        for name in names { writer.pair(name, value(of: name)) }
     }
 
     /// The value that this client sees: two parameters describe its listener.
@@ -170,8 +167,7 @@ struct ConfigCommand {
             return cluster.directory.parameters[key] == nil ? parameter.name : key
         }
         guard
-            cluster.directory.level >= level
-                || cluster.allKnow(level) && cluster.mayRise(to: level)
+            cluster.directory.level >= level || cluster.allKnow(level) && cluster.mayRise(to: level)
         else {
             throw .config(parameter.name, cluster.levelText(level, for: parameter.name))
         }

@@ -47,20 +47,14 @@ enum ConnectionCommands {
         if let name { services.connections[index].changeClient { $0.name = name } }
         services.connections.writer.version = version
         services.connections.writer.map(7)
-        services.connections.writer.bulk("server")
-        services.connections.writer.bulk("redis")
-        services.connections.writer.bulk("version")
-        services.connections.writer.bulk(services.redisVersion)
-        services.connections.writer.bulk("proto")
-        services.connections.writer.integer(Int(version.rawValue))
-        services.connections.writer.bulk("id")
-        services.connections.writer.integer(Int64(services.clientID(of: index)))
-        services.connections.writer.bulk("mode")
-        services.connections.writer.bulk(
-            services.connections[index].isStandaloneClient ? "standalone" : "cluster")
-        services.connections.writer.bulk("role")
+        services.connections.writer.pair("server", "redis")
+        services.connections.writer.pair("version", services.redisVersion)
+        services.connections.writer.pair("proto", version.rawValue)
+        services.connections.writer.pair("id", services.clientID(of: index))
+        services.connections.writer.pair(
+            "mode", services.connections[index].isStandaloneClient ? "standalone" : "cluster")
         let role = ReportedRole.report(to: index, &services)
-        services.connections.writer.bulk(role.nameInHello)
+        services.connections.writer.pair("role", role.nameInHello)
         services.connections.writer.bulk("modules")
         services.connections.writer.array(0)
     }

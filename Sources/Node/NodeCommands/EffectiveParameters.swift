@@ -30,8 +30,7 @@ struct EffectiveParameters {
         // As in Redis: the limit that is in force, not the one that was asked for.
         if parameter.name == "maxclients" { return "\(clientLimit)" }
         if parameter.name == ParameterTable.minReplicas.name {
-            return cluster.directory.parameters[ParameterTable.minReplicasKey]
-                ?? parameter.standard
+            return cluster.directory.parameters[ParameterTable.minReplicasKey] ?? parameter.standard
         }
         if let value = tls.value(ofParameter: parameter.name) { return value }
         if parameter.isStored,
@@ -58,10 +57,8 @@ struct EffectiveParameters {
         case "enable-debug-command": return settings.allowsDebug ? "yes" : "no"
         case "port":
             if let address = settings.proxyListener { return "\(address.port)" }
-            return cluster.directory.nodes[settings.nodeID].map {
-                "\($0.cluster.port)"
-            }
-                ?? parameter.standard
+            let node = cluster.directory.nodes[settings.nodeID]
+            return node.map { "\($0.cluster.port)" } ?? parameter.standard
         default: return parameter.standard
         }
     }

@@ -258,7 +258,7 @@ struct InfoReply {
         for row in report.calls?.rows ?? [] where row.buckets.contains(where: { $0 > 0 }) {
             let values = percents.map { percent in
                 let end = LatencyBuckets.percentile(Double(percent) ?? 0, of: row.buckets)
-                return "p\(percent)=\(Self.thousandths(end))"
+                return "p\(percent)=\(Self.decimal(end, 1000))"
             }
             section.add("latency_percentiles_usec_\(row.name)", values.joined(separator: ","))
         }
@@ -284,8 +284,8 @@ struct InfoReply {
     private func processorSection() -> InfoSection {
         var section = InfoSection(name: "CPU")
         if let usage = process.usage {
-            section.add("used_cpu_sys", Self.seconds(usage.systemMicroseconds))
-            section.add("used_cpu_user", Self.seconds(usage.userMicroseconds))
+            section.add("used_cpu_sys", Self.decimal(usage.systemMicroseconds, 1_000_000))
+            section.add("used_cpu_user", Self.decimal(usage.userMicroseconds, 1_000_000))
         }
         return section
     }
@@ -337,15 +337,8 @@ struct InfoReply {
         return "\(value / unit).\(rest < 10 ? "0" : "")\(rest)"
     }
 
-    /// `value / 1000` with three digits behind the point.
-    private static func thousandths(_ value: UInt64) -> String {
-        let rest = "\(value % 1000)"
-        return "\(value / 1000)." + String(repeating: "0", count: 3 - rest.count) + rest
-    }
-
-    private static func seconds(_ microseconds: Int) -> String {
-        let rest = "\(microseconds % 1_000_000)"
-        return "\(microseconds / 1_000_000)."
-            + String(repeating: "0", count: 6 - rest.count) + rest
+    /// `value / unit` with all its digits, where `unit` is a power of ten.
+    private static func decimal<Value: BinaryInteger>(_ value: Value, _ unit: Value) -> String {
+        "\(value / unit).\(String(unit + value % unit).dropFirst())"
     }
 }

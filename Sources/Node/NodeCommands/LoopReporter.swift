@@ -18,6 +18,7 @@ struct ProcessFigures {
 
 /// Builds an event loop's reports for `INFO`, metrics and the control plane.
 struct LoopReporter {
+    private let addressOnly = AddressOnly()
     private(set) var process: ProcessFigures
     private(set) var resetCount: UInt64 = 0
     /// The counters at the last `CONFIG RESETSTAT`.

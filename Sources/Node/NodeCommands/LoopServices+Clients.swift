@@ -48,8 +48,7 @@ extension LoopServices {
 
     func client(withID id: UInt64) -> SessionIndex? {
         connections.indices.first {
-            connections[$0].isOpen && connections[$0].hasSocket
-                && clientID(of: $0) == id
+            connections[$0].isOpen && connections[$0].hasSocket && clientID(of: $0) == id
         }
     }
 
@@ -58,13 +57,9 @@ extension LoopServices {
         switch connections[index].waitReason {
         case .pause: true
         case .replies:
-            connections[index].waitNumber != nil
-                || connections[index].waitsToBeServed
+            connections[index].waitNumber != nil || connections[index].waitsToBeServed
         case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .readIndex,
-            .output,
-            .pendingReplies,
-            .turn, .migration,
-            nil:
+            .output, .pendingReplies, .turn, .migration, nil:
             false
         }
     }
@@ -109,14 +104,12 @@ extension LoopServices {
     var descriptorPlan: DescriptorPlan {
         DescriptorPlan(
             count: settings.descriptorCount, loopCount: settings.loopCount,
-            nodeCount: max(
-                1, settings.founderCount, cluster.directory.nodes.count))
+            nodeCount: max(1, settings.founderCount, cluster.directory.nodes.count))
     }
 
     /// What the operator has set (Redis: `maxclients`).
     var wantedClientCount: Int {
-        cluster.directory.number(ofParameter: "maxclients")
-            ?? settings.limits.clientCount
+        cluster.directory.number(ofParameter: "maxclients") ?? settings.limits.clientCount
     }
 
     /// How many clients the node may have at a time.

@@ -49,10 +49,7 @@ struct MemoryReport {
             ratios.append(("fragmentation", fragmentation.ratio))
         }
         writer.map(counts.count + ratios.count)
-        for (name, value) in counts {
-            writer.bulk(name)
-            writer.integer(value)
-        }
+        for (name, value) in counts { writer.pair(name, value) }
         for (name, value) in ratios {
             writer.bulk(name)
             writer.double(value)

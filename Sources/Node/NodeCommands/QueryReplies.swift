@@ -148,8 +148,7 @@ enum QueryReplies {
             let steps = Self.octaves(row.buckets)
             writer.bulk(row.name)
             writer.map(2)
-            writer.bulk("calls")
-            writer.integer(Int64(steps.last?.sum ?? 0))
+            writer.pair("calls", steps.last?.sum ?? 0)
             writer.bulk("histogram_usec")
             writer.map(steps.count)
             for step in steps {
@@ -159,10 +158,10 @@ enum QueryReplies {
         }
     }
 
-    private static func octaves(_ buckets: ArraySlice<UInt64>) -> [(
-        microseconds: UInt64, sum: UInt64
-    )] {
-        var steps: [(microseconds: UInt64, sum: UInt64)] = []
+    private typealias Step = (microseconds: UInt64, sum: UInt64)
+
+    private static func octaves(_ buckets: ArraySlice<UInt64>) -> [Step] {
+        var steps: [Step] = []
         var sum: UInt64 = 0
         for index in 0..<LatencyBuckets.count {
             sum += buckets[buckets.startIndex + index]

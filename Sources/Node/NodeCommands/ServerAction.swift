@@ -1,7 +1,4 @@
-import Commands
 import NodeProtocol
-import Primitives
-import RESP
 import Sessions
 import Topology
 
@@ -12,22 +9,4 @@ enum ServerAction {
     case changeMetadata(DirectoryWish)
     case changeTLS([ParameterValue])
     case pauseCluster(PauseKind, milliseconds: Int)
-}
-
-extension Request {
-    func text(_ index: Int) -> String { String(decoding: copy(index), as: UTF8.self) }
-
-    func integer(_ index: Int) -> Int64? {
-        guard 1...20 ~= self[index].count, self[index][0] != UInt8(ascii: "+") else { return nil }
-        return Int64(text(index))
-    }
-
-    /// A timeout in milliseconds.
-    func timeout(_ index: Int) throws(CommandError) -> Int64 {
-        guard let milliseconds = integer(index) else {
-            throw CommandError("ERR timeout is not an integer or out of range")
-        }
-        guard milliseconds >= 0 else { throw CommandError("ERR timeout is negative") }
-        return milliseconds
-    }
 }
