@@ -312,6 +312,7 @@ def test_an_older_local_cluster_keeps_its_ports():
 @pytest.mark.parametrize("setting, complaint", [
     ("listen.sentinel=127.0.0.1:6379", "another port than listen.plain"), ("listen.sentinel=0.0.0.0:26379", "advertise.sentinel"),
     ("listen.replica=127.0.0.1:6379", "another port than listen.plain"), ("listen.replica=0.0.0.0:6380", "without a password"),
+    ("advertise.replica=127.0.0.1:6379", "another address than the standalone port"),
     *((f"sentinel.master-name={names}", "different names") for names in ("a,a", "a,", "a b", "[]"))])
 def test_contradictory_settings_are_refused(setting, complaint):
     done = subprocess.run([MARTLET, "serve", "--check", f"--{setting}"], capture_output=True, text=True)
