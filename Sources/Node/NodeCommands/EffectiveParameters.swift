@@ -40,26 +40,15 @@ struct EffectiveParameters {
             return value
         }
         switch parameter.name {
-        case "proto-max-bulk-len": return "\(settings.limits.requests.bulkByteCount)"
-        case "client-query-buffer-limit": return "\(settings.limits.queryBufferByteCount)"
-        case "maxmemory": return "\(settings.limits.memoryByteCount)"
-        case "maxmemory-policy": return settings.limits.evictionPolicy
-        case "maxmemory-databases": return settings.limits.databaseRules
         case "appendfsync": return settings.durability == .sync ? "always" : "everysec"
         case "requirepass": return needsPassword ? Self.hiddenPassword : ""
         case "io-threads": return "\(settings.loopCount)"
-        case "cluster-balance": return settings.growth.isBalancing ? "yes" : "no"
-        case "cluster-move-rate": return "\(settings.growth.moveByteCount)"
-        case "cluster-shards-per-node": return "\(settings.growth.shardsPerNode)"
-        case "cluster-split-size": return "\(settings.growth.splitByteCount)"
-        case "cluster-split-requests": return "\(settings.growth.splitRequestRate)"
-        case "cluster-replace-after": return "\(settings.growth.absenceMilliseconds / 1000)"
         case "enable-debug-command": return settings.allowsDebug ? "yes" : "no"
         case "port":
             if let address = settings.proxyListener { return "\(address.port)" }
             let node = cluster.directory.nodes[settings.nodeID]
             return node.map { "\($0.cluster.port)" } ?? parameter.standard
-        default: return parameter.standard
+        default: return parameter.setting?((settings.limits, settings.growth)) ?? parameter.standard
         }
     }
 
