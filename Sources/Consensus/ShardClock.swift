@@ -19,8 +19,6 @@ package struct ShardClock: Sendable {
     private static let millisecond: Int64 = 1_000_000
     /// The clock is slewed by at most one part in this number.
     private static let slewDivisor: Int64 = 200
-    /// How far the clock may be from wall time before it counts as skewed.
-    package static let skewLimitMilliseconds: Int64 = 60_000
 
     /// The newest stamp seen in this boot, if there was one.
     private var observation: Observation?
@@ -155,15 +153,6 @@ package struct ShardClock: Sendable {
             return PersistedClock(stamp: estimate, moment: now, bootID: bootID)
         case .rebooted: return recovered
         }
-    }
-
-    /// Wall time minus the clock, in milliseconds.
-    package func wallDifference(now: Moment) -> Int64 { now.wallMilliseconds - stamp(now: now) }
-
-    /// Whether the clock is more than a minute off wall time.
-    package func isSkewed(now: Moment) -> Bool {
-        hasStamp || isLeading
-            ? abs(wallDifference(now: now)) > Self.skewLimitMilliseconds : false
     }
 
     // MARK: Reading

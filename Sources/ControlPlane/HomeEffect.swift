@@ -28,12 +28,6 @@ package struct PeerLink: Equatable, Sendable {
     /// What people call the node; empty where it has no name.
     package var name: String
 
-    package init(node: NodeID, address: Address, name: String) {
-        self.node = node
-        self.address = address
-        self.name = name
-    }
-
     /// How the log calls the node.
     package var label: String { node.label(named: name) }
 

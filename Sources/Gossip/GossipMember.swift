@@ -12,19 +12,6 @@ package struct GossipMember: Equatable, Sendable {
     package var since: Instant
     /// `nil`: it belongs to no cluster yet.
     package var clusterID: ClusterID?
-
-    package init(
-        id: NodeID, addresses: AdvertisedAddresses, incarnation: UInt64, status: MemberStatus,
-        topologyEpoch: UInt64, since: Instant, clusterID: ClusterID?
-    ) {
-        self.id = id
-        self.addresses = addresses
-        self.incarnation = incarnation
-        self.status = status
-        self.topologyEpoch = topologyEpoch
-        self.since = since
-        self.clusterID = clusterID
-    }
 }
 
 /// Another node, with what this node keeps about it.

@@ -60,6 +60,13 @@ struct BatchHeader: Equatable, Sendable {
         bytes.append(littleEndian: crc32c(bytes.span.extracting(start..<bytes.count)))
     }
 
+    /// How many bytes a batch takes whose records take `recordByteCount`.
+    static func batchByteCount(recordByteCount: Int) -> Int {
+        (byteCount + recordByteCount + 7) & ~7
+    }
+}
+
+extension BatchHeader {
     /// The header at `offset`, if an intact one is there that was written to that very offset.
     /// `bytes` are those of the segment from `start` on.
     init?(at offset: Int, of bytes: [UInt8], readFrom start: Int = 0) {
@@ -82,25 +89,5 @@ struct BatchHeader: Equatable, Sendable {
                 wallMilliseconds: load(Int64.self, bytes, offset + 56)),
             bootID: load(UInt64.self, bytes, offset + 64),
             recordCount: Int(load(UInt32.self, bytes, offset + 72)))
-    }
-
-    init(
-        batchByteCount: Int, sequence: UInt64, segmentID: UInt64, offset: Int, number: UInt64,
-        syncedThrough: Int, moment: Moment, bootID: UInt64, recordCount: Int
-    ) {
-        self.batchByteCount = batchByteCount
-        self.sequence = sequence
-        self.segmentID = segmentID
-        self.offset = offset
-        self.number = number
-        self.syncedThrough = syncedThrough
-        self.moment = moment
-        self.bootID = bootID
-        self.recordCount = recordCount
-    }
-
-    /// How many bytes a batch takes whose records take `recordByteCount`.
-    static func batchByteCount(recordByteCount: Int) -> Int {
-        (byteCount + recordByteCount + 7) & ~7
     }
 }

@@ -26,13 +26,6 @@ package struct SettingProblem: Equatable, Sendable {
     /// The known key that looks most like an unknown one.
     package var nearest: String?
 
-    package init(location: String, found: String, expected: String, nearest: String? = nil) {
-        self.location = location
-        self.found = found
-        self.expected = expected
-        self.nearest = nearest
-    }
-
     package var description: String {
         let text = "\(location): found \(found), expected \(expected)"
         guard let nearest else { return text }

@@ -198,10 +198,5 @@ package struct SeedReport: Equatable, Sendable {
     /// The last things that happened, oldest first; only when something was violated.
     package var traceLines: [String] = []
 
-    package init(seed: UInt64, plan: String) {
-        self.seed = seed
-        self.plan = plan
-    }
-
     package var isGood: Bool { violations.isEmpty }
 }

@@ -106,10 +106,4 @@ package struct LeaderMove: Equatable, Sendable {
     package var shard: GroupID
     package var from: NodeID
     package var to: NodeID
-
-    package init(shard: GroupID, from: NodeID, to: NodeID) {
-        self.shard = shard
-        self.from = from
-        self.to = to
-    }
 }

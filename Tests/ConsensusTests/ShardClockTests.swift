@@ -58,7 +58,6 @@ struct ShardClockTests {
         let moved = last - Self.wall - 20_000
         #expect(abs(moved) <= 100)
         #expect(abs(step - moved) <= max(1, abs(step) - 98))
-        #expect(clock.isSkewed(now: Self.moment(20_000, wall: step)) == (abs(step) > 60_100 - 100))
     }
 
     @Test("never goes back between samples of a wall time that jumps to and fro")

@@ -297,11 +297,6 @@ package struct DiskSpeed: Equatable, Sendable {
     /// How often an operation takes a hundred times as long, in percent.
     package var stallPercent: Int
 
-    package init(syncMean: UInt64, stallPercent: Int) {
-        self.syncMean = syncMean
-        self.stallPercent = stallPercent
-    }
-
     package func duration(
         of operation: DiskOperation, generator: inout SeededGenerator
     ) -> UInt64 {

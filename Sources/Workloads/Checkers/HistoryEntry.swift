@@ -5,7 +5,7 @@ package struct HistoryEntry: Codable, Equatable, Sendable {
     /// When the client sent it, in virtual nanoseconds.
     package var invoked: UInt64
     /// When the client had the reply; ``openEnd`` while the outcome is unknown.
-    package var returned: UInt64
+    package var returned = Self.openEnd
     /// `nil` while the outcome is unknown: it may have happened, may still happen, or never will.
     package var reply: Reply?
     /// The place in the same history of the command before it on the same connection, when both
@@ -22,18 +22,6 @@ package struct HistoryEntry: Codable, Equatable, Sendable {
     }
 
     package static let openEnd = UInt64.max
-
-    package init(
-        client: Int, operation: Operation, invoked: UInt64, returned: UInt64 = Self.openEnd,
-        reply: Reply? = nil, predecessor: Int? = nil
-    ) {
-        self.client = client
-        self.operation = operation
-        self.invoked = invoked
-        self.returned = returned
-        self.reply = reply
-        self.predecessor = predecessor
-    }
 
     package var isKnown: Bool { reply != nil }
 

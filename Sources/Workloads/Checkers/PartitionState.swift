@@ -91,9 +91,4 @@ package enum Cell: Equatable, Sendable {
 package struct HashField: Equatable, Sendable {
     package var name: UInt8
     package var value: [UInt8]
-
-    package init(name: UInt8, value: [UInt8]) {
-        self.name = name
-        self.value = value
-    }
 }

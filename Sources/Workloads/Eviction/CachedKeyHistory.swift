@@ -10,16 +10,6 @@ package struct CachedKeyHistory: Sendable {
         /// The version that the reply shows, or ``CachedKeyHistory/absent``.
         package var found: Int?
 
-        package init(
-            sent: UInt64, answered: UInt64 = HistoryEntry.openEnd, written: Int? = nil,
-            found: Int? = nil
-        ) {
-            self.sent = sent
-            self.answered = answered
-            self.written = written
-            self.found = found
-        }
-
         /// What the key held when the attempt was done.
         fileprivate var left: Int? { written ?? found }
     }

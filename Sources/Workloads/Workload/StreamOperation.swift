@@ -89,11 +89,6 @@ package struct StreamPosition: Codable, Equatable, Sendable {
     package var key: Int
     /// The last entry that the client knows; `nil` for what comes from now on, `$`.
     package var last: EntryID?
-
-    package init(key: Int, last: EntryID?) {
-        self.key = key
-        self.last = last
-    }
 }
 
 /// The ID of a stream's entry.

@@ -1,14 +1,16 @@
+import Commands
+
 /// The parts of the docs that are made of the table.
-package enum ParameterDocuments {
+enum ParameterDocuments {
     /// For `docs/reference/configuration.md`: the parameters that do something.
-    package static var effective: String {
+    static var effective: String {
         table { $0.effect == .works }
             + "\nThese override the `[tls]` settings of the same names, until restart or SIGHUP, "
             + "[on one node or on all](scope.md#tls-parameters).\n" + table { $0.effect == .ofNode }
     }
 
     /// For `docs/reference/parameters.md`: all others.
-    package static var withoutEffect: String {
+    static var withoutEffect: String {
         var text = ""
         for reason in Parameter.Reason.allCases {
             text += "\n## \(reason.heading)\n" + table { $0.effect == .ignored(reason) }
