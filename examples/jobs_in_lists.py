@@ -37,7 +37,7 @@ def once(name: str, *commands: list[object]) -> None:
     transaction.execute()
 
 
-def take(busy: str) -> str | None:
+def take(busy: str) -> str | bytes | None:
     """A job whose reply was lost is in the worker's own list."""
     return server.lindex(busy, 0) or server.blmove(JOBS, busy, 1, "RIGHT", "LEFT")
 
