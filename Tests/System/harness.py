@@ -402,11 +402,18 @@ class RawClient:
     def send_raw(self, data):
         self.socket.sendall(data)
 
-    def _more(self):
-        data = self.socket.recv(1 << 16)
-        if not data:
-            raise Closed()
-        self.buffer += data
+    def _more(self, byte_count=1):
+        """Receives at least `byte_count` bytes. They are joined once, or a large reply would take quadratic time."""
+        parts = [self.buffer]
+        try:
+            while byte_count > 0:
+                data = self.socket.recv(1 << 16)
+                if not data:
+                    raise Closed()
+                parts.append(data)
+                byte_count -= len(data)
+        finally:
+            self.buffer = b"".join(parts)
 
     def _line(self, position):
         while True:
@@ -423,8 +430,8 @@ class RawClient:
             if rest == b"-1":
                 return end
             end += int(rest) + 2
-            while len(self.buffer) < end:
-                self._more()
+            if len(self.buffer) < end:
+                self._more(end - len(self.buffer))
             return end
         if kind in b"*~>%|":
             count = max(int(rest), 0) * (2 if kind in b"%|" else 1) + (1 if kind == b"|" else 0)
