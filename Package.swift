@@ -289,6 +289,22 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
+// tools/dev-build sets DEV_BUILD to optimize the debug configuration. That configuration compiles file by file, so an
+// edit of a function body recompiles one file and no other target.
+if Context.environment["DEV_BUILD"] == "1" {
+    let optimized = ["-O", "-enforce-exclusivity=unchecked", "-Xfrontend", "-gline-tables-only"]
+    // Everything calls the small functions of Primitives and RESP, and they rarely change.
+    let inlined = ["-whole-module-optimization", "-num-threads", "2", "-cross-module-optimization"]
+    for target in package.targets where target.type == .regular && target.name != "Settings" {
+        let flags = optimized + (["Primitives", "RESP"].contains(target.name) ? inlined : [])
+        if target.swiftSettings == nil {
+            target.cSettings = [.unsafeFlags(["-O2"], .when(configuration: .debug))]
+        } else {
+            target.swiftSettings?.append(.unsafeFlags(flags, .when(configuration: .debug)))
+        }
+    }
+}
+
 // `swift test` builds every target, whatever its filter. TEST_TARGET=GossipTests reduces the package to one test target
 // and its dependencies (CONTRIBUTING.md).
 if let selected = Context.environment["TEST_TARGET"], !selected.isEmpty {
