@@ -108,28 +108,23 @@ struct BackupCommand: ParsableCommand {
     var out: String
 
     func run() throws {
-        try reportingFailures {
-            let access = try options.access()
-            let report = options.reporter { (progress: BackupProgress) in
-                "backed up \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
-            }
-            guard out == "-" else {
-                let done = try backingUp { () throws(BackupFailure) in
-                    try BackupTaker.run(access, to: out, version: Martlet.version, report: report)
-                }
-                return Console.print("\(out): \(text(of: done))")
-            }
-            guard isatty(STDOUT_FILENO) == 0 else {
-                throw CommandFailure(
-                    .usage, "--out -: standard output is a terminal; give it a file or a pipe")
-            }
-            let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
-            let done = try backingUp { () throws(BackupFailure) in
-                try BackupTaker.stream(
-                    access, folder: folder, version: Martlet.version, report: report)
-            }
-            if !options.quiet { Console.error("the backup is complete: \(text(of: done))") }
+        let access = try options.access()
+        let report = options.reporter { (progress: BackupProgress) in
+            "backed up \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
         }
+        guard out == "-" else {
+            let done = try BackupTaker.run(
+                access, to: out, version: Martlet.version, report: report)
+            return Console.print("\(out): \(text(of: done))")
+        }
+        guard isatty(STDOUT_FILENO) == 0 else {
+            throw CommandFailure(
+                .usage, "--out -: standard output is a terminal; give it a file or a pipe")
+        }
+        let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
+        let done = try BackupTaker.stream(
+            access, folder: folder, version: Martlet.version, report: report)
+        if !options.quiet { Console.error("the backup is complete: \(text(of: done))") }
     }
 
     private func text(of done: BackupProgress) -> String {
@@ -171,58 +166,52 @@ struct RestoreCommand: ParsableCommand {
     var sharded = false
 
     func run() throws {
-        try reportingFailures {
-            guard file != "-" else {
-                throw CommandFailure(
-                    .usage,
-                    "a backup is read twice, and so can't come through a pipe: write it to a file first"
-                )
-            }
-            try refuseURL(file, advice: "'martlet import' copies a running server")
-            if verify {
-                let summary = try backingUp { () throws(BackupFailure) in
-                    try BackupContents.read(file)
-                }
-                warn(of: summary)
-                return Console.print(text(of: summary))
-            }
-            let access = try options.access()
-            let outcome = try backingUp { () throws(BackupFailure) in
-                try Restorer.run(
-                    file, to: access, replacesKeys: replace, replacesUsers: replaceUsers,
-                    isSharded: sharded, willBegin: warn,
-                    report: options.reporter { progress in
-                        "restored \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
-                    })
-            }
-            for refusal in outcome.refusedParameters {
-                Console.error("martlet: not restored: parameter \(refusal)")
-            }
-            Console.print(text(of: outcome.summary))
-            if sharded { Console.print("database 0 was restored into the sharded keyspace") }
-            if outcome.minReplicaCount > 0 {
-                Console.error(
-                    "martlet: the backup sets min-replicas-to-write to \(outcome.minReplicaCount): shards with fewer followers "
-                        + "refuse writes until you lower it with CONFIG SET")
-            }
-            tell(of: outcome.users)
-            guard outcome.evictedKeyCount == 0 else {
-                throw CommandFailure(
-                    .badData,
-                    "the cluster has evicted \(outcome.evictedKeyCount) keys meanwhile, by its own policy. Give it more memory, "
-                        + "or noeviction for what must stay, and restore again with --replace")
-            }
-            let count = outcome.summary.tooLarge.count
-            guard count == 0 else {
-                throw CommandFailure(.badData, "\(count) keys are too large and were not restored")
-            }
-            guard outcome.users.refused.isEmpty else {
-                throw CommandFailure(
-                    .unavailable,
-                    "the keys are restored, but \(outcome.users.refused.count) users are not")
-            }
-            Console.print("restore complete")
+        guard file != "-" else {
+            throw CommandFailure(
+                .usage,
+                "a backup is read twice, and so can't come through a pipe: write it to a file first"
+            )
         }
+        try refuseURL(file, advice: "'martlet import' copies a running server")
+        if verify {
+            let summary = try BackupContents.read(file)
+            warn(of: summary)
+            return Console.print(text(of: summary))
+        }
+        let access = try options.access()
+        let outcome = try Restorer.run(
+            file, to: access, replacesKeys: replace, replacesUsers: replaceUsers,
+            isSharded: sharded, willBegin: warn,
+            report: options.reporter { progress in
+                "restored \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
+            })
+        for refusal in outcome.refusedParameters {
+            Console.error("martlet: not restored: parameter \(refusal)")
+        }
+        Console.print(text(of: outcome.summary))
+        if sharded { Console.print("database 0 was restored into the sharded keyspace") }
+        if outcome.minReplicaCount > 0 {
+            Console.error(
+                "martlet: the backup sets min-replicas-to-write to \(outcome.minReplicaCount): shards with fewer followers "
+                    + "refuse writes until you lower it with CONFIG SET")
+        }
+        tell(of: outcome.users)
+        guard outcome.evictedKeyCount == 0 else {
+            throw CommandFailure(
+                .badData,
+                "the cluster has evicted \(outcome.evictedKeyCount) keys meanwhile, by its own policy. Give it more memory, "
+                    + "or noeviction for what must stay, and restore again with --replace")
+        }
+        let count = outcome.summary.tooLarge.count
+        guard count == 0 else {
+            throw CommandFailure(.badData, "\(count) keys are too large and were not restored")
+        }
+        guard outcome.users.refused.isEmpty else {
+            throw CommandFailure(
+                .unavailable,
+                "the keys are restored, but \(outcome.users.refused.count) users are not")
+        }
+        Console.print("restore complete")
     }
 
     private func tell(of users: UserRestorer.Outcome) {
@@ -305,18 +294,3 @@ func tableText(_ rows: [BackupSummary.Row]) -> String {
 
 /// For large temporary files: /tmp is often in memory.
 var spoolDirectory: String { ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp" }
-
-func backingUp<Result>(
-    _ body: () throws(BackupFailure) -> Result
-) throws -> Result {
-    do throws(BackupFailure) {
-        return try body()
-    } catch {
-        switch error {
-        case .unavailable, .sourceLost: throw CommandFailure(.unavailable, error.description)
-        case .file: throw CommandFailure(.disk, error.description)
-        case .damaged, .badImport, .badHistory: throw CommandFailure(.badData, error.description)
-        case .refused: throw CommandFailure(.usage, error.description)
-        }
-    }
-}

@@ -123,49 +123,45 @@ struct BenchCommand: ParsableCommand {
         var seed: UInt64 = 1
 
         func run() throws {
-            try reportingFailures {
-                var plan = BenchPlan(addresses: try server.addresses())
-                plan.isCluster = server.cluster != nil
-                if let servers {
-                    guard !plan.isCluster else {
-                        throw CommandFailure(.usage, "--servers and --cluster can't be combined")
-                    }
-                    plan.addresses = try servers.split(separator: ",").map {
-                        try address(String($0), "--servers")
-                    }
+            var plan = BenchPlan(addresses: try server.addresses())
+            plan.isCluster = server.cluster != nil
+            if let servers {
+                guard !plan.isCluster else {
+                    throw CommandFailure(.usage, "--servers and --cluster can't be combined")
                 }
-                plan.requestsPerSecond = rate
-                plan.database = database
-                plan.access = try server.access()
-                plan.workload = command
-                plan.clientCount = clients
-                plan.pipeline = pipeline
-                plan.keyCount = keys
-                plan.valueByteCount = size
-                plan.roundCount = rounds
-                if let requests {
-                    plan.limit = .requests(requests)
-                } else {
-                    plan.limit = .milliseconds(try milliseconds(seconds))
+                plan.addresses = try servers.split(separator: ",").map {
+                    try address(String($0), "--servers")
                 }
-                plan.warmupMilliseconds = try milliseconds(warmup)
-                plan.fillsKeys = fill
-                plan.seed = seed
-                plan.serverPIDs = try (pids ?? "").split(separator: ",").map { text in
-                    guard let pid = Int32(text), pid > 0 else {
-                        throw CommandFailure(.usage, "--pids: '\(text)' is no process id")
-                    }
-                    return pid
+            }
+            plan.requestsPerSecond = rate
+            plan.database = database
+            plan.access = try server.access()
+            plan.workload = command
+            plan.clientCount = clients
+            plan.pipeline = pipeline
+            plan.keyCount = keys
+            plan.valueByteCount = size
+            plan.roundCount = rounds
+            if let requests {
+                plan.limit = .requests(requests)
+            } else {
+                plan.limit = .milliseconds(try milliseconds(seconds))
+            }
+            plan.warmupMilliseconds = try milliseconds(warmup)
+            plan.fillsKeys = fill
+            plan.seed = seed
+            plan.serverPIDs = try (pids ?? "").split(separator: ",").map { text in
+                guard let pid = Int32(text), pid > 0 else {
+                    throw CommandFailure(.usage, "--pids: '\(text)' is no process id")
                 }
-                if let problem = plan.problem { throw CommandFailure(.usage, problem) }
-                let report = try measuring { () throws(BenchFailure) in
-                    try LoadGenerator.run(plan)
-                }
-                if server.json {
-                    try Console.printJSON(report)
-                } else {
-                    Console.print(text(of: report))
-                }
+                return pid
+            }
+            if let problem = plan.problem { throw CommandFailure(.usage, problem) }
+            let report = try LoadGenerator.run(plan)
+            if server.json {
+                try Console.printJSON(report)
+            } else {
+                Console.print(text(of: report))
             }
         }
 
@@ -232,24 +228,20 @@ struct BenchCommand: ParsableCommand {
         }
 
         func run() throws {
-            try reportingFailures {
-                var plan = FailoverPlan(
-                    addresses: try server.addresses(),
-                    victim: try address(victim, "--victim"))
-                plan.victimPID = pid
-                plan.connectionCount = connections
-                plan.intervalMilliseconds = interval
-                plan.millisecondsBefore = try milliseconds(before)
-                plan.millisecondsAfter = try milliseconds(after)
-                plan.access = try server.access()
-                let report = try measuring { () throws(BenchFailure) in
-                    try FailoverProbe.run(plan)
-                }
-                if server.json {
-                    try Console.printJSON(report)
-                } else {
-                    Console.print(text(of: report))
-                }
+            var plan = FailoverPlan(
+                addresses: try server.addresses(),
+                victim: try address(victim, "--victim"))
+            plan.victimPID = pid
+            plan.connectionCount = connections
+            plan.intervalMilliseconds = interval
+            plan.millisecondsBefore = try milliseconds(before)
+            plan.millisecondsAfter = try milliseconds(after)
+            plan.access = try server.access()
+            let report = try FailoverProbe.run(plan)
+            if server.json {
+                try Console.printJSON(report)
+            } else {
+                Console.print(text(of: report))
             }
         }
 
@@ -289,18 +281,6 @@ private func number(_ value: Double, _ digits: Int) -> String {
     // The scale is added for the zeros behind the point, and its 1 taken away.
     let fraction = digits == 0 ? "" : "." + "\(units % scale + scale)".dropFirst()
     return (value < 0 && units > 0 ? "-" : "") + "\(units / scale)" + fraction
-}
-
-private func measuring<Report>(_ body: () throws(BenchFailure) -> Report) throws -> Report {
-    do throws(BenchFailure) {
-        return try body()
-    } catch {
-        switch error {
-        case .unreachable(let text): throw CommandFailure(.unavailable, text)
-        case .wrongReply: throw CommandFailure(.internalError, error.description)
-        case .impossible(let text): throw CommandFailure(.usage, text)
-        }
-    }
 }
 
 extension Workload: ExpressibleByArgument {}

@@ -50,34 +50,30 @@ struct ExportCommand: ParsableCommand {
     var allowLoss = false
 
     func run() throws {
-        try reportingFailures {
-            let (source, conversion) = (try source(), try conversion())
-            guard !out.isEmpty else {
-                throw CommandFailure(.usage, "--out: expected a file name, or -")
-            }
-            guard out != "-" || isatty(STDOUT_FILENO) == 0 else {
-                throw CommandFailure(
-                    .usage, "--out -: standard output is a terminal; give it a file or a pipe")
-            }
-            let report = options.reporter { (progress: ExportSummary) in
-                "exported \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
-            }
-            let summary = try backingUp { () throws(BackupFailure) in
-                try Exporter.run(
-                    source, to: out == "-" ? nil : out, options: conversion, report: report)
-            }
-            if out != "-" {
-                Console.print("\(out): \(text(of: summary))")
-            } else if !options.quiet {
-                Console.error("standard output: \(text(of: summary))")
-            }
-            warn(of: summary)
-            guard summary.losses.isEmpty || allowLoss else {
-                throw CommandFailure(
-                    .badData,
-                    "the file was written, but does not fully preserve the keys above. --allow-loss accepts that"
-                )
-            }
+        let (source, conversion) = (try source(), try conversion())
+        guard !out.isEmpty else {
+            throw CommandFailure(.usage, "--out: expected a file name, or -")
+        }
+        guard out != "-" || isatty(STDOUT_FILENO) == 0 else {
+            throw CommandFailure(
+                .usage, "--out -: standard output is a terminal; give it a file or a pipe")
+        }
+        let report = options.reporter { (progress: ExportSummary) in
+            "exported \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
+        }
+        let summary = try Exporter.run(
+            source, to: out == "-" ? nil : out, options: conversion, report: report)
+        if out != "-" {
+            Console.print("\(out): \(text(of: summary))")
+        } else if !options.quiet {
+            Console.error("standard output: \(text(of: summary))")
+        }
+        warn(of: summary)
+        guard summary.losses.isEmpty || allowLoss else {
+            throw CommandFailure(
+                .badData,
+                "the file was written, but does not fully preserve the keys above. --allow-loss accepts that"
+            )
         }
     }
 

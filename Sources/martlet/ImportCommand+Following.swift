@@ -18,9 +18,7 @@ extension ImportCommand {
         let password = try sourcePasswordFile.map {
             try ClusterAccessOptions.password(in: $0, option: "--source-password-file")
         }
-        var source = try backingUp { () throws(BackupFailure) in
-            try SourceAccess(url: file, password: password)
-        }
+        var source = try SourceAccess(url: file, password: password)
         if namesTLSServer {
             source.server.tls = try TLSClient(
                 options: "--source-", cacert: sourceCacert, cert: sourceCert, key: sourceKey,
@@ -32,9 +30,7 @@ extension ImportCommand {
         let follower = Follower(
             source, isSharded: sharded, overwrites: overwrite,
             folder: ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp", tell: teller())
-        let outcome = try backingUp { () throws(BackupFailure) in
-            try follower.run(to: access, orders: orders)
-        }
+        let outcome = try follower.run(to: access, orders: orders)
         for group in outcome.leftOut { warn(of: group, "are left out, since") }
         for refusal in outcome.refusedLibraries {
             Console.error("martlet: left out: the library \(refusal)")

@@ -81,46 +81,42 @@ struct ImportCommand: ParsableCommand {
     var namesTLSServer: Bool { scheme == "rediss" || scheme == "valkeys" }
 
     func run() throws {
-        try reportingFailures {
-            let hasTLS =
-                sourceInsecure
-                || [sourceCacert, sourceCert, sourceKey, sourceSni].contains { $0 != nil }
-            guard !hasTLS || namesTLSServer else {
-                throw CommandFailure(
-                    .usage,
-                    "the --source- options of TLS are for a server named as rediss://host:port")
-            }
-            if scheme == "redis" || scheme == "valkey" || namesTLSServer { return try follow() }
-            try refuseURL(
-                file, advice: "Name a server with redis://, rediss://, valkey:// or valkeys://")
-            guard file != "-" else {
-                throw CommandFailure(
-                    .usage, "import reads no pipe: 'redis-cli --rdb dump.rdb' fetches a file")
-            }
-            guard Address(file) == nil || FileManager.default.fileExists(atPath: file) else {
-                throw CommandFailure(
-                    .disk, "there is no file \(file). A server is named as redis://\(file)")
-            }
-            guard !overwrite, sourcePasswordFile == nil else {
-                throw CommandFailure(
-                    .usage,
-                    "--overwrite and --source-password-file are for a server, named as redis://host:port"
-                )
-            }
-            let importer = Importer(file, isSharded: sharded, report: options.reporter(Self.text))
-            guard !verify else {
-                let summary = try backingUp { () throws(BackupFailure) in try importer.check() }
-                show(summary, of: file)
-                return try failIfIncomplete(summary.leftOut, libraryCount: 0, "can't be imported")
-            }
-            let access = try options.access()
-            let outcome = try backingUp { () throws(BackupFailure) in
-                try importer.run(
-                    to: access, replacesKeys: replace, temporaryDirectory: spoolDirectory
-                ) { show($0, of: file) }
-            }
-            try show(outcome)
+        let hasTLS =
+            sourceInsecure
+            || [sourceCacert, sourceCert, sourceKey, sourceSni].contains { $0 != nil }
+        guard !hasTLS || namesTLSServer else {
+            throw CommandFailure(
+                .usage,
+                "the --source- options of TLS are for a server named as rediss://host:port")
         }
+        if scheme == "redis" || scheme == "valkey" || namesTLSServer { return try follow() }
+        try refuseURL(
+            file, advice: "Name a server with redis://, rediss://, valkey:// or valkeys://")
+        guard file != "-" else {
+            throw CommandFailure(
+                .usage, "import reads no pipe: 'redis-cli --rdb dump.rdb' fetches a file")
+        }
+        guard Address(file) == nil || FileManager.default.fileExists(atPath: file) else {
+            throw CommandFailure(
+                .disk, "there is no file \(file). A server is named as redis://\(file)")
+        }
+        guard !overwrite, sourcePasswordFile == nil else {
+            throw CommandFailure(
+                .usage,
+                "--overwrite and --source-password-file are for a server, named as redis://host:port"
+            )
+        }
+        let importer = Importer(file, isSharded: sharded, report: options.reporter(Self.text))
+        guard !verify else {
+            let summary = try importer.check()
+            show(summary, of: file)
+            return try failIfIncomplete(summary.leftOut, libraryCount: 0, "can't be imported")
+        }
+        let access = try options.access()
+        let outcome = try importer.run(
+            to: access, replacesKeys: replace, temporaryDirectory: spoolDirectory
+        ) { show($0, of: file) }
+        try show(outcome)
     }
 
     static func text(of progress: Importer.Progress) -> String {

@@ -39,7 +39,15 @@ struct Martlet: ParsableCommand {
         if let text = unknownCommand(in: arguments ?? Array(CommandLine.arguments.dropFirst())) {
             exit(withError: ValidationError(text))
         }
-        main(arguments)
+        do {
+            var command = try parseAsRoot(arguments)
+            try command.run()
+        } catch let failure as any ExitFailure {
+            Console.error("martlet: \(failure.description)")
+            exit(withError: ExitCode(failure.status.rawValue))
+        } catch {
+            exit(withError: error)
+        }
     }
 
     /// What is wrong with a mistyped subcommand; `nil` when there is none. The parser would blame the option behind it.

@@ -41,23 +41,19 @@ struct PointInTimeCommand: ParsableCommand {
     var quiet = false
 
     func run() throws {
-        try reportingFailures {
-            let requested = try requestedPoint()
-            let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
-                "scanned \(sizeText(byteCount)) of WAL"
-            }
-            let history = try backingUp { () throws(BackupFailure) in
-                try ClusterHistory(directories: directories, report: report)
-            }
-            for warning in history.warnings { Console.error("martlet: warning: \(warning)") }
-            guard
-                let point = requested ?? history.recoverableTimes.last.map({ .time($0.upperBound) })
-            else {
-                throw CommandFailure(.badData, history.summary)
-            }
-            guard let out else { return Console.print(history.summary) }
-            try recover(history, at: point, to: out)
+        let requested = try requestedPoint()
+        let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
+            "scanned \(sizeText(byteCount)) of WAL"
         }
+        let history = try ClusterHistory(directories: directories, report: report)
+        for warning in history.warnings { Console.error("martlet: warning: \(warning)") }
+        guard
+            let point = requested ?? history.recoverableTimes.last.map({ .time($0.upperBound) })
+        else {
+            throw CommandFailure(.badData, history.summary)
+        }
+        guard let out else { return Console.print(history.summary) }
+        try recover(history, at: point, to: out)
     }
 
     /// Checks the options. `nil` stands for the latest time.
@@ -101,9 +97,7 @@ struct PointInTimeCommand: ParsableCommand {
     private func recover(_ history: ClusterHistory, at goal: RecoveryPlan.Point, to out: String)
         throws
     {
-        let plan = try backingUp { () throws(BackupFailure) in
-            try RecoveryPlan(history, at: goal)
-        }
+        let plan = try RecoveryPlan(history, at: goal)
         if let flush = plan.includedFlush {
             Console.error(
                 "martlet: warning: this state follows a flush at \(timestampText(flush))")
@@ -111,9 +105,8 @@ struct PointInTimeCommand: ParsableCommand {
         let report = progressReporter(isQuiet: quiet) { (progress: BackupProgress) in
             "recovered \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
         }
-        let done = try backingUp { () throws(BackupFailure) in
-            try RecoveredBackup.write(plan, to: out, version: Martlet.version, report: report)
-        }
+        let done = try RecoveredBackup.write(
+            plan, to: out, version: Martlet.version, report: report)
         let point =
             plan.excludedFlush.map { "before the flush at \(timestampText($0))" }
             ?? "at \(timestampText(plan.time))"

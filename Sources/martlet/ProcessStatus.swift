@@ -1,4 +1,5 @@
-import ArgumentParser
+import Backup
+import Bench
 
 /// The exit status of the process, after BSD's sysexits. Documented in docs/reference/configuration.md.
 enum ProcessStatus: Int32, CaseIterable, Error {
@@ -48,12 +49,33 @@ struct CommandFailure: Error {
     }
 }
 
-/// Runs a command's body; a failure is written to standard error and becomes the exit status.
-func reportingFailures(_ body: () throws -> Void) throws {
-    do {
-        try body()
-    } catch let failure as CommandFailure {
-        Console.error("martlet: \(failure.text)")
-        throw ExitCode(failure.status.rawValue)
+/// An error that ends the program with a message on standard error and a specific exit status.
+protocol ExitFailure: Error {
+    var status: ProcessStatus { get }
+    var description: String { get }
+}
+
+extension CommandFailure: ExitFailure {
+    var description: String { text }
+}
+
+extension BackupFailure: ExitFailure {
+    var status: ProcessStatus {
+        switch self {
+        case .unavailable, .sourceLost: .unavailable
+        case .file: .disk
+        case .damaged, .badImport, .badHistory: .badData
+        case .refused: .usage
+        }
+    }
+}
+
+extension BenchFailure: ExitFailure {
+    var status: ProcessStatus {
+        switch self {
+        case .unreachable: .unavailable
+        case .wrongReply: .internalError
+        case .impossible: .usage
+        }
     }
 }

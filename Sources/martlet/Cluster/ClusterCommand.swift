@@ -31,24 +31,22 @@ struct ClusterStatusCommand: ParsableCommand {
     var json = false
 
     func run() throws {
-        try reportingFailures {
-            let client = try admin.client()
-            repeat {
-                do {
-                    let report = try waitFor { try await client.reportEvenIfStarting() }
-                    if json {
-                        try Console.printJSON(report)
-                    } else {
-                        show(report, try waitFor { await client.history() })
-                    }
-                } catch let failure as CommandFailure where watch {
-                    Console.error("martlet: \(failure.text)")
+        let client = try admin.client()
+        repeat {
+            do {
+                let report = try waitFor { try await client.reportEvenIfStarting() }
+                if json {
+                    try Console.printJSON(report)
+                } else {
+                    show(report, try waitFor { await client.history() })
                 }
-                if watch {
-                    sleep(1)
-                }
-            } while watch
-        }
+            } catch let failure as CommandFailure where watch {
+                Console.error("martlet: \(failure.text)")
+            }
+            if watch {
+                sleep(1)
+            }
+        } while watch
     }
 
     private func show(_ report: StatusReport, _ history: HistoryReport?) {

@@ -21,12 +21,10 @@ struct ClusterRemoveCommand: ParsableCommand {
     var id: String
 
     func run() throws {
-        try reportingFailures {
-            var departure = try Departure(of: id, options)
-            let request = RemovalRequest(node: departure.node, cancel: cancel ? true : nil)
-            if cancel { return try departure.cancel { try await $0.request(request) } }
-            try departure.follow { try await $0.request(request) }
-        }
+        var departure = try Departure(of: id, options)
+        let request = RemovalRequest(node: departure.node, cancel: cancel ? true : nil)
+        if cancel { return try departure.cancel { try await $0.request(request) } }
+        try departure.follow { try await $0.request(request) }
     }
 }
 
@@ -52,12 +50,10 @@ struct ClusterReplaceCommand: ParsableCommand {
     var newID: String
 
     func run() throws {
-        try reportingFailures {
-            var departure = try Departure(of: oldID, options)
-            let request = DepartureRequest(
-                node: departure.node, successor: try departure.find(newID))
-            try departure.follow { try await $0.request(request) }
-        }
+        var departure = try Departure(of: oldID, options)
+        let request = DepartureRequest(
+            node: departure.node, successor: try departure.find(newID))
+        try departure.follow { try await $0.request(request) }
     }
 }
 
@@ -75,11 +71,9 @@ struct ClusterForgetCommand: ParsableCommand {
     var id: String
 
     func run() throws {
-        try reportingFailures {
-            var departure = try Departure(of: id, options)
-            let request = DepartureRequest(node: departure.node)
-            try departure.follow { try await $0.request(request) }
-        }
+        var departure = try Departure(of: id, options)
+        let request = DepartureRequest(node: departure.node)
+        try departure.follow { try await $0.request(request) }
     }
 }
 

@@ -31,19 +31,17 @@ struct HealthCommand: ParsableCommand {
     }
 
     func run() throws {
-        try reportingFailures {
-            let client = try admin.client()
-            if cluster { return try checkCluster(client) }
-            let path = live ? "/livez" : "/readyz"
-            let (status, body) = try waitFor { try await client.get(path) }
-            guard status != 200 else { return }
-            let readiness = try? JSONDecoder().decode(Readiness.self, from: body)
-            throw CommandFailure(
-                .unavailable,
-                readiness.map { "not ready: " + $0.missing.joined(separator: "; ") }
-                    ?? (try? JSONDecoder().decode(AdminOutcome.self, from: body))?.error
-                    ?? "\(client.address) answered \(path) with status \(status)")
-        }
+        let client = try admin.client()
+        if cluster { return try checkCluster(client) }
+        let path = live ? "/livez" : "/readyz"
+        let (status, body) = try waitFor { try await client.get(path) }
+        guard status != 200 else { return }
+        let readiness = try? JSONDecoder().decode(Readiness.self, from: body)
+        throw CommandFailure(
+            .unavailable,
+            readiness.map { "not ready: " + $0.missing.joined(separator: "; ") }
+                ?? (try? JSONDecoder().decode(AdminOutcome.self, from: body))?.error
+                ?? "\(client.address) answered \(path) with status \(status)")
     }
 
     private func checkCluster(_ client: AdminClient) throws {

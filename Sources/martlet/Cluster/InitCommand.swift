@@ -21,33 +21,31 @@ struct ClusterInitCommand: ParsableCommand {
     private static let pauseMicroseconds: UInt32 = 200_000
 
     func run() throws {
-        try reportingFailures {
-            let client = try admin.client()
-            let deadline = ContinuousClock.now + .seconds(timeout)
-            var isRequested = false
-            var shown = ""
-            while true {
-                var reason = "bootstrap was requested, and continues once all seeds have agreed"
-                do {
-                    let report = try waitFor { try await client.report() }
-                    if let id = report.cluster.id {
-                        return Console.print(
-                            isRequested
-                                ? "bootstrapped cluster \(id)"
-                                : "this node already belongs to cluster \(id): nothing was changed")
-                    }
-                    try waitFor { try await client.requestBootstrap() }
-                    isRequested = true
-                } catch let failure as CommandFailure {
-                    reason = failure.text
-                    if reason != shown { Console.print("waiting: \(reason)") }
-                    shown = reason
+        let client = try admin.client()
+        let deadline = ContinuousClock.now + .seconds(timeout)
+        var isRequested = false
+        var shown = ""
+        while true {
+            var reason = "bootstrap was requested, and continues once all seeds have agreed"
+            do {
+                let report = try waitFor { try await client.report() }
+                if let id = report.cluster.id {
+                    return Console.print(
+                        isRequested
+                            ? "bootstrapped cluster \(id)"
+                            : "this node already belongs to cluster \(id): nothing was changed")
                 }
-                guard ContinuousClock.now < deadline else {
-                    throw CommandFailure(.unavailable, "no cluster after \(timeout) s: \(reason)")
-                }
-                usleep(Self.pauseMicroseconds)
+                try waitFor { try await client.requestBootstrap() }
+                isRequested = true
+            } catch let failure as CommandFailure {
+                reason = failure.text
+                if reason != shown { Console.print("waiting: \(reason)") }
+                shown = reason
             }
+            guard ContinuousClock.now < deadline else {
+                throw CommandFailure(.unavailable, "no cluster after \(timeout) s: \(reason)")
+            }
+            usleep(Self.pauseMicroseconds)
         }
     }
 }

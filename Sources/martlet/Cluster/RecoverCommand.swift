@@ -27,34 +27,32 @@ struct ClusterRecoverCommand: ParsableCommand {
     private static let pauseMicroseconds: UInt32 = 200_000
 
     func run() throws {
-        try reportingFailures {
-            let client = try admin.client()
-            let report = try waitFor { try await client.report() }
-            let lost = report.nodes.filter { !$0.isAlive }
-            guard report.cluster.id != nil else {
-                throw CommandFailure(
-                    .unavailable,
-                    "\(client.address) belongs to no cluster yet: connect to a node that has data"
-                )
-            }
-            guard report.leaderlessCount > 0 else {
-                throw CommandFailure(
-                    .unavailable, "every shard has a leader: there is nothing to recover")
-            }
-            Console.print(Self.plan(for: lost, report))
-            guard yes || isConfirmed() else {
-                throw CommandFailure(.usage, "not confirmed: nothing was changed")
-            }
-            let request = RecoveryRequest(lost: lost.map(\.id))
-            try waitFor { try await client.request(request) }
-            try follow(client)
-            Console.print("Every shard has a leader again.")
-            if !lost.isEmpty {
-                Console.print(
-                    "Now replace each lost node: start an empty node, then run\n"
-                        + lost.map { "  martlet cluster replace \($0.id) NEW" }
-                        .joined(separator: "\n"))
-            }
+        let client = try admin.client()
+        let report = try waitFor { try await client.report() }
+        let lost = report.nodes.filter { !$0.isAlive }
+        guard report.cluster.id != nil else {
+            throw CommandFailure(
+                .unavailable,
+                "\(client.address) belongs to no cluster yet: connect to a node that has data"
+            )
+        }
+        guard report.leaderlessCount > 0 else {
+            throw CommandFailure(
+                .unavailable, "every shard has a leader: there is nothing to recover")
+        }
+        Console.print(Self.plan(for: lost, report))
+        guard yes || isConfirmed() else {
+            throw CommandFailure(.usage, "not confirmed: nothing was changed")
+        }
+        let request = RecoveryRequest(lost: lost.map(\.id))
+        try waitFor { try await client.request(request) }
+        try follow(client)
+        Console.print("Every shard has a leader again.")
+        if !lost.isEmpty {
+            Console.print(
+                "Now replace each lost node: start an empty node, then run\n"
+                    + lost.map { "  martlet cluster replace \($0.id) NEW" }
+                    .joined(separator: "\n"))
         }
     }
 

@@ -33,11 +33,9 @@ struct LocalCommand: ParsableCommand {
 
         /// Runs one verb on the cluster, and shows how it stands then.
         func change(_ body: (inout LocalCluster) throws -> Void) throws {
-            try reportingFailures {
-                var cluster = try LocalCluster(existing: dir)
-                try body(&cluster)
-                try show(cluster.report)
-            }
+            var cluster = try LocalCluster(existing: dir)
+            try body(&cluster)
+            try show(cluster.report)
         }
     }
 
@@ -81,13 +79,11 @@ struct LocalCommand: ParsableCommand {
         }
 
         func run() throws {
-            try reportingFailures {
-                var cluster = try openOrMake()
-                try cluster.start()
-                let missingCount = (nodes ?? 0) - cluster.state.nodes.count
-                if missingCount > 0 { try cluster.add(missingCount) }
-                try folder.show(cluster.report)
-            }
+            var cluster = try openOrMake()
+            try cluster.start()
+            let missingCount = (nodes ?? 0) - cluster.state.nodes.count
+            if missingCount > 0 { try cluster.add(missingCount) }
+            try folder.show(cluster.report)
         }
 
         private func openOrMake() throws -> LocalCluster {
@@ -134,10 +130,8 @@ struct LocalCommand: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show the nodes' processes.")
         @OptionGroup var folder: FolderOptions
         func run() throws {
-            try reportingFailures {
-                let cluster = try LocalCluster(existing: folder.dir, isReadOnly: true)
-                try folder.show(cluster.reportWithProgress())
-            }
+            let cluster = try LocalCluster(existing: folder.dir, isReadOnly: true)
+            try folder.show(cluster.reportWithProgress())
         }
     }
 

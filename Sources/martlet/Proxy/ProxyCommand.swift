@@ -44,29 +44,27 @@ struct ProxyCommand: ParsableCommand {
     private typealias Reload = @Sendable () -> Result<NodeSettings, SettingsError>?
 
     func run() throws {
-        try reportingFailures {
-            let flags = insecure ? settings + ["--security.insecure=true"] : settings
-            let load: @Sendable () -> Result<NodeSettings, SettingsError> = { [config] in
-                Result { () throws(SettingsError) in
-                    try NodeSettings.load(
-                        file: config, environment: Array(ProcessInfo.processInfo.environment),
-                        flags: flags, runtimeParameters: runtimeParameterNames(), isProxy: true)
-                }
+        let flags = insecure ? settings + ["--security.insecure=true"] : settings
+        let load: @Sendable () -> Result<NodeSettings, SettingsError> = { [config] in
+            Result { () throws(SettingsError) in
+                try NodeSettings.load(
+                    file: config, environment: Array(ProcessInfo.processInfo.environment),
+                    flags: flags, runtimeParameters: runtimeParameterNames(), isProxy: true)
             }
-            let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
-            guard !check else {
-                let credentials = try watchCredentials(of: loaded, isProxy: true, log: { _, _ in })
-                if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
-                for text in credentials.current.warnings {
-                    Console.error("martlet: warning: \(text)")
-                }
-                return Console.print("the settings are valid")
-            }
-            let isRepeatable = ![config, loaded.proxySecretFile?.path].contains {
-                $0.map(CredentialWatch.isStream) == true
-            }
-            try Self.serve(loaded) { isRepeatable ? load() : nil }
         }
+        let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
+        guard !check else {
+            let credentials = try watchCredentials(of: loaded, isProxy: true, log: { _, _ in })
+            if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
+            for text in credentials.current.warnings {
+                Console.error("martlet: warning: \(text)")
+            }
+            return Console.print("the settings are valid")
+        }
+        let isRepeatable = ![config, loaded.proxySecretFile?.path].contains {
+            $0.map(CredentialWatch.isStream) == true
+        }
+        try Self.serve(loaded) { isRepeatable ? load() : nil }
     }
 
     private static func serve(_ settings: NodeSettings, reload: @escaping Reload) throws {

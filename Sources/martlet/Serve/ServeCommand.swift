@@ -46,39 +46,37 @@ struct ServeCommand: ParsableCommand {
     var settings: [String] = []
 
     func run() throws {
-        try reportingFailures {
-            let flags = insecure ? settings + ["--security.insecure=true"] : settings
-            let load: @Sendable () -> Result<NodeSettings, SettingsError> = { [config] in
-                Result { () throws(SettingsError) in
-                    try NodeSettings.load(
-                        file: config, environment: Array(ProcessInfo.processInfo.environment),
-                        flags: flags, runtimeParameters: runtimeParameterNames())
-                }
+        let flags = insecure ? settings + ["--security.insecure=true"] : settings
+        let load: @Sendable () -> Result<NodeSettings, SettingsError> = { [config] in
+            Result { () throws(SettingsError) in
+                try NodeSettings.load(
+                    file: config, environment: Array(ProcessInfo.processInfo.environment),
+                    flags: flags, runtimeParameters: runtimeParameterNames())
             }
-            let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
-            guard !check else {
-                let credentials = try watchCredentials(of: loaded, log: { _, _ in })
-                if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
-                if let text = credentials.mismatch { Console.error("martlet: \(text)") }
-                if loaded.tls.mode == .off, loaded.tls.certificatePath != nil {
-                    Console.error("martlet: tls.cert-file is not used, since tls.mode is \"off\"")
-                }
-                for text in credentials.current.warnings + PathCheck.warnings(for: loaded) {
-                    Console.error("martlet: warning: \(text)")
-                }
-                return Console.print("the settings are valid")
-            }
-            let writer = try LogWriter(path: loaded.logFile)
-            defer { writer.flush() }
-            let isRepeatable = ![config, loaded.secretFile?.path, loaded.proxySecretFile?.path]
-                .contains {
-                    $0.map(CredentialWatch.isStream) == true
-                }
-            try NodeServer(
-                settings: loaded, writer: writer,
-                foundsAlone: !service || loaded.cluster.isStandalone
-            ).run { isRepeatable ? load() : nil }
         }
+        let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
+        guard !check else {
+            let credentials = try watchCredentials(of: loaded, log: { _, _ in })
+            if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
+            if let text = credentials.mismatch { Console.error("martlet: \(text)") }
+            if loaded.tls.mode == .off, loaded.tls.certificatePath != nil {
+                Console.error("martlet: tls.cert-file is not used, since tls.mode is \"off\"")
+            }
+            for text in credentials.current.warnings + PathCheck.warnings(for: loaded) {
+                Console.error("martlet: warning: \(text)")
+            }
+            return Console.print("the settings are valid")
+        }
+        let writer = try LogWriter(path: loaded.logFile)
+        defer { writer.flush() }
+        let isRepeatable = ![config, loaded.secretFile?.path, loaded.proxySecretFile?.path]
+            .contains {
+                $0.map(CredentialWatch.isStream) == true
+            }
+        try NodeServer(
+            settings: loaded, writer: writer,
+            foundsAlone: !service || loaded.cluster.isStandalone
+        ).run { isRepeatable ? load() : nil }
     }
 }
 

@@ -68,12 +68,10 @@ struct WorkloadCommand: ParsableCommand {
         partsPerMillion: 6_000, slackMilliseconds: 10)
 
     func run() throws {
-        try reportingFailures {
-            SignalWatcher.ignoreBrokenPipes()
-            let verdict = try work()
-            try Console.printJSON(verdict)
-            if !verdict.violations.isEmpty { throw ExitCode.failure }
-        }
+        SignalWatcher.ignoreBrokenPipes()
+        let verdict = try work()
+        try Console.printJSON(verdict)
+        if !verdict.violations.isEmpty { throw ExitCode.failure }
     }
 
     /// The whole run.
