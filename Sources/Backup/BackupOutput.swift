@@ -1,6 +1,5 @@
 import EventLoop
 import Glibc
-import Primitives
 
 /// Where a backup or an export goes: into a file, or by way of one to standard output.
 struct BackupOutput: ~Copyable {

@@ -1,5 +1,4 @@
 import Primitives
-import RESP
 
 /// The requests that one connection sends together, and the keys that their replies are for.
 struct RequestBatch {

@@ -2,7 +2,6 @@ import Client
 package import Commands
 import EventLoop
 import Glibc
-import Keyspace
 import Primitives
 import RESP
 

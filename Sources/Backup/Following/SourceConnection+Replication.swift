@@ -2,7 +2,6 @@ import Client
 import EventLoop
 import Glibc
 import Primitives
-import RESP
 
 /// A place in what a Redis server sends its replicas.
 struct ReplicationPlace: Equatable, Sendable {

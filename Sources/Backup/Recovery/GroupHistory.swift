@@ -1,4 +1,3 @@
-import EventLoop
 import Journal
 import ShardState
 import Primitives

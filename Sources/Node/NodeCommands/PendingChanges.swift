@@ -1,9 +1,7 @@
 import Commands
-import NodeProtocol
 import Primitives
 import Sessions
 import ShardState
-import Topology
 
 /// Changes of parameters, users and TLS that the control plane or the shell has yet to complete.
 ///

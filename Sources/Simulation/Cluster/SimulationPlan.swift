@@ -1,6 +1,5 @@
 package import Consensus
 package import Primitives
-import Topology
 package import Workloads
 
 /// The plan of a seed: everything that is drawn before its first event.

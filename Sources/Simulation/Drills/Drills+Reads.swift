@@ -1,4 +1,3 @@
-import Node
 import Primitives
 import RESP
 import Workloads

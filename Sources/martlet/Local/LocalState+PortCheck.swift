@@ -1,6 +1,5 @@
 import EventLoop
 import Primitives
-import Settings
 
 extension LocalState {
     /// Refuses nodes that could not start, before they have folders: their settings and numbers would stay.

@@ -2,7 +2,6 @@ import Admin
 import FoundationEssentials
 import Logging
 import Primitives
-import Settings
 
 /// Makes one line of each event: for people, or a JSON object.
 struct LineLogHandler: LogHandler {

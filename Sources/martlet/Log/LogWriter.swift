@@ -1,6 +1,5 @@
 import EventLoop
 import Glibc
-import Primitives
 
 /// Writes lines to a file or to standard error, on a thread of its own, so that a slow disk or a full pipe
 /// delays nothing else. Lines for which there is no room are dropped and counted.

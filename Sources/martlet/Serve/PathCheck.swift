@@ -1,6 +1,5 @@
 import Glibc
 import Primitives
-import Settings
 
 /// Predicts for `serve --check` whether the node can write its files. Creates nothing.
 ///
