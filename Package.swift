@@ -224,9 +224,7 @@ let package = Package(
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "ControlPlane",
                 "Telemetry",
-            ],
-            // tools/console puts it into ConsolePage.swift: the program is one file.
-            exclude: ["Console/console.html"], swiftSettings: cold),
+            ], swiftSettings: cold),
         .executableTarget(
             name: "martlet",
             dependencies: [

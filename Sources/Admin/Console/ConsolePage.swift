@@ -1,9 +1,9 @@
 // swift-format-ignore-file
-// Made by tools/console from console.html.
+// After editing the script or the style, run tools/console to update their hashes.
 
 /// The console, as `GET /` answers it.
 enum ConsolePage {
-    /// What the page may do in a browser.
+    /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
         "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-ZLg+H31PrshMQcY8KBcRgqGLaMnaFxqCp4wScrndJtw='; style-src 'sha256-42QRhi4SxYRskvl6WXDk+rhIdkAz5NvmOKSh2riPS7M='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
