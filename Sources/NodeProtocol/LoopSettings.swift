@@ -100,7 +100,9 @@ package struct LoopSettings: Sendable {
         hasLoopAffinity = node.hasLoopAffinity && loopCount > 1
         durability = node.durability
         raft = RaftSettings(node)
-        journal = JournalSettings(segmentByteCount: node.segmentByteCount, durability: durability)
+        // Segments consist of 8-byte words.
+        journal = JournalSettings(
+            segmentByteCount: node.segmentByteCount / 8 * 8, durability: durability)
         journal.isArchived = node.retentionMilliseconds > 0
         limits = node.limits
         // The loops share it equally.
