@@ -105,6 +105,16 @@ def check():
 
 
 @suite.test
+def odd_segment_size():
+    """a node with an odd segment size starts, and restarts with its data"""
+    with folder() as path:
+        base = free_base_port()
+        for count in (1, 2):
+            with serve(path, *ports(base), "--journal.segment-size", 2000001, base=base), RawClient("127.0.0.1", base, 20) as client:
+                assert client.run("INCR", "{ready}starts") == b":%d\r\n" % count
+
+
+@suite.test
 def environment():
     """settings come from the environment too, and an unknown one is refused"""
     with folder() as path, variables(MARTLET_NODE_DATA_DIR="elsewhere", MARTLET_SECURITY_PASSWORD="file:password"):
