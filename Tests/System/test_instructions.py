@@ -3,8 +3,11 @@
 
 valgrind counts what the thread of a node's loop executes. A client sends pipelines of 16 requests, each of which is one
 turn of the loop. A forwarded request is counted on the client's node, on the leader, and in a proxy. Each shard is on one of
-two nodes only, so that no count includes replication. Keys are in the sharded keyspace, unless a row says "standalone" or "numbered":
+two nodes only, so that those counts exclude replication. Keys are in the sharded keyspace, unless a row says "standalone" or "numbered":
 those use a numbered database, as the standalone port does by default.
+
+Replication and follower reads are counted in a second cluster, with one shard on two nodes. Each commit needs both nodes, so
+they work in lockstep however they are scheduled.
 """
 import contextlib
 import hashlib
@@ -22,6 +25,7 @@ import proxies
 from counting import Symbols, compile_library
 from harness import (MARTLET, ROOT, RawClient, Suite, end_process, folder, free_base_port, request,
                      wait_until)
+from released import RELEASES
 
 # Instructions a request. A change that needs more raises them, and the message of its commit gives the reason. A change
 # that needs fewer lowers them, or else the next one may waste what it saved. The test prints the numbers.
@@ -45,9 +49,47 @@ INSTRUCTIONS = {
     "proxied GET": 2330,
     "forwarded numbered GET": 2170,
     "leader of a forwarded numbered GET": 2500,
+    "unpipelined SET": 22550,
+    "unpipelined GET": 8380,
+    "replicated SET": 4385,
+    "follower of a replicated SET": 3020,
+    "follower GET": 2810,
+    "unpipelined follower GET": 26300,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
+
+# The counts that this file prints with the last release in MARTLET.
+RELEASE = "8fb30331"
+AT_RELEASE = {
+    "SET": 3161,
+    "GET": 1697,
+    "INCR": 3331,
+    "HSET": 3764,
+    "XADD": 6498,
+    "MULTI": 5075,
+    "EVALSHA": 18327,
+    "unlock script": 11953,
+    "XADD DELAY": 7520,
+    "work queue": 8544,
+    "blocked BRPOP": 11167,
+    "standalone SET": 3237,
+    "forwarded SET": 2474,
+    "forwarded GET": 2271,
+    "leader of a forwarded SET": 5028,
+    "leader of a forwarded GET": 2423,
+    "proxied GET": 2303,
+    "forwarded numbered GET": 2147,
+    "leader of a forwarded numbered GET": 2485,
+    "unpipelined SET": 22028,
+    "unpipelined GET": 8042,
+    "replicated SET": 4345,
+    "follower of a replicated SET": 2977,
+    "follower GET": 2743,
+    "unpipelined follower GET": 25757,
+}
+# By how much INSTRUCTIONS may exceed AT_RELEASE, so that small increases can't add up.
+DRIFT = 0.05
 
 # LoopShell.received(_:) handles messages of other threads, and is not counted: each second one of them asks for the state of
 # the node. With one loop, no request needs such messages.
@@ -70,6 +112,7 @@ UNLOCK = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL',
 TIMEOUT = 60
 
 suite = Suite("instructions")
+replicated_suite = Suite("instructions")
 
 
 def keys(tag: str) -> list[str]:
@@ -212,6 +255,7 @@ def functions(file: pathlib.Path, requests: int) -> str:
 
 def check(node: Node, client: RawClient, name: str, pipeline: list[list[str]]) -> None:
     """Counts the instructions of a request, prints them, and compares them with the table."""
+    batches = BATCHES_A_ROUND * PIPELINE // len(pipeline)
     send(client, pipeline, WARM_UP_BATCHES)
     node.counted()
     rounds = []
@@ -221,9 +265,9 @@ def check(node: Node, client: RawClient, name: str, pipeline: list[list[str]]) -
             send(client, [["DEL", words[1]] for words in pipeline], 1)
             send(client, pipeline, WARM_UP_BATCHES)
             node.control("--zero")
-        send(client, pipeline, BATCHES_A_ROUND)
+        send(client, pipeline, batches)
         rounds.append(node.counted())
-    compare(name, rounds, BATCHES_A_ROUND * len(pipeline))
+    compare(name, rounds, batches * len(pipeline))
 
 
 def check_batches(node: Node, name: str, run_batch: Callable[[], None], requests: int,
@@ -257,17 +301,26 @@ def tag_of_keys(client: RawClient, are_led_here: bool) -> str:
                 if client.run("GET", f"{{{tag}}}").startswith(b"-MOVED") != are_led_here)
 
 
+def forwards(client: RawClient) -> int:
+    return int(re.findall(rb"martlet_forwards:(\d+)", client.run("INFO", "stats"))[0])
+
+
 def select_database(client: RawClient, is_led_here: bool) -> None:
     """Selects a numbered database that the client's node leads, or else the other node."""
-    def forwards() -> list[bytes]:
-        return re.findall(rb"martlet_forwards:(\d+)", client.run("INFO", "stats"))
-
     def select_is_local(database: int) -> bool:
-        before = forwards()
+        before = forwards(client)
         send(client, [["SELECT", str(database)], ["SET", "probe", ""]], 1)
-        return forwards() == before
+        return forwards(client) == before
 
     assert is_led_here in map(select_is_local, range(1, 16)), "one node leads all numbered databases"
+
+
+@suite.test
+def drift(_: Servers) -> None:
+    """no limit has drifted far from the last release"""
+    assert RELEASE == list(RELEASES)[-1], "AT_RELEASE is not from the last release"
+    drifted = {name: f"{AT_RELEASE[name]} → {count}" for name, count in INSTRUCTIONS.items() if count > AT_RELEASE[name] * (1 + DRIFT)}
+    assert not drifted, f"more than {DRIFT:.0%} above release {RELEASE}: {drifted}"
 
 
 @suite.test_each(*PIPELINES)
@@ -341,7 +394,59 @@ def forwarded(name: str, servers: Servers) -> None:
         check(counted, client, name, PIPELINES[command](keys(tag)))
 
 
-def main() -> None:
+@suite.test_each("unpipelined SET", "unpipelined GET")
+def unpipelined(name: str, servers: Servers) -> None:
+    """a request with a loop iteration of its own takes no more instructions than it did"""
+    with RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT) as client:
+        key = keys(tag_of_keys(client, are_led_here=True))[:1]
+        send(client, PIPELINES["SET"](key), 1)
+        check(servers.counted, client, name, PIPELINES[name.split()[-1]](key))
+
+
+@replicated_suite.test_each("replicated SET", "follower of a replicated SET")
+def replication(name: str, leader: Node, follower: Node) -> None:
+    """replication takes no more instructions than it did"""
+    with RawClient("127.0.0.1", leader.cluster_port, TIMEOUT) as client:
+        check(follower if "follower" in name else leader, client, name, PIPELINES["SET"](keys("1000")))
+
+
+@replicated_suite.test_each("follower GET", "unpipelined follower GET")
+def follower_read(name: str, leader: Node, follower: Node) -> None:
+    """a follower read takes no more instructions than it did"""
+    names = keys("1000")[:1 if "unpipelined" in name else PIPELINE]
+    with RawClient("127.0.0.1", follower.plain_port, TIMEOUT) as client:
+        def is_served_locally() -> bool:
+            before = forwards(client)
+            send(client, PIPELINES["GET"](names), WARM_UP_BATCHES)
+            return forwards(client) == before
+
+        send(client, PIPELINES["SET"](names), 1)
+        wait_until(is_served_locally, TIMEOUT, "the follower serves reads")
+        before = forwards(client)
+        check(follower, client, name, PIPELINES["GET"](names))
+        assert forwards(client) == before, "the counted reads were forwarded"
+
+
+def check_replicated() -> None:
+    with folder() as path, contextlib.ExitStack() as stack:
+        clock = SlowClock(path)
+        bases = free_base_port(), free_base_port()
+        seeds = ",".join(f"127.0.0.1:{base + 10000}" for base in bases)
+        options = ["--cluster.seeds", seeds, "--cluster.secret", "secret of the test", "--cluster.shards", "1",
+                   "--cluster.balance", "false", "--raft.election-timeout", "2s"]
+        nodes = [stack.enter_context(node(path / str(base), clock, base, *options)) for base in bases]
+        for each in nodes:
+            wait_until(each.serves, 60, "both nodes serve")
+        with clock.slowed():
+            for each in nodes:
+                each.control("--instr=on")
+            with RawClient("127.0.0.1", nodes[0].cluster_port, TIMEOUT) as client:
+                if client.run("GET", "key").startswith(b"-MOVED"):
+                    nodes.reverse()
+            replicated_suite.check_all(*nodes)
+
+
+def check_unreplicated() -> None:
     with folder() as path, contextlib.ExitStack() as stack:
         clock = SlowClock(path)
         bases = free_base_port(), free_base_port()
@@ -361,8 +466,9 @@ def main() -> None:
             counted.control("--instr=on")
             proxy.control("--instr=on")
             suite.check_all(Servers(counted, other, proxy))
-    suite.end()
 
 
 if __name__ == "__main__":
-    main()
+    check_unreplicated()
+    check_replicated()
+    suite.end()
