@@ -12,6 +12,7 @@ from redis.crc import key_slot
 from redis.retry import Retry
 
 import harness
+from messages import decode
 
 SETTINGS = ("node.loops=2", harness.ROUND_ROBIN, "journal.segment-size=1mb")
 GO_REDIS = "go-redis(,go1.25.0)"
@@ -120,6 +121,13 @@ def test_redis_py_sees_each_key_once(single_shard, strategy):
             assert client.set(key, key) and client.get(key) == key
         assert sorted(client.scan_iter()) == sorted(keys)
         assert client.dbsize(target_nodes=client.ALL_NODES) == len(keys)
+
+
+def test_redis_py_5_0_learns_the_followers_from_a_slot_without_keys(single_shard):
+    with connect(single_shard[0], "redis-py") as client:
+        assert client.run("CLIENT", "SETINFO", "LIB-VER", "5.0.8") == OK
+        rows = decode(client.run("CLUSTER", "SLOTS"))
+        assert [(first, last, len(nodes)) for first, last, *nodes in rows] == [(0, 16383, 1), (16384, 16384, 3)]
 
 
 def test_redis_py_keeps_a_primary_that_loses_only_the_last_slot(single_shard):

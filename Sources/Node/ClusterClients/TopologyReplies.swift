@@ -53,12 +53,9 @@ struct TopologyReplies {
 
     func writeSlots(into writer: inout ReplyWriter) {
         var rows = ranges.map { (slots: $0.slots, nodes: listedNodes(of: $0)) }
-        if listing == .contacts, let last = ranges.last, !last.followers.isEmpty,
+        if case .contacts(let slot) = listing, let last = ranges.last, !last.followers.isEmpty,
             ranges.allSatisfy({ $0.primary.node.id == last.primary.node.id })
         {
-            // redis-py learns the nodes of a repeated slot, but routes by its first row. It would demote the leader of all shards
-            // after a MOVED to a replica in that row.
-            let slot = last.slots.upperBound
             rows.append((slot...slot, [last.primary] + last.followers))
         }
         writer.array(rows.count)
