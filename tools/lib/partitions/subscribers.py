@@ -35,7 +35,7 @@ def needless_disconnects(traffic: Traffic, faults: Sequence[tuple[float, float, 
     """
     def removal_end(begin: float, end: float, entry: Planned) -> float:
         left = (moment for moment, node in departures if node == entry.fault.node and moment >= begin)
-        return max(end, min(left, default=NEVER if entry.fault.is_asked else end))
+        return max(end, min(left, default=NEVER if getattr(entry.fault, "is_asked", False) else end))
 
     faults = [(begin, removal_end(begin, end, entry) if entry.name == "remove" else end, entry) for begin, end, entry in faults]
     found = []
