@@ -50,6 +50,12 @@ extension Replicas {
                         break
                     }
                     if !facts.beginsWithKey { needsKey = false }
+                    // A script's text or digest needs no slot.
+                    if !facts.beginsWithKey, facts.path == .general, outline.key != nil {
+                        used &+= outline.byteCount
+                        ahead.append(parsed, hints)
+                        continue
+                    }
                 }
             } else {
                 outline = Outline(of: rest, by: parser)

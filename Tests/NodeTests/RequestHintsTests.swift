@@ -1,12 +1,11 @@
-import Commands
+import Journal
+import NodeProtocol
 import Primitives
 import RESP
 import ShardState
 import Testing
 
 @Suite struct RequestHintsTests {
-    private static let table = DispatchTable(.standard)
-
     @Test(arguments: [
         ("GET k", FastPath.read), ("SET k v", .write), ("SET k v NX", .single),
         ("HSCAN k 0", .single), ("APPEND k v", .single), ("PUBLISH c m", .message),
@@ -20,7 +19,9 @@ import Testing
         var frame = RequestFrame()
         _ = try RequestParser().parse(bytes.span, into: &frame)
         var hints = RequestHints()
-        hints.classify(Request(bytes: bytes.span, frame: frame), byteLimit: 100, Self.table)
+        let executor = CommandExecutor(
+            LoopSettings(nodeID: NodeID(1), journal: JournalSettings()), seed: 0)
+        executor.classify(Request(bytes: bytes.span, frame: frame), byteLimit: 100, &hints)
         #expect(hints.path == path)
     }
 }

@@ -131,8 +131,8 @@ extension LoopCore {
         let name = request[1]
         let slot = database.slot ?? SlotID(key: name)
         var hints = RequestHints(slot: database.isSharded ? slot : nil)
-        hints.classify(
-            request, byteLimit: services.settings.limits.writeByteCount, services.executor.table)
+        services.executor.classify(
+            request, byteLimit: services.settings.limits.writeByteCount, &hints)
         // A pipelined or large `PUBLISH` would overtake a deferred subscription.
         if hints.path == .general, hints.row >= 0,
             case .session(let command) = services.executor.table.rows[Int(hints.row)].kind,
@@ -363,9 +363,8 @@ extension LoopCore {
         let errorCount = services.connections.writer.errorCount
         var hints = hints
         if hints.row < 0 {
-            hints.classify(
-                request, byteLimit: services.settings.limits.writeByteCount, services.executor.table
-            )
+            services.executor.classify(
+                request, byteLimit: services.settings.limits.writeByteCount, &hints)
         }
         var row = Int(hints.row)
         let disposition: Disposition

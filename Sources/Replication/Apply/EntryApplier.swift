@@ -295,7 +295,7 @@ struct EntryApplier {
     }
 
     /// Compiled for each kind of run, so that the writes of the leader's own clients pay nothing for tags or messages.
-    @inline(__always)
+    @inline(always)
     private func run(
         _ kind: Run, _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,

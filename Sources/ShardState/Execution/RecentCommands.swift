@@ -110,7 +110,7 @@ package struct RecentCommands {
         (last.argumentCount, last.name) = (request.count, request.arguments[0])
         last.facts.row = Int16(row)
         guard table.rows[row].acceptsCount(request.count) else { return }
-        last.facts.path = FastPath(row: row, argumentCount: request.count, table)
+        last.facts.path = FastPath(table.rows[row], argumentCount: request.count)
         last.facts.beginsWithKey = table.rows[row].keys.first == 1
         last.facts.alwaysBlocks = table.rows[row].alwaysBlocks
         last.facts.isPlainWrite = table.rows[row].isPlainWrite || last.facts.path == .message

@@ -20,15 +20,15 @@ package enum FastPath: UInt8, Sendable {
 
     /// The part of the rule that requests with the same command and argument count share.
     @inline(always)
-    init(row: Int, argumentCount: Int, _ table: borrowing DispatchTable) {
-        if !table.rows[row].acceptsCount(argumentCount) {
+    init(_ row: DispatchTable.Row, argumentCount: Int) {
+        if !row.acceptsCount(argumentCount) {
             self = .general
-        } else if !table.rows[row].isSimple {
-            self = table.rows[row].isMessage ? .message : .general
-        } else if table.rows[row].isPlainRead {
+        } else if !row.isSimple {
+            self = row.isMessage ? .message : .general
+        } else if row.isPlainRead {
             self = .read
         } else {
-            self = argumentCount < table.rows[row].onlyLoggedCount ? .write : .single
+            self = argumentCount < row.onlyLoggedCount ? .write : .single
         }
     }
 
@@ -50,17 +50,19 @@ package struct RequestHints: Sendable {
     package init(slot: SlotID? = nil) {
         self.slot = slot
     }
+}
 
-    /// Sets ``row`` and ``path`` for a request outside a pipeline.
-    @inline(always)
-    package mutating func classify(
-        _ request: borrowing Request, byteLimit: Int, _ table: borrowing DispatchTable
-    ) {
-        guard let found = table.names.find(request[0]) else { return }
-        row = Int16(truncatingIfNeeded: found)
-        path = FastPath(row: found, argumentCount: request.count, table)
-        guard path != .general else { return }
-        path = path.restricted(key: request[1], byteCount: request.bytes.count, limit: byteLimit)
+extension CommandExecutor {
+    /// Sets the row and path of a request outside a pipeline. As an argument, the table would be copied.
+    @inline(never)
+    package func classify(_ request: borrowing Request, byteLimit: Int, _ hints: inout RequestHints)
+    {
+        guard let row = table.names.find(request[0]) else { return }
+        hints.row = Int16(truncatingIfNeeded: row)
+        hints.path = FastPath(table.rows[row], argumentCount: request.count)
+        guard hints.path != .general else { return }
+        hints.path = hints.path.restricted(
+            key: request[1], byteCount: request.bytes.count, limit: byteLimit)
     }
 }
 
