@@ -37,6 +37,8 @@ import Testing
                 text += try String(contentsOf: folder.appending(path: path), encoding: .utf8)
             }
         }
+        let growth = sources.appending(path: "Primitives/Settings/GrowthSettings.swift")
+        text += try String(contentsOf: growth, encoding: .utf8)
         let quoted = Set(text.utf8.split(separator: UInt8(ascii: "\"")).map { Array($0) })
         let byConstant = [ParameterTable.redisVersion.name, ParameterTable.minReplicas.name]
         for parameter in ParameterTable.all

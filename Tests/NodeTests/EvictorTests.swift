@@ -52,6 +52,7 @@ import Testing
     func victims(areRewritten: Bool) throws {
         let shard = cache(ShardRig.leader())
         let machine = shard.ownedMachine
+        shard.local.attach(machine)
         ask(shard)
         var work = 0
         let chosen = evictor.chooseVictims(
