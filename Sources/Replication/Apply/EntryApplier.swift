@@ -271,79 +271,59 @@ struct EntryApplier {
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
         _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout LoopServices
     ) -> Int {
-        guard services.settings.takesShortWay, !services.executor.calls.timesEach else { return 0 }
-        guard let body = services.executor.table.bodies[row].write else {
-            guard let kind = services.executor.table.heard[row].message?.kind else { return 0 }
-            return run(
-                .messages(kind), row, &ahead, of: &applying, payload, operations, &meter, &services)
+        if services.executor.table.rows[row].isMessage {
+            return runMessages(row, &ahead, of: &applying, payload, operations, &meter, &services)
         }
-        applying.context.mayWait = true
         if ahead.peek()?.note.command.tagging == EntryPayload.Tagging.none {
-            return run(
-                .writes(body, areTagged: false), row, &ahead, of: &applying, payload, operations,
-                &meter, &services)
+            return runEqualWrites(
+                areTagged: false, row, &ahead, of: &applying, payload, operations, &meter, &services
+            )
         }
-        return run(
-            .writes(body, areTagged: true), row, &ahead, of: &applying, payload, operations, &meter,
-            &services)
+        return runEqualWrites(
+            areTagged: true, row, &ahead, of: &applying, payload, operations, &meter, &services)
     }
 
-    private enum Run {
-        case writes(WriteBody, areTagged: Bool)
-        /// They change no key, so listeners to keys don't end the run.
-        case messages(TopicKind)
-    }
-
-    /// Compiled for each kind of run, so that the writes of the leader's own clients pay nothing for tags or messages.
-    @inline(always)
-    private func run(
-        _ kind: Run, _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
+    /// Compiled twice, so that the writes of the leader's own clients pay nothing for tags.
+    @inline(__always)
+    private func runEqualWrites(
+        areTagged: Bool, _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
         _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout LoopServices
     ) -> Int {
+        guard services.settings.takesShortWay, !services.executor.calls.timesEach,
+            let body = services.executor.table.bodies[row].write
+        else { return 0 }
         let (firstNumber, hasClients) = (applying.number, applying.batch != nil)
         let handsOut = services.executor.table.rows[row].handsOut
         if hasClients { services.executor.calls.begin() }
+        applying.context.mayWait = true
         while !meter.isSpent, let (parsed, next) = ahead.peek(), next.plainRow == row,
+            (next.command.tagging != .none) == areTagged,
             parsed.byteCount <= briefByteCount,
             !hasClients || operations[applying.operation].isWrite,
+            !machine.isHeard || services.settings.fault == .runWakesNobody,
+            machine.keyspace.shardedStreamCount == 0,
             machine.slots.serves(next.command.location.slot)
         {
-            var mayHaveTag = true
-            if case .writes(_, let areTagged) = kind {
-                guard (next.command.tagging != .none) == areTagged,
-                    !machine.isHeard || services.settings.fault == .runWakesNobody,
-                    machine.keyspace.shardedStreamCount == 0
-                else { break }
-                mayHaveTag = areTagged
-            }
             ahead.skip(1)
             applying.begin(next.command)
-            let tag = mayHaveTag ? applying.takeTag(of: next.command, in: payload) : .none
+            let tag = areTagged ? applying.takeTag(of: next.command, in: payload) : .none
             let request = ahead.request(parsed, in: payload.extracting(next.command.request))
             let reply = services.connections.beginReplyInPlace(
                 hasClients ? operations[applying.operation].ticket : nil, tag: tag)
             let (session, errorCount) = (reply.recipient, services.connections.writer.errorCount)
-            switch kind {
-            case .messages(let topic):
-                let count = local.send(
-                    .message, topic, channel: request[1], text: request[2],
-                    work: &services.executor.workInTurn)
-                services.connections.writer.integer(count)
-            case .writes(let body, _):
-                applying.context.touchesKeys = services.touchesKeys(session)
-                services.executor.write(
-                    plain: body, handsOut: handsOut, request, on: machine, &applying.context,
-                    into: &services.connections.writer)
-                if applying.context.report.isSuspended {
-                    services.connections.cancelReply(reply)
-                    let ticket = applying.takeOperation(of: operations.span)?.ticket
-                    services.suspend(
-                        row, request.bytes, isRead: false, applying.context, for: ticket, tag: tag)
-                    return applying.number &- firstNumber
-                }
-                services.replaceTooLongReplyOfWrite()
+            applying.context.touchesKeys = services.touchesKeys(session)
+            services.executor.write(
+                plain: body, handsOut: handsOut, request, on: machine, &applying.context,
+                into: &services.connections.writer)
+            if applying.context.report.isSuspended {
+                services.connections.cancelReply(reply)
+                let ticket = applying.takeOperation(of: operations.span)?.ticket
+                services.suspend(
+                    row, request.bytes, isRead: false, applying.context, for: ticket, tag: tag)
+                break
             }
+            services.replaceTooLongReplyOfWrite()
             if hasClients {
                 applying.operation &+= 1
                 services.countCall(
@@ -353,7 +333,47 @@ struct EntryApplier {
             }
             if tag.isSet { keepReceipt(services.connections.writer, for: tag) }
             services.connections.endReplyInPlace(reply, into: &services.outbox)
-            if case .writes = kind { services.executor.workInTurn += applying.context.report.work }
+            services.executor.workInTurn += applying.context.report.work
+            meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
+        }
+        return applying.number &- firstNumber
+    }
+
+    /// The same for messages, which change no key and so need not care who listens to keys.
+    @inline(never)
+    private func runMessages(
+        _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
+        of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
+        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout LoopServices
+    ) -> Int {
+        guard services.settings.takesShortWay, !services.executor.calls.timesEach,
+            let kind = services.executor.table.heard[row].message?.kind
+        else { return 0 }
+        let (firstNumber, hasClients) = (applying.number, applying.batch != nil)
+        if hasClients { services.executor.calls.begin() }
+        while !meter.isSpent, let (parsed, next) = ahead.peek(), next.plainRow == row,
+            parsed.byteCount <= briefByteCount,
+            !hasClients || operations[applying.operation].isWrite,
+            machine.slots.serves(next.command.location.slot)
+        {
+            ahead.skip(1)
+            applying.begin(next.command)
+            let tag = applying.takeTag(of: next.command, in: payload)
+            let request = ahead.request(parsed, in: payload.extracting(next.command.request))
+            let count = local.send(
+                .message, kind, channel: request[1], text: request[2],
+                work: &services.executor.workInTurn)
+            let reply = services.connections.beginReplyInPlace(
+                hasClients ? operations[applying.operation].ticket : nil, tag: tag)
+            services.connections.writer.integer(count)
+            if hasClients {
+                applying.operation &+= 1
+                services.countCall(
+                    row, request.bytes, of: reply.recipient, hasFailed: false,
+                    sharesReading: applying.number < applying.commandCount)
+            }
+            if tag.isSet { keepReceipt(services.connections.writer, for: tag) }
+            services.connections.endReplyInPlace(reply, into: &services.outbox)
             meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
         }
         return applying.number &- firstNumber
