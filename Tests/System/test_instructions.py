@@ -50,11 +50,11 @@ INSTRUCTIONS = {
     "forwarded numbered GET": 2170,
     "leader of a forwarded numbered GET": 2500,
     "unpipelined SET": 22550,
-    "unpipelined GET": 8380,
+    "unpipelined GET": 8300,
     "replicated SET": 4385,
     "follower of a replicated SET": 3020,
     "follower GET": 2810,
-    "unpipelined follower GET": 26300,
+    "unpipelined follower GET": 25600,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
