@@ -40,13 +40,9 @@ def test_readme_example(port: int, name: str) -> None:
 def test_benchmark_page_is_generated_from_its_data() -> None:
     document = json.loads((harness.ROOT / "docs/benchmarks.json").read_text())
     text = (harness.ROOT / "docs/benchmarks.md").read_text()
-    if any("run" in result for result in document["results"]):
-        # Rows of several runs have the detailed report's format.
-        assert text == f"{report.markdown(document)}\n## How to measure\n\n{page.HOW_TO_MEASURE}\n"
-    else:
-        assert text == page.markdown(document)
-        assert README == page.with_summary(README, document)
-        assert len(text.split()) <= 2000
+    assert text == page.markdown(document)
+    assert README == page.with_summary(README, document)
+    assert len(text.split()) <= 2000
     results = report.leading_results(document)
     assert results, "run tools/bench --publish"
     assert standalone_port.svg(results) == (harness.ROOT / "docs" / standalone_port.CHART).read_text()
