@@ -117,6 +117,8 @@ def main(description: str) -> int:
     if arguments.publish and standalone_port.missing_peers():
         sys.exit(f"--publish needs {page.PEERS} on the PATH")
     if not arguments.no_build and "MARTLET" not in os.environ:
+        # With a cached build plan, SwiftPM skips the plugin that records the commit.
+        subprocess.run(["tools/commit-id", ".build/commit_id.h"], cwd=harness.ROOT, check=True)
         build = ["swift", "build", "-c", "release", "--product", "martlet"]
         if subprocess.run(build, cwd=harness.ROOT).returncode:
             return 1
