@@ -274,7 +274,7 @@ extension Replicas: ApplyHost {
             shards[shard].slotsSince = entry
             indexSlots(by: services.cluster)
         case .expired(let reachedLimit):
-            // There may be more to do: the next tick goes on.
+            // The next tick continues any remaining work.
             if reachedLimit { lastExpiryAt = .zero }
             shards[shard].expiryPacer.noteStep(reachedLimit: reachedLimit)
         case .evicted(let database, let byteCount, let history):
