@@ -2,6 +2,7 @@ import Commands
 import Primitives
 import Sessions
 import ShardState
+import Topology
 
 /// A loop's ends of its feeds: one for each shard that its clients listen to (``FeedChunk``).
 ///
@@ -32,6 +33,7 @@ package struct Feeds {
         fileprivate var needsSync = false
         var heardAt: Instant
         fileprivate var beatAt = Instant.zero
+        fileprivate var announcedAt = Instant.zero
         fileprivate var retryAt = Instant.zero
         /// By when it must have ended, since ``target`` leads no more, or can't be reached.
         var lastChance: Instant?
@@ -115,7 +117,7 @@ package struct Feeds {
         topics: [(kind: TopicKind, name: [UInt8], count: Int)],
         waiting: [(number: UInt64, askedAt: Instant)], isLate: Bool, now: Instant
     ) {
-        lastAttempt &+= 1
+        lastAttempt = max(1, lastAttempt &+ 1)
         self[group].target = target
         self[group].end = FeedEnd(group: group, attempt: lastAttempt)
         self[group].needsSync = true
@@ -166,6 +168,26 @@ package struct Feeds {
         guard now.milliseconds(since: self[group].beatAt) >= FeedTimes.beat else { return }
         self[group].beatAt = now
         tell(group, .sync, number: self[group].askedNumber)
+    }
+
+    /// Reminds the shard's other replicas of a feed that can resume, so that the next leader waits for it.
+    mutating func announce(_ group: GroupID, now: Instant, _ services: borrowing LoopServices) {
+        guard self[group].delivered != nil,
+            now.milliseconds(since: self[group].announcedAt) >= FeedTimes.beat
+        else { return }
+        self[group].announcedAt = now
+        let loop = services.cluster.loop(of: group)
+        for member in services.cluster.directory.shards[group]?.replicas ?? [] {
+            var target = ForwardTarget.node(member.node)
+            if member.node == services.settings.nodeID {
+                target = loop == services.settings.loopIndex ? .here(.zero) : .loop(loop)
+            } else if services.outbox.bulkLinks[member.node] == nil {
+                continue
+            }
+            guard target != self[group].target else { continue }
+            lastChunks.append((target, FeedChunk(presenceIn: group)))
+            hasUnsent = true
+        }
     }
 
     /// Hands out what the leaders are to be sent.

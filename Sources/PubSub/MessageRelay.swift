@@ -27,6 +27,8 @@ package struct MessageRelay {
         /// How many items the request in flight acknowledges.
         var sentCount: Int?
         var retryAt = Instant.zero
+        /// Whether its last request has failed. One that only waits, as for a long script, has not.
+        var hasFailed = false
     }
 
     private struct Pending {
@@ -56,12 +58,15 @@ package struct MessageRelay {
 
     package var isIdle: Bool { @inline(__always) get { sources.isEmpty } }
 
-    /// The shards whose replies wait for a long relay that is making progress.
-    package func delayedGroups(now: Instant) -> [GroupID] {
+    private var hasFailure: Bool { lines.contains { $1.hasFailed && !$1.items.isEmpty } }
+
+    /// The shards whose replies wait for a long relay that is making progress, or for a busy owner.
+    package func delayedGroups(now: Instant, isLeader: (GroupID) -> Bool) -> [GroupID] {
         sources.compactMap { group, source in
             guard let since = source.pending.first?.since,
                 now.milliseconds(since: since) >= delayMilliseconds,
                 now.milliseconds(since: source.progressAt) < delayMilliseconds
+                    || !hasFailure && isLeader(group)
             else { return nil }
             return group
         }
@@ -117,7 +122,8 @@ package struct MessageRelay {
         guard let first = services.connections[session].output.take().first,
             let count = lines[valueAt: line].sentCount.take()
         else { return relayed }
-        guard first == UInt8(ascii: "+") else {
+        lines[valueAt: line].hasFailed = first != UInt8(ascii: "+")
+        if lines[valueAt: line].hasFailed {
             lines[valueAt: line].retryAt = now.advanced(milliseconds: retryMilliseconds)
             return relayed
         }
@@ -131,9 +137,9 @@ package struct MessageRelay {
         return relayed
     }
 
-    /// Answers the clients that have waited too long for an owner. Their writes are committed, and their messages stay queued.
+    /// Fails the requests that have waited too long for an owner. Their messages stay queued, but later ones may overtake them.
     package mutating func tick(now: Instant, using services: inout LoopServices) {
-        guard !services.stalls.isRecovering(now: now) else { return }
+        guard hasFailure, !services.stalls.isRecovering(now: now) else { return }
         for index in 0..<sources.count {
             let removedCount = sources[valueAt: index].removedCount
             let first = max(0, sources[valueAt: index].expiredCount - removedCount)
@@ -144,7 +150,10 @@ package struct MessageRelay {
                 guard now.milliseconds(since: since) >= services.settings.unknownMilliseconds else {
                     break
                 }
-                Self.answer(&sources[valueAt: index].pending[place].order, using: &services)
+                sources[valueAt: index].pending[place].order.reply = []
+                if let ticket = sources[valueAt: index].pending[place].order.ticket.take() {
+                    services.fail(ticket, overdueError)
+                }
                 sources[valueAt: index].expiredCount = removedCount + place + 1
             }
         }
@@ -210,6 +219,8 @@ package struct MessageRelay {
     }
 }
 
+private let overdueError =
+    "UNCERTAIN the writes are committed, but the messages still wait for their channel's shard"
 private let retryMilliseconds = 50
 private let delayMilliseconds = 250
 private let requestByteCount = 256 << 10

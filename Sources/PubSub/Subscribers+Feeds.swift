@@ -48,6 +48,11 @@ extension Subscribers {
             group, at: target, topics: wanted.map { ($0.kind, $0.name, $0.topic.wantedCount) },
             waiting: changes.waiting(for: group, after: feeds[group].position), isLate: isLate,
             now: now)
+        for (kind, name, topic) in wanted where feeds[group].delivered != nil && !changes.isEmpty {
+            let count = startedMembers(kind, name, in: group).count
+            guard count != max(1, topic.wantedCount) else { continue }
+            feeds.tell(group, .confirmed, detail: kind.rawValue, number: UInt64(count), name: name)
+        }
         if group == services.cluster.channelHub, services.countMirror.isOn {
             feeds.tell(group, .mirror, detail: 1)
         }
@@ -80,6 +85,12 @@ extension Subscribers {
                 feeds.remove(group, now: now)
             } else {
                 feeds.beat(group, now: now)
+                // Patterns have a feed at every shard, but only the hub counts them.
+                if feeds[group].topicCount > 0
+                    || wideTopicCount > 0 && group == services.cluster.channelHub
+                {
+                    feeds.announce(group, now: now, services)
+                }
             }
         }
     }

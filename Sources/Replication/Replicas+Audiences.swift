@@ -62,7 +62,7 @@ extension Replicas {
     mutating func tickAudiences(now: Moment, using services: inout LoopServices) {
         for shard in shards.indices {
             let local = shards[shard].local
-            if local.audience.term != nil {
+            if local.audience.needsTick {
                 local.audience.tick(isLeader: shards[shard].isLeader, now: now.boot)
             }
             if !local.recentChannels.isEmpty {
@@ -94,6 +94,8 @@ extension Replicas {
         let (machine, stamp) = (shards[shard].machine, shards[shard].appliedStamp)
         let hadShardedStreams = shards[shard].loan?.summary.hasShardedStreams ?? false
         hasAudience = true
+        // A new leader may now await this listener.
+        if local.audience.term != shards[shard].raft.term { shards[shard].viewTurn = 0 }
         local.audience.receive(
             chunk, from: address, isLeader: shards[shard].isLeader,
             hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader

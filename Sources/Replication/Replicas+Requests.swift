@@ -51,7 +51,9 @@ extension Replicas {
             certainRoom: shards[shard].local.memory.hasQuota ? 0 : left,
             hasLongRequest: shards[shard].longRequest != nil,
             holdsWrites: shards[shard].holdsWrites || writeGate.isPaused
-                || lacksReplicas(shard, now: now),
+                || lacksReplicas(shard, now: now)
+                || standing.isLeader
+                    && shards[shard].local.audience.awaitsListeners(in: standing.term),
             level: shards[shard].level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
         let tag = viewAudit.tag(of: turn)

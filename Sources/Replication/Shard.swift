@@ -131,7 +131,7 @@ package struct RaftView: Sendable {
     var certainRoom = Int.max
     /// Whether ``Shard/longRequest`` is there.
     var hasLongRequest = false
-    /// Whether ``Shard/holdsWrites`` or the ``WriteGate`` may stop a write.
+    /// Whether ``Shard/holdsWrites``, the ``WriteGate`` or ``Audience/awaitsListeners(in:)`` may stop a write.
     package var holdsWrites = false
     /// The shard's apply level.
     package var level = ApplyLevel.first

@@ -1,6 +1,7 @@
 import Commands
 import Keyspace
 import Primitives
+import RESP
 
 /// What only this replica knows of a shard. It stays with the event loop while a worker thread has the ``StateMachine``.
 package final class LocalShardState {
@@ -106,6 +107,17 @@ package final class LocalShardState {
         work: inout Int
     ) -> Int {
         storedAudience.send(kind, detail: topic.rawValue, channel: channel, text: text, work: &work)
+    }
+
+    /// Executes an entry's `PUBLISH` or `SPUBLISH`.
+    @inline(always)
+    package func publish(
+        _ request: borrowing Request, _ topic: TopicKind, isForReceiptOnly: Bool, work: inout Int,
+        into reply: inout ReplyWriter
+    ) {
+        let count = send(.message, topic, channel: request[1], text: request[2], work: &work)
+        guard isForReceiptOnly, storedAudience.term == nil else { return reply.integer(count) }
+        UncountedReply.write(topic, channel: request[1], into: &reply)
     }
 
     /// Publishes a write's keyspace events.

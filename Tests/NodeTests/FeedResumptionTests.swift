@@ -44,7 +44,10 @@ import Topology
     }
 
     private func publish(_ text: String, node: Int = 1) {
-        #expect(rig.run([["PUBLISH", "c", text]], on: rig.connect(node, .plain)).hasPrefix(":"))
+        let publisher = rig.connect(node, .plain)
+        let reply = rig.run([["PUBLISH", "c", text]], on: publisher)
+        if reply.isEmpty { rig.advance(milliseconds: FeedTimes.returning + 20) }
+        #expect((reply + rig.take(publisher)).hasPrefix(":"))
     }
 
     private func script(_ text: String) -> [String] {
@@ -80,6 +83,38 @@ import Topology
         #expect(
             rig.take(subscriber)
                 == messages("2", "3") + messages("k", on: "__keyevent@0__:set") + messages("4"))
+    }
+
+    @Test(
+        "a new leader counts the subscribers whose feed has yet to resume",
+        arguments: [
+            ["PUBLISH", "c", "m"], ["PUBSUB", "NUMSUB", "c"],
+            ["EVAL", "return redis.call('PUBLISH', 'c', 'm')", "0"],
+        ])
+    func countAfterTransfer(request: [String]) {
+        _ = client(["SUBSCRIBE", "c"])
+        advance(100)
+        rig.core(0, hosting: 1).core.received(
+            .transferLeadership(GroupID(1), to: ClusterRig.nodeID(1)), from: .home, now: rig.now)
+        rig.advance(milliseconds: 50)
+        #expect(rig.leader(of: 1) == 1)
+        let counter = rig.connect(1, .plain)
+        let reply = rig.run([request], on: counter)
+        advance(100)
+        #expect((reply + rig.take(counter)).hasSuffix(":1\r\n"))
+    }
+
+    @Test("a recovered reply counts those who got the message, and no later subscriber")
+    func countInReceipt() {
+        let early = client(["SUBSCRIBE", "c"])
+        let publisher = client(["PUBLISH", "other", "m"], node: 1)
+        advance(300)
+        rig.deliversBulk = { from, _ in from != 0 }
+        #expect(rig.run([["PUBLISH", "c", "m"]], on: publisher).isEmpty)
+        let late = client(["SUBSCRIBE", "c"])
+        kill(0)
+        #expect(rig.take(publisher) == ":1\r\n")
+        #expect(rig.take(early) == messages("m") && rig.take(late).hasSuffix(":1\r\n"))
     }
 
     @Test("a feed can skip whole terms") func twoTransfers() {
@@ -184,7 +219,7 @@ import Topology
         rig.deliversBulk = { ($0, $1) != (1, 0) }
         #expect(rig.run([script("2")], on: writer).isEmpty)
         advance(8000)
-        #expect(rig.take(writer) == ":7\r\n")
+        #expect(rig.take(writer).hasPrefix("-UNCERTAIN the writes are committed"))
         for _ in 0..<12 {
             _ = rig.run([["SET", "k", String(repeating: "v", count: 2000)]], on: writer)
         }

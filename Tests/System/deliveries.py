@@ -30,8 +30,6 @@ STREAMS: dict[str, list[Callable[[str], list[Command]]]] = {
     SHARDED: [lambda text: [["SPUBLISH", SHARDED, text]]],
     EVENTS: [lambda text: [["MULTI"], ["LPUSH", text, 1], ["DEL", text], ["EXEC"]]],
 }
-# After so long, a script is answered although its message has yet to reach the channel's owner.
-RELAY_SECONDS = 4.5
 NEVER = float("inf")
 
 
@@ -40,11 +38,6 @@ class Message:
     stream: str
     sent: float
     acknowledged: float = NEVER
-
-    @property
-    def ordered(self) -> float:
-        """From when on later messages must follow it."""
-        return self.acknowledged if self.acknowledged - self.sent < RELAY_SECONDS else NEVER
 
 
 @dataclasses.dataclass
@@ -67,15 +60,14 @@ def violations(messages: dict[str, Message], subscriptions: Iterable[Subscriptio
         for text in run:
             if text in seen:
                 faults.append(f"got {text} twice")
-            elif messages[text].ordered < latest:
+            elif messages[text].acknowledged < latest:
                 faults.append(f"got {text} after a later message")
             seen.add(text)
             latest = max(latest, messages[text].sent)
         first, end = (bisect.bisect(by_time, moment, key=lambda text: messages[text].sent) for moment in (subscription.confirmed, latest))
         for text in by_time[first:end]:
             message = messages[text]
-            due = message.acknowledged if subscription.closed == NEVER else message.ordered
-            if message.stream == stream and due < latest and text not in seen:
+            if message.stream == stream and message.acknowledged < latest and text not in seen:
                 faults.append(f"missed the acknowledged {text}")
         faults += [f"got {second} after {one}, and another subscriber got {successors[one]}"
                    for one, second in itertools.pairwise(run) if successors.setdefault(one, second) != second]

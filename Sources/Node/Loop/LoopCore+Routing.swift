@@ -224,6 +224,11 @@ extension LoopCore {
                 return waitForLeader(replicas.shards[shard].group, for: requester, now: now)
             }
         }
+        if view.holdsWrites, !view.lacksRoom, services.executor.table.heard[row].message != nil,
+            replicas.shards[shard].local.audience.awaitsListeners(in: view.term)
+        {
+            return .wait(.backlog(replicas.shards[shard].group))
+        }
         // In the middle of an entry, WATCH would take the changes that the entry has made so far for later ones.
         if !isWrite, replicas.isPartlyApplied(shard), !view.isPaused, !view.lacksRoom,
             row == services.executor.table.row(of: .watch)

@@ -123,8 +123,11 @@ package struct LoopCore: ~Copyable {
         let busy = replicas.paceLoans(
             busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
         )
+        let relaying = relay.delayedGroups(now: now.boot) { group in
+            replicas.shardIndexes[group].map { replicas.shards[$0].isLeader } ?? false
+        }
         incoming.report(
-            busy: busy + announcements.delayedGroups + relay.delayedGroups(now: now.boot)
+            busy: busy + announcements.delayedGroups + relaying
                 + replicas.pausedShards(areDrained: false),
             now: now, using: &services)
         resumeSuspended(now: now)

@@ -58,7 +58,10 @@ struct Settler {
             if item.stage == .applied || replicas.shards[shard].appliedTerm > pin.term
                 || services.settings.fault == .settledEarly
             {
-                if replicas.shards[shard].local.outboxProgress.delaysVerdict(on: pin.attempt) {
+                let local = replicas.shards[shard].local
+                if local.outboxProgress.delaysVerdict(on: pin.attempt)
+                    || local.audience.awaitsListeners(in: view.term)
+                {
                     remaining[pin.attempt] = item
                 } else {
                     ready[shard, default: []].append(item)
@@ -81,7 +84,8 @@ struct Settler {
         }
         for (shard, items) in ready {
             let verdicts = replicas.shards[shard].local.receipts.verdicts(for: items.map(\.query))
-            for (item, verdict) in zip(items, verdicts) {
+            for (item, var verdict) in zip(items, verdicts) {
+                UncountedReply.resolve(in: &verdict, by: replicas.shards[shard].local.audience)
                 services.outbox.send(verdict, to: item.address)
             }
         }

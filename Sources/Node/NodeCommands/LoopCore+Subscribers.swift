@@ -451,7 +451,7 @@ extension LoopCore {
 
     /// Takes what a loop wants of a shard of this one.
     mutating func receive(_ chunk: FeedChunk, from address: Audience.Address, now: Moment) {
-        if !replicas.receive(chunk, from: address, now: now) {
+        if !replicas.receive(chunk, from: address, now: now), !chunk.isPresence {
             send(chunk.refusal, to: address, now: now)
         }
     }

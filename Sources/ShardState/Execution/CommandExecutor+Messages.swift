@@ -20,10 +20,9 @@ extension CommandExecutor {
         guard let local = machine.local else { preconditionFailure("a worker publishes") }
         switch command {
         case .publish, .publishSharded:
-            reply.integer(
-                local.send(
-                    .message, command.kind, channel: request[1], text: request[2], work: &workInTurn
-                ))
+            local.publish(
+                request, command.kind, isForReceiptOnly: isForReceiptOnly, work: &workInTurn,
+                into: &reply)
         case .doubt, .doubtSharded:
             reply.integer(
                 local.send(

@@ -28,6 +28,7 @@ package struct Audience {
     /// The slot behind the shard's last one, if its family has split, and the entry by which it has left; zero if that isn't known.
     package var lastSplit: (slot: SlotID, position: FeedPosition)?
     private var listeners: [FeedListener] = []
+    private var returning = ReturningListeners()
     package var backlog = MessageBacklog()
     /// Whether all replicas have the same backlog, so that feeds get positions.
     private(set) var isResumable = false
@@ -64,7 +65,19 @@ package struct Audience {
 
     package mutating func open(_ term: Term, now: Instant) {
         (self.term, isNewTerm, openedAt) = (term, true, now)
+        returning.beginTerm(now: now)
     }
+
+    /// Whether the leader of `term` would count too few subscribers, because feeds have yet to resume.
+    @inline(always)
+    package func awaitsListeners(in term: Term) -> Bool {
+        returning.isAwaiting || !listeners.isEmpty && self.term != term
+    }
+
+    /// Each listener's topics, for a message of an earlier term.
+    var formerTopics: [Topics<Int>] { returning.formerTopics ?? listeners.map(\.topics) }
+
+    package var needsTick: Bool { @inline(always) get { term != nil || returning.isAwaiting } }
 
     /// The shard has reached ``ApplyLevel/loggedMessages``.
     @inline(never)
@@ -80,6 +93,10 @@ package struct Audience {
     package mutating func close(before next: Term?) {
         tellChangedKeys(by: nil)
         countVersion = 0
+        returning.endTerm()
+        for listener in listeners {
+            returning.expect(listener.address.origin, now: listener.heardAt)
+        }
         while !listeners.isEmpty { end(listeners.count - 1, before: next) }
         (term, isNewTerm) = (nil, false)
     }
@@ -103,7 +120,8 @@ package struct Audience {
 
     /// Gives signs of life while the replica leads, and forgets the loops that give none.
     package mutating func tick(isLeader: Bool, now: Instant) {
-        guard now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
+        returning.tick(now: now)
+        guard term != nil, now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
         lastBeatAt = now
         if now.milliseconds(since: openedAt) >= FeedTimes.newTerm { isNewTerm = false }
         removeListeners { now.milliseconds(since: $0.heardAt) >= FeedTimes.forgetting }
@@ -116,6 +134,7 @@ package struct Audience {
     /// Forgets the loops of a node. They learn it when they give their next sign of life.
     package mutating func forget(_ node: NodeID) {
         removeListeners { $0.address.origin.node == node }
+        returning.forget(node)
     }
 
     private mutating func end(_ index: Int, before next: Term?) {
@@ -160,6 +179,7 @@ package struct Audience {
         _ chunk: FeedChunk, from address: Address, isLeader: Bool, hasLease: Bool, now: Instant,
         canTrack: (Span<UInt8>) -> Bool
     ) {
+        if chunk.isPresence { return returning.expect(address.origin, now: now) }
         if chunk.offset == 0 {
             removeListeners { $0.address.origin == address.origin }
             if term != nil, isLeader {
@@ -237,6 +257,11 @@ package struct Audience {
         case .want:
             guard let kind = TopicKind(rawValue: record.detail) else { return }
             setCount(Int(UInt32(clamping: record.number)), kind, name, of: index)
+        case .confirmed:
+            guard let kind = TopicKind(rawValue: record.detail) else { return }
+            returning.setCount(
+                Int(UInt32(clamping: record.number)), kind, name,
+                of: listeners[index].address.origin)
         case .mirror:
             listeners[index].mirror.isMirroring = record.detail == 1
             guard record.detail == 1 else { return }
@@ -289,6 +314,8 @@ package struct Audience {
             }
         let isComplete = position.map { $0 >= backlog.floor } ?? false
         listeners[index].isStarted = true
+        returning.noteStart(
+            of: listeners[index].address.origin, with: isComplete ? listeners[index].topics : nil)
         listeners[index].sentPosition = isResumable ? .zero : nil
         listeners[index].feed.add(
             .started, detail: isLate && mayHaveMissed ? 1 : 0, number: isComplete ? 1 : 0,
@@ -417,7 +444,8 @@ package struct Audience {
     package mutating func takeNews() -> [(address: Address, chunk: FeedChunk)] {
         var news: [(address: Address, chunk: FeedChunk)] = []
         swap(&news, &lastWords)
-        if countVersion > 0 {
+        // Scripts wait for the end of their mirror's list.
+        if countVersion > 0, !returning.isAwaiting {
             let (version, acknowledged) = (countVersion, acknowledgedVersion)
             for index in listeners.indices {
                 listeners[index].flushMirror(version: version, acknowledged: acknowledged)
@@ -438,6 +466,13 @@ extension SlotID {
 }
 
 extension FeedChunk {
+    /// Tells a follower that the sender listens to its shard (``ReturningListeners``). No feed has attempt 0.
+    package init(presenceIn group: GroupID) {
+        self.init(group: group, attempt: 0, offset: 0, bytes: [])
+    }
+
+    package var isPresence: Bool { attempt == 0 && bytes.isEmpty }
+
     /// What says that the receiver of this chunk knows no such feed.
     package var refusal: FeedChunk {
         FeedChunk(group: group, attempt: attempt, offset: 0, bytes: [])

@@ -57,6 +57,8 @@ package struct FeedRecord {
         case countsSeen = 8
         /// Precedes ``start``: the change `number` has waited for the milliseconds in `name`, a `UInt32`.
         case waiting = 9
+        /// Follows ``start``: like ``want``, but without the subscription changes that no leader has confirmed.
+        case confirmed = 10
 
         // From it.
 
@@ -220,6 +222,8 @@ package enum FeedTimes {
     static let forgetting = 5000
     /// For so long a new leader expects the loops of its predecessor.
     package static let newTerm = 2000
+    /// How long it delays requests that count subscribers, at most, until those loops are back.
+    static let returning = 300
     /// How long a loop doesn't ask again after a refusal.
     package static let retry = 10
     /// A subscription that has waited so long for a leader is checked for missed messages: many clients don't await the confirmation.
