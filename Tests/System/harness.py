@@ -382,8 +382,8 @@ class Closed(Exception):
 class RawClient:
     """A connection that gives replies as the bytes they came in."""
 
-    def __init__(self, host, port, timeout=10):
-        self.socket = socket.create_connection((host, port), timeout)
+    def __init__(self, host, port, timeout=10, source=None):
+        self.socket = socket.create_connection((host, port), timeout, source)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.buffer = b""
 

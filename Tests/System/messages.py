@@ -33,8 +33,8 @@ def decode(reply):
 class Client(RawClient):
     """A connection that can also give replies decoded."""
 
-    def __init__(self, port, protocol=2):
-        super().__init__("127.0.0.1", port, 4 * PATIENCE)
+    def __init__(self, port, protocol=2, source=None):
+        super().__init__("127.0.0.1", port, 4 * PATIENCE, source)
         if protocol == 3:
             assert self.run("HELLO", 3).startswith(b"%")
 

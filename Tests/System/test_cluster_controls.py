@@ -47,7 +47,8 @@ def ports(members, proxy_ports):
 @pytest.fixture
 def connect(ports):
     with contextlib.ExitStack() as stack:
-        yield lambda port: stack.enter_context(Client(port))
+        # Unless they are bound first, connections to different ports can share a source address, and CLIENT KILL closes both.
+        yield lambda port: stack.enter_context(Client(port, source=("127.0.0.1", 0)))
     with Client(ports[2]) as client:
         client.ok("CLIENT", "UNPAUSE")
         client.ok("CONFIG", "SET", "min-replicas-to-write", 0)

@@ -61,7 +61,9 @@ def from_junit(path: pathlib.Path) -> Result | None:
             lines = (problems[0].text or problems[0].get("message", "")).splitlines()
             # pytest marks the lines of an error. In a chain of errors, the first is the cause.
             first = next((index for index, line in enumerate(lines) if line.startswith("E ")), 0)
-            result.failures.append(name + excerpt(lines[max(first - 4, 0):first + 10]))
+            # The first frame is the test's own line.
+            start = max(first - 4, 0)
+            result.failures.append(name + excerpt(lines[:min(2, start)] + lines[start:first + 10]))
         elif (skip := case.find("skipped")) is not None:
             result.skips.append(f"{name}: {skip.text or skip.get('message', 'disabled')}")
         else:
