@@ -38,40 +38,111 @@ extension Keyspace {
         _ records: [UInt8], from offset: Int = 0, isLast: Bool = true, of key: Span<UInt8>,
         at place: inout Place, level: UInt16 = ApplyLevel.newest
     ) throws(DecodingFailure) -> Bool {
+        switch try takePart(
+            records, from: offset, isLast: isLast, under: key, at: &place, until: Self.noDeadline,
+            level: level)
+        {
+        case .outOfOrder: return false
+        case .stored: return true
+        case .last(let value):
+            put(try finish(value, of: key, byteCount: offset + records.count), at: &place)
+            return true
+        }
+    }
+
+    /// Like ``restore(_:from:isLast:of:at:level:)``, but leaves an existing key alone.
+    ///
+    /// Parts accumulate under the ``StagingKey`` of `transfer`, a number that is unique to this value. Only the last part
+    /// touches `key`. Locks and cache leases are not restored: a later holder may have come and gone, and their
+    /// tokens must not become valid again.
+    ///
+    /// - Returns: `nil` if the earlier parts are missing.
+    package mutating func restoreIfAbsent(
+        _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, transfer: Int64,
+        now: Int64, level: UInt16
+    ) throws(DecodingFailure) -> RestoreResult? {
+        let stagingKey = StagingKey.name(for: key, transfer: transfer)
+        var staged = locate(stagingKey.span, now: now)
+        var place = locate(key, now: now)
+        let isLeased = mark(at: place).map { $0.token != 0 && $0.leaseEnd > now } ?? false
+        let stream =
+            place.type == .sharding && offset == 0 && isLast
+            ? StreamSharding(bytes(at: place)) : nil
+        if stream == nil, place.isPresent || isLeased {
+            if remove(&staged) { dropPartlyRestored() }
+            return .exists
+        }
+        let entry: Entry
+        switch try takePart(
+            records, from: offset, isLast: isLast, under: stagingKey.span, at: &staged,
+            until: now + StagingKey.lifetimeMilliseconds, level: level)
+        {
+        case .outOfOrder: return nil
+        case .stored: return .written
+        case .last(let value): entry = try finish(value, of: key, byteCount: offset + records.count)
+        }
+        remove(&staged)
+        if let stream {
+            defer { bury(entry) }
+            guard entry.type == .sharding else { return .exists }
+            return StreamSharding(entry.value)?.incarnation == stream.incarnation
+                ? .sameStream : .exists
+        }
+        guard entry.end > now, entry.type != .lock else {
+            bury(entry)
+            return .expired
+        }
+        if let mark = entry.mark { entry.mark = CacheMark(staleTime: mark.staleTime) }
+        place = locate(key, now: now)
+        precondition(!place.isPresent, "a conditional restore would overwrite a key")
+        put(entry, at: &place)
+        return .written
+    }
+
+    private enum TakenPart {
+        case outOfOrder
+        case stored
+        case last(PartlyRestored)
+    }
+
+    /// Decodes a part and, unless it is the last, appends it to the string at `key`.
+    private mutating func takePart(
+        _ records: [UInt8], from offset: Int, isLast: Bool, under key: Span<UInt8>,
+        at place: inout Place, until deadline: Int64, level: UInt16
+    ) throws(DecodingFailure) -> TakenPart {
         check(place)
         if offset > 0 {
-            guard let byteCount = partsByteCount(at: place) else { return false }
+            guard let byteCount = partsByteCount(at: place) else { return .outOfOrder }
             // It has come before, and the reply was lost.
-            if !isLast, byteCount == offset + records.count { return true }
-            guard byteCount == offset else { return false }
+            if !isLast, byteCount == offset + records.count { return .stored }
+            guard byteCount == offset else { return .outOfOrder }
         }
         let value =
             offset == 0
             ? PartlyRestored(for: self) : try takePartlyRestored(of: key, at: place, level: level)
         value.decoder.level = level
         try value.decoder.decode(records, in: 0..<records.count)
-        if isLast {
-            try finish(value, of: key, at: &place, byteCount: offset + records.count)
-            return true
-        }
+        if isLast { return .last(value) }
         if offset == 0 {
             dropPartlyRestored()
             let parts = Self.partsMark + records
-            setString(parts.span, of: key, at: &place, deadline: Self.noDeadline)
+            setString(parts.span, of: key, at: &place, deadline: deadline)
         } else {
             append(records.span, to: key, at: &place)
+            if deadline != Self.noDeadline { setDeadline(deadline, at: &place) }
         }
         value.key = [UInt8](copying: key)
         // No other change gives this version, not even one of the same entry of the log.
         value.version = ~version
         presentEntry(place).version = value.version
         partlyRestored = value
-        return true
+        return .stored
     }
 
-    private mutating func finish(
-        _ value: PartlyRestored, of key: Span<UInt8>, at place: inout Place, byteCount: Int
-    ) throws(DecodingFailure) {
+    /// Returns the complete value's entry, which is in no table.
+    private func finish(
+        _ value: PartlyRestored, of key: Span<UInt8>, byteCount: Int
+    ) throws(DecodingFailure) -> Entry {
         guard value.decoder.currentLarge == nil, value.decoder.keyspace.keyCount == 1 else {
             throw DecodingFailure(what: "end of a value", offset: byteCount)
         }
@@ -84,7 +155,7 @@ extension Keyspace {
             entry.era = era
             if entry.type == .hash, !entry.isCompact { entry.fields.wroteAll(era: era) }
         }
-        put(entry, at: &place)
+        return entry
     }
 
     /// Builds a value aside, and gives it to a key only once it is whole.
@@ -155,6 +226,11 @@ extension Keyspace {
         value.decoder.level = level
         try value.decoder.decode(parts, in: Self.partsMark.count..<parts.count)
         return value
+    }
+
+    @inline(never)
+    mutating func dropPartlyRestored(ifHeldBy entry: Entry) {
+        if partlyRestored?.version == entry.version { dropPartlyRestored() }
     }
 
     /// Forgets what has been made of a large value's parts; the memory is freed later, in slices.

@@ -250,6 +250,7 @@ package struct Keyspace: ~Copyable {
                 }
             } else if !entry.isLease {
                 note(.keyEnded, dueOf: entry)
+                if partlyRestored != nil { dropPartlyRestored(ifHeldBy: entry) }
             }
             if isLast {
                 unlink(entry, table: table(of: entry), hash: entry.hash(secret: hashSecret))

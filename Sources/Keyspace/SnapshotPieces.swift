@@ -29,7 +29,11 @@ package struct SnapshotPieces: Sendable {
     /// Whether the last record has come.
     package private(set) var isComplete = false
 
-    package init() {}
+    private let ttlExtension: TTLExtension?
+    /// The extended deadlines of the current record, with their offsets.
+    private var deadlines: [(offset: Int, time: Int64)] = []
+
+    package init(extending ttlExtension: TTLExtension? = nil) { self.ttlExtension = ttlExtension }
 
     /// Takes in records.
     ///
@@ -62,12 +66,12 @@ package struct SnapshotPieces: Sendable {
             keyCount += 1
             guard record != .largeValue else {
                 large.append(
-                    LargeValue(key: key, type: type, head: Array(bytes[start..<reader.offset])))
+                    LargeValue(key: key, type: type, head: copy(bytes[start..<reader.offset])))
                 return nil
             }
             try skipValue(of: record, &reader)
             return Piece(
-                key: key, type: type, records: Array(bytes[start..<reader.offset]), isFirst: true,
+                key: key, type: type, records: copy(bytes[start..<reader.offset]), isFirst: true,
                 isLast: true)
         case .bytes, .fields, .timedFields, .begunField, .timedBegunField, .elements,
             .begunElement, .valueEnd:
@@ -98,11 +102,31 @@ package struct SnapshotPieces: Sendable {
             firstLarge = 0
         }
         return Piece(
-            key: value.key, type: value.type, records: value.head + record,
+            key: value.key, type: value.type, records: value.head + copy(record),
             isFirst: !value.head.isEmpty, isLast: isLast)
     }
 
-    private func readKey(
+    /// Copies the current record, with its extended deadlines.
+    private mutating func copy(_ record: ArraySlice<UInt8>) -> [UInt8] {
+        var bytes = Array(record)
+        while let (offset, time) = deadlines.popLast() {
+            for index in 0..<8 {
+                bytes[offset - record.startIndex + index] = UInt8(
+                    truncatingIfNeeded: time >> (8 * index))
+            }
+        }
+        return bytes
+    }
+
+    private mutating func readDeadline(
+        _ reader: inout ByteReader, _ what: String, isTTL: Bool = true
+    ) throws(DecodingFailure) {
+        let offset = reader.offset
+        let time = try reader.read(Int64.self, what)
+        if let ttlExtension, isTTL { deadlines.append((offset, ttlExtension.extend(time))) }
+    }
+
+    private mutating func readKey(
         _ reader: inout ByteReader, _ bytes: [UInt8]
     ) throws(DecodingFailure) -> (type: ValueType, key: [UInt8]) {
         let start = reader.offset
@@ -111,14 +135,17 @@ package struct SnapshotPieces: Sendable {
             throw DecodingFailure(what: "type", offset: start)
         }
         let key = try skipCounted(&reader, "key")
-        if tag & SnapshotRecord.deadlineBit != 0 { _ = try reader.read(Int64.self, "deadline") }
+        if tag & SnapshotRecord.deadlineBit != 0 {
+            // The deadline of a lock or a rate limit follows from times in its value.
+            try readDeadline(&reader, "deadline", isTTL: type != .lock && type != .rate)
+        }
         if tag & SnapshotRecord.versionBit != 0 { _ = try reader.read(UInt32.self, "version") }
         if tag & SnapshotRecord.markBit != 0 { _ = try CacheMark(reading: &reader) }
         return (type, Array(bytes[key]))
     }
 
     /// Skips what a record has besides its kind and its key.
-    private func skipValue(
+    private mutating func skipValue(
         of record: SnapshotRecord, _ reader: inout ByteReader
     ) throws(DecodingFailure) {
         switch record {
@@ -127,7 +154,7 @@ package struct SnapshotPieces: Sendable {
         case .timedHash, .timedFields: try skipFields(areTimed: true, &reader)
         case .begunField: _ = try skipCounted(&reader, "field")
         case .timedBegunField:
-            _ = try reader.read(Int64.self, "deadline of a field")
+            try readDeadline(&reader, "deadline of a field")
             _ = try skipCounted(&reader, "field")
         case .stream:
             _ = try skipCounted(&reader, "head of a stream")
@@ -140,11 +167,11 @@ package struct SnapshotPieces: Sendable {
         }
     }
 
-    private func skipFields(
+    private mutating func skipFields(
         areTimed: Bool, _ reader: inout ByteReader
     ) throws(DecodingFailure) {
         for _ in 0..<(try reader.read(UInt32.self, "count of fields")) {
-            if areTimed { _ = try reader.read(Int64.self, "deadline of a field") }
+            if areTimed { try readDeadline(&reader, "deadline of a field") }
             _ = try skipCounted(&reader, "field")
             _ = try skipCounted(&reader, "value of a field")
         }

@@ -79,6 +79,8 @@ package enum ApplyLevel {
     package static let transactionSeeds: UInt16 = 15
     /// Heartbeats carry the applied index.
     package static let appliedIndexes: UInt16 = 15
+    /// `BACKUP.WRITE … NX` restores a key only if it is absent.
+    package static let conditionalRestore: UInt16 = 15
     /// `XSETID` refuses an ID below a deleted entry's.
     package static let deletedStreamIDs: UInt16 = 15
     /// Messages are logged, every replica retains them, and a feed resumes at its position in the log.

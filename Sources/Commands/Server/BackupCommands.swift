@@ -20,7 +20,7 @@ package enum BackupCommands {
             since: "0.1.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
             does: .server(.brief), rights: .readsAll, body: .session(.backupRead)),
         Command(
-            "BACKUP.WRITE database key:string offset:integer records [LAST]",
+            "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
             flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
@@ -51,24 +51,40 @@ package enum BackupCommands {
             throw CommandError(
                 "ERR a key of more than \(Keyspace.restoredByteLimit >> 20) MB can't be restored")
         }
-        let isLast = request.count == 6 && request[5].equalsIgnoringCase("last")
-        guard request.count == 5 || isLast else { throw .syntax }
+        let isLast = request.count > 5 && request[5].equalsIgnoringCase("last")
+        let next = isLast ? 6 : 5
+        var transfer: Int64?
+        if request.count > next {
+            guard context.level >= ApplyLevel.conditionalRestore, request.count == next + 2,
+                request[next].equalsIgnoringCase("nx")
+            else { throw .syntax }
+            transfer = try request[next + 1].integerArgument()
+        }
         var place = context.locate(request[2], in: keyspace)
         context.report.work += request[4].count
-        let isTaken: Bool
+        let records = [UInt8](copying: request[4])
+        var result: RestoreResult?
         do throws(DecodingFailure) {
-            isTaken = try keyspace.restore(
-                [UInt8](copying: request[4]), from: offset, isLast: isLast, of: request[2],
-                at: &place, level: context.level)
+            if let transfer {
+                result = try keyspace.restoreIfAbsent(
+                    records, from: offset, isLast: isLast, of: request[2], transfer: transfer,
+                    now: place.now, level: context.level)
+                place = context.locate(request[2], in: keyspace)
+            } else if try keyspace.restore(
+                records, from: offset, isLast: isLast, of: request[2], at: &place,
+                level: context.level)
+            {
+                result = .written
+            }
         } catch {
             throw CommandError(
                 "ERR the records have no readable \(error.what) at byte \(error.offset)")
         }
-        guard isTaken else {
+        guard let result else {
             throw CommandError("NOPARTS the parts before this one are not here, or not any more")
         }
         // The next one must be greater than those that the backup's cluster has given out.
         context.shard.lastToken = max(context.shard.lastToken, keyspace.greatestToken(at: place))
-        reply.ok()
+        if result == .written { reply.ok() } else { reply.bulk(result.rawValue) }
     }
 }

@@ -77,7 +77,7 @@ package struct StreamSharding: Equatable, Sendable {
 
 /// Tells a sharded stream from all others: the slot of its key, which of those that the slot has had it is, and whether it
 /// has the dead letters of another one.
-package struct ShardedStreamOrigin: Equatable, Sendable {
+package struct ShardedStreamOrigin: Hashable, Sendable {
     package var slot: UInt16
     package var incarnation: UInt64
     package var holdsDeadLetters: Bool
@@ -92,7 +92,7 @@ package struct ShardedStreamOrigin: Equatable, Sendable {
 /// What the keys of partitions look like: a hash tag of two bytes, a mark, and what tells the stream from others.
 package enum PartitionKey {
     fileprivate static let entriesMark: UInt8 = 1
-    fileprivate static let deadLettersMark: UInt8 = 2
+    static let deadLettersMark: UInt8 = 2
     private static let byteCount = 15
     private static let markIndex = 4
 
@@ -102,7 +102,7 @@ package enum PartitionKey {
     }
 
     /// Which sharded stream `key` is a partition of: the slot of its own key, and its incarnation.
-    static func origin(of key: Span<UInt8>) -> ShardedStreamOrigin? {
+    package static func origin(of key: Span<UInt8>) -> ShardedStreamOrigin? {
         guard isOne(key) else { return nil }
         return ShardedStreamOrigin(
             slot: UInt16(key[markIndex + 1]) | UInt16(key[markIndex + 2]) << 8,
