@@ -1,7 +1,5 @@
 import Commands
-import EventLoop
-import Glibc
-package import Keyspace
+import Keyspace
 package import Primitives
 import ShardState
 
@@ -43,6 +41,9 @@ package struct BackupSummary: Equatable, Sendable {
 
     init(header: BackupHeader) { self.header = header }
 
+    package var lockCount: Int {
+        rows.reduce(0) { $0 + ($1.type == ValueType.lock.name ? $1.keyCount : 0) }
+    }
     package var libraryCount: Int { libraries.count }
     package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
 
@@ -87,26 +88,25 @@ extension [BackupSummary.Row] {
 }
 
 /// Goes through the keys of a backup file.
-package enum BackupContents {
+enum BackupContents {
     /// Reads a whole backup and checks it.
     ///
     /// - Parameters:
-    ///   - path: The file.
+    ///   - input: The backup.
+    ///   - ttlExtension: Is applied to the pieces.
+    ///   - begin: Is given the header.
     ///   - visit: Is given every key, large ones piece by piece.
     /// - Returns: What the file holds.
     /// - Throws: ``BackupFailure``, or whatever `visit` throws.
-    package static func read(
-        _ path: String,
-        _ visit: (SnapshotPieces.Piece, DatabaseID) throws(BackupFailure) -> Void = { _, _ in }
+    static func read(
+        _ input: BackupInput, extending ttlExtension: TTLExtension? = nil,
+        begin: (BackupHeader) -> Void = { _ in },
+        visit: (SnapshotPieces.Piece, DatabaseID) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> BackupSummary {
-        let file = try onDisk { () throws(SystemError) in try File(path, O_RDONLY) }
         var reader = BackupReader()
-        func next() throws(BackupFailure) -> BackupPart? {
-            try reader.next { byteCount, offset throws(BackupFailure) in
-                try onDisk { () throws(SystemError) in try file.read(byteCount, at: offset) }
-            }
-        }
+        func next() throws(BackupFailure) -> BackupPart? { try reader.next(input.read) }
         guard case .header(let header)? = try next() else { throw .damaged("it has no header") }
+        begin(header)
         var summary = BackupSummary(header: header)
         var streams = ShardedStreams()
         var shard: ShardReader?
@@ -115,7 +115,7 @@ package enum BackupContents {
                 switch part {
                 case .shard(let found):
                     summary.shards.append(found)
-                    shard = ShardReader(found)
+                    shard = ShardReader(found, extending: ttlExtension)
                     continue
                 case .end(let shardCount) where shardCount == summary.shards.count: continue
                 case .header, .snapshot, .end: break
@@ -139,6 +139,7 @@ package enum BackupContents {
 /// Reads the snapshot of one shard.
 struct ShardReader {
     private let shard: BackupShard
+    private let ttlExtension: TTLExtension?
     private var blocks: SnapshotBlocks
     private var databases = SortedMap<DatabaseID, SnapshotPieces>()
     /// The first block holds what belongs to no key.
@@ -146,7 +147,8 @@ struct ShardReader {
     /// Those of the first block, until they are taken.
     var scripts: ScriptStore?
 
-    init(_ shard: BackupShard) {
+    init(_ shard: BackupShard, extending ttlExtension: TTLExtension? = nil) {
+        self.ttlExtension = ttlExtension
         self.shard = shard
         blocks = SnapshotBlocks(index: shard.index)
     }
@@ -167,7 +169,8 @@ struct ShardReader {
                 guard let database = DatabaseID(rawValue: blocks.pending[block.lowerBound]) else {
                     throw damaged("database")
                 }
-                for piece in try pieces(of: database, in: block.dropFirst()) {
+                for piece in try pieces(of: database, in: block.dropFirst())
+                where !StagingKey.matches(piece.key.span) {
                     try visit(piece, database)
                 }
             } else {
@@ -190,7 +193,7 @@ struct ShardReader {
         of database: DatabaseID, in range: Range<Int>
     ) throws(BackupFailure) -> [SnapshotPieces.Piece] {
         do throws(DecodingFailure) {
-            return try databases[database, default: SnapshotPieces()].take(
+            return try databases[database, default: SnapshotPieces(extending: ttlExtension)].take(
                 blocks.pending, in: range)
         } catch {
             throw damaged(error.what)

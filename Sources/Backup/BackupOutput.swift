@@ -7,9 +7,11 @@ struct BackupOutput: ~Copyable {
     /// One fsync of the whole backup would stall the WAL of a node on the same disk, for about a second per gigabyte.
     private static let syncIntervalByteCount = 8 << 20
 
-    private let file: File
+    /// `nil` if the bytes go straight to standard output.
+    private var file: File?
     /// Whether the backup leaves the file for standard output.
     private let isStream: Bool
+    private let isDirect: Bool
     /// How much of the backup has left the file.
     private var passedByteCount = 0
 
@@ -22,51 +24,66 @@ struct BackupOutput: ~Copyable {
             try File(path, O_WRONLY | O_CREAT | (overwrites ? O_TRUNC : O_EXCL))
         }
         isStream = false
+        isDirect = false
     }
 
     /// Writes to standard output.
     ///
-    /// - Parameter folder: Where what may still change is kept.
+    /// - Parameter folder: Where what may still change is kept. With `nil`, nothing can be rewritten.
     /// - Throws: ``BackupFailure/file(_:)``.
-    init(streamingBy folder: String) throws(BackupFailure) {
-        file = try Self.temporaryFile(in: folder)
+    init(streamingBy folder: String?) throws(BackupFailure) {
+        if let folder { file = try Self.temporaryFile(in: folder) }
+        isDirect = folder == nil
         isStream = true
     }
 
     static func temporaryFile(in folder: String) throws(BackupFailure) -> File {
         let path = "\(folder)/martlet-backup-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
-        return try onDisk { () throws(SystemError) in
+        do throws(SystemError) {
             let file = try File(path, O_RDWR | O_CREAT | O_EXCL)
             // It goes away with the process, however that ends.
             try FileSystem.remove(path)
             return file
+        } catch {
+            throw .file(
+                "no temporary file can be created in \(folder): \(error.reason). Set TMPDIR to a writable directory"
+            )
         }
     }
 
     /// Writes at a place of the backup that has not been passed on.
-    func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
+    mutating func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
+        if isDirect {
+            guard offset == passedByteCount else {
+                throw .file(
+                    "the output is incomplete: a shard's snapshot was lost while it was being copied. Try again, "
+                        + "or set TMPDIR to a writable directory so that a shard can restart")
+            }
+            try onDisk { () throws(SystemError) in try FileSystem.writeToStandardOutput(bytes) }
+            return passedByteCount += bytes.count
+        }
         try onDisk { () throws(SystemError) in
-            try file.write(bytes, at: offset - passedByteCount)
+            try file?.write(bytes, at: offset - passedByteCount)
             let interval = Self.syncIntervalByteCount
-            if !isStream, offset % interval + bytes.count >= interval { try file.syncData() }
+            if !isStream, offset % interval + bytes.count >= interval { try file?.syncData() }
         }
     }
 
     /// The backup up to `end` changes no more.
     mutating func passOn(through end: Int) throws(BackupFailure) {
-        guard isStream else { return }
+        guard isStream, !isDirect else { return }
         try onDisk { () throws(SystemError) in
             var offset = 0
             while offset < end - passedByteCount {
-                let bytes = try file.read(
+                let bytes = try file?.read(
                     min(Self.chunkByteCount, end - passedByteCount - offset), at: offset)
-                guard !bytes.isEmpty else {
-                    throw SystemError(code: EIO, operation: "read \(file.path)")
+                guard let bytes, !bytes.isEmpty else {
+                    throw SystemError(code: EIO, operation: "read the temporary file")
                 }
                 try FileSystem.writeToStandardOutput(bytes)
                 offset += bytes.count
             }
-            try file.truncate(0)
+            try file?.truncate(0)
         }
         passedByteCount = end
     }
@@ -77,8 +94,8 @@ struct BackupOutput: ~Copyable {
         guard !isStream else { return }
         try onDisk { () throws(SystemError) in
             // A shard that was begun again may have been longer.
-            try file.truncate(end)
-            try file.sync()
+            try file?.truncate(end)
+            try file?.sync()
         }
     }
 }

@@ -65,13 +65,13 @@ package final class BackupTaker {
     ///
     /// - Parameters:
     ///   - access: The cluster.
-    ///   - folder: Where such a file may be.
+    ///   - folder: Where such a file may be. With `nil`, the loss of that node fails the backup.
     ///   - version: This program's.
     ///   - report: Called after each part.
     /// - Returns: What was written.
     /// - Throws: ``BackupFailure``; what was written has no end then, and `restore` refuses it.
     package static func stream(
-        _ access: ClusterAccess, folder: String, version: String,
+        _ access: ClusterAccess, folder: String?, version: String,
         report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> BackupProgress {
         let caller = try ClusterCaller(access)

@@ -1,6 +1,7 @@
 package import Client
 import EventLoop
 import Glibc
+import Keyspace
 package import Primitives
 import RESP
 
@@ -44,7 +45,13 @@ final class ClusterCaller: ShardSource {
     /// When the bytes so far are within the limit.
     private var due = ContinuousClock.now
 
-    init(_ access: ClusterAccess) throws(BackupFailure) {
+    /// Whether keys are written only where they are absent.
+    let keepsExisting: Bool
+    /// The keys that were not written for that reason, or because they have expired.
+    private(set) var skipped = SkippedKeys()
+
+    init(_ access: ClusterAccess, keepsExisting: Bool = false) throws(BackupFailure) {
+        self.keepsExisting = keepsExisting
         SignalWatcher.ignoreBrokenPipes()
         self.access = access
         do throws(SystemError) {
@@ -113,6 +120,21 @@ final class ClusterCaller: ShardSource {
         if pipeline.payloadByteCount >= batchByteCount { try flushPipelines() }
     }
 
+    /// Sends a `BACKUP.WRITE … NX` and waits for its result.
+    func writeIfAbsent(_ words: [[UInt8]], slot: SlotID) throws(BackupFailure) -> RestoreResult {
+        pace(words.reduce(0) { $0 + $1.count })
+        var reply = try ask(words, slot: slot)
+        for _ in 1..<Self.attemptLimit {
+            guard case .error(let error) = reply, error.hasPrefix("UNCERTAIN") else { break }
+            reply = try ask(words, slot: slot)
+        }
+        guard let result = reply.text.flatMap(RestoreResult.init) else {
+            throw Self.unexpected(reply, to: "key \(quoted(key: words[2]))")
+        }
+        skipped.count(reply)
+        return result
+    }
+
     /// Sends all of them, or a database's last keys would wait for the end of the file.
     private func flushPipelines() throws(BackupFailure) {
         for pipeline in pipelines where pipeline.payloadByteCount > 0 { try flush(pipeline) }
@@ -120,7 +142,7 @@ final class ClusterCaller: ShardSource {
 
     private func pipeline(to address: Address) -> WritePipeline {
         for pipeline in pipelines where pipeline.address == address { return pipeline }
-        let pipeline = WritePipeline(to: address)
+        let pipeline = WritePipeline(to: address, options: keepsExisting ? words("NX 0") : [])
         pipelines.append(pipeline)
         return pipeline
     }
@@ -131,7 +153,11 @@ final class ClusterCaller: ShardSource {
         poll()
         unansweredCount += batch.count
         unansweredByteCount += batch.payloadByteCount
-        client.send(pipeline: batch.bytes, count: batch.count, to: pipeline.address) {
+        var onReply: ((Reply) -> Void)?
+        if keepsExisting { onReply = { [self] in skipped.count($0) } }
+        client.send(
+            pipeline: batch.bytes, count: batch.count, to: pipeline.address, onReply: onReply
+        ) {
             [self] failed in
             for index in failed where failure == nil && !isClosed {
                 let (words, key, slot) = batch.request(index)
@@ -187,7 +213,9 @@ final class ClusterCaller: ShardSource {
             where error.hasPrefix("UNCERTAIN") && number < Self.attemptLimit:
                 attempt(words, slot: slot, number: number + 1, completion)
             case .success(.error(let error)): completion(error)
-            case .success: completion(nil)
+            case .success(let reply):
+                if keepsExisting { skipped.count(reply) }
+                completion(nil)
             case .failure(let error): completion(error.description)
             }
         }

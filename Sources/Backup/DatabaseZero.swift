@@ -14,18 +14,22 @@ package enum DatabaseZero {
     }
 
     /// Fails if whole database 0 and the sharded keyspace of a backup share a key name. Needs 8 bytes per key of the smaller one.
-    static func checkMerge(of backup: BackupSummary, at path: String) throws(BackupFailure) {
+    static func checkMerge(
+        of backup: BackupSummary, in input: BackupInput, _ selection: KeySelection
+    ) throws(BackupFailure) {
         let isZeroSmaller = backup.keyCount(in: .whole(0)) < backup.keyCount(in: .sharded)
         let smaller: DatabaseID = isZeroSmaller ? .whole(0) : .sharded
         let larger: DatabaseID = isZeroSmaller ? .sharded : .whole(0)
         guard backup.has(smaller) else { return }
         var hashes: [UInt64] = []
-        _ = try BackupContents.read(path) { piece, database in
-            guard piece.isFirst, database == smaller else { return }
+        _ = try BackupContents.read(input) { piece, database in
+            guard piece.isFirst, database == smaller, selection.contains(piece, in: database) else {
+                return
+            }
             hashes.append(Keyspace.fingerprint(ofName: piece.key, in: .sharded))
         }
         hashes.sort()
-        _ = try BackupContents.read(path) { piece, database throws(BackupFailure) in
+        _ = try BackupContents.read(input) { piece, database throws(BackupFailure) in
             guard database == larger,
                 hashes.containsSorted(Keyspace.fingerprint(ofName: piece.key, in: .sharded))
             else { return }

@@ -22,7 +22,7 @@ package struct Importer {
         /// Keys that have expired meanwhile, or parts of which have.
         package var expiredCount = 0
         package var differing = ImportSummary.KeyGroup(
-            reason: "they are missing in the cluster, or differ from the file")
+            reason: "missing in the cluster, or different from the file")
         /// Why the verification has used memory instead of a temporary file.
         package var spillFailure: BackupFailure?
     }
@@ -70,7 +70,7 @@ package struct Importer {
         let (keyCount, now) = try caller.totals()
         guard keyCount == 0 || replacesKeys else {
             throw .refused(
-                "the cluster has \(keyCount) keys already, in its numbered databases or the sharded keyspace: "
+                "the cluster has \(keysText(keyCount)) already, in its numbered databases or the sharded keyspace: "
                     + "--replace overwrites keys that are also in the file and keeps the others")
         }
         let summary = try file.check(zero: zero, now: now) { report(.checking(percent: $0)) }

@@ -1,3 +1,4 @@
+import Client
 import Keyspace
 import Primitives
 
@@ -20,6 +21,10 @@ final class KeyWriter {
     private struct PartlySent {
         var unsent: [UInt8] = []
         var sentByteCount = 0
+        /// Names the staged parts if existing keys are kept. Whole values use 0.
+        let transfer = Int64.random(in: 1...Int64.max)
+        /// Whether the key has turned out to exist.
+        var isSkipped = false
     }
 
     init(_ caller: ClusterCaller, writeByteLimit: Int) {
@@ -46,6 +51,17 @@ final class KeyWriter {
         progress.keyCount += 1
     }
 
+    /// Writes the key of a sharded stream, and returns whether the cluster has this incarnation of the stream afterwards.
+    func claim(stream piece: SnapshotPieces.Piece) throws(BackupFailure) -> Bool {
+        precondition(caller.keepsExisting, "an unconditional restore replaces any stream")
+        let request =
+            WritePipeline.beginning(for: .sharded) + [piece.key, Array("0".utf8), piece.records]
+        let result = try caller.writeIfAbsent(
+            request + words("LAST NX 0"), slot: SlotID(key: piece.key.span))
+        progress.keyCount += 1
+        return result == .written || result == .sameStream
+    }
+
     func write(_ batch: RecordBatch, to database: DatabaseID) throws(BackupFailure) {
         let bytes = batch.bytes.span
         for key in batch.keys {
@@ -64,6 +80,7 @@ final class KeyWriter {
     private func send(
         _ value: inout PartlySent, _ key: [UInt8], isLast: Bool, to database: DatabaseID
     ) throws(BackupFailure) {
+        guard !value.isSkipped else { return value.unsent = [] }
         // Parts of one value must arrive in their order.
         let isPart = value.sentByteCount > 0
         if isPart { try caller.waitForAll() }
@@ -72,11 +89,16 @@ final class KeyWriter {
                 key, Array("\(value.sentByteCount)".utf8), value.unsent,
             ]
         if isLast { words.append(Array("LAST".utf8)) }
-        // Where the last part was done and its reply was lost, there are no parts any more.
-        try caller.send(
-            words, slot: database.slot ?? SlotID(key: key.span),
-            orDone: isPart && isLast ? "NOPARTS" : nil,
-            about: "key \(quoted(key: key))")
+        if caller.keepsExisting { words += Client.words("NX \(value.transfer)") }
+        let slot = database.slot ?? SlotID(key: key.span)
+        if caller.keepsExisting, isPart || !isLast {
+            value.isSkipped = try caller.writeIfAbsent(words, slot: slot) != .written
+        } else {
+            // Where the last part was done and its reply was lost, there are no parts any more.
+            try caller.send(
+                words, slot: slot, orDone: isPart && isLast ? "NOPARTS" : nil,
+                about: "key \(quoted(key: key))")
+        }
         value.sentByteCount += value.unsent.count
         progress.byteCount += value.unsent.count
         value.unsent = []
@@ -91,3 +113,5 @@ func quoted(key: [UInt8]) -> String {
     }
     return "'" + letters.joined() + (key.count > 100 ? "…'" : "'")
 }
+
+func keysText(_ count: Int) -> String { count == 1 ? "1 key" : "\(count) keys" }

@@ -1,12 +1,41 @@
+import Client
 import Commands
 import Glibc
 import Keyspace
 import Primitives
+import RESP
 
 /// Restores a backup: writes every key to a cluster, as clients write.
 package enum Restorer {
     /// Bytes between two progress reports, each of which reads the clock.
     private static let reportByteCount = 4 << 10
+
+    /// A shard's clock can trail by a few seconds after an election, which is worth waiting for.
+    private static let clockWaitMilliseconds: Int64 = 10_000
+
+    /// How a restore treats a cluster that has keys.
+    package enum ExistingKeys: Sendable {
+        case refuse, replace, keep
+    }
+
+    package struct Options: Sendable {
+        let existing: ExistingKeys
+        let selection: KeySelection
+        /// Whether the backup's users are made in any case, also in the place of others.
+        package var replacesUsers = false
+        /// Whether whole database 0 goes to the sharded keyspace.
+        package var isSharded = false
+        /// Whether TTLs are extended by the backup's age.
+        package var extendsTTLs = false
+
+        package init(existing: ExistingKeys, selection: KeySelection) {
+            self.existing = existing
+            self.selection = selection
+        }
+
+        /// Whether the cluster's parameters, users, scripts and functions stay as they are.
+        package var isKeysOnly: Bool { existing == .keep || !selection.isEverything }
+    }
 
     /// What came of it.
     package struct Outcome: Sendable {
@@ -16,6 +45,8 @@ package enum Restorer {
         package var users: UserRestorer.Outcome
         /// How many keys the cluster has evicted meanwhile, by rules that the backup doesn't replace.
         package var evictedKeyCount: Int
+        package var writtenKeyCount: Int
+        package var skipped: SkippedKeys
 
         /// The backup's `min-replicas-to-write`, which a smaller cluster may never meet.
         package var minReplicaCount: Int {
@@ -30,40 +61,48 @@ package enum Restorer {
     /// Restores a backup. All of the file is checked before anything is written.
     ///
     /// - Parameters:
-    ///   - path: The file.
+    ///   - input: The backup.
     ///   - access: The cluster.
-    ///   - replacesKeys: Whether the cluster may have keys. Those that the backup has too are replaced.
-    ///   - replacesUsers: Whether the backup's users are made in any case, also in the place of others.
-    ///   - isSharded: Whether whole database 0 goes to the sharded keyspace.
+    ///   - options: What to restore, and how.
     ///   - willBegin: Is told what the backup holds before anything is written. Keys that are too large are left out.
     ///   - report: Called now and then.
     /// - Returns: What came of it.
     /// - Throws: ``BackupFailure``. Some of the keys may be restored then.
     package static func run(
-        _ path: String, to access: ClusterAccess, replacesKeys: Bool, replacesUsers: Bool,
-        isSharded: Bool, willBegin: (BackupSummary) -> Void,
-        report: @escaping (BackupProgress) -> Void
+        _ input: BackupInput, to access: ClusterAccess, options: Options,
+        willBegin: (BackupSummary) -> Void, report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
-        var checked = try BackupContents.read(path)
-        var refused: [String] = []
-        if isSharded {
-            try DatabaseZero.checkMerge(of: checked, at: path)
-            refused = checked.moveEvictionRuleOfDatabaseZero()
+        var selection = options.selection
+        var checked = try selection.survey(input)
+        guard selection.isEverything || checked.keyCount > 0 else {
+            throw .refused(
+                "nothing was restored: --db and --match select no key of the backup. --verify lists its databases"
+            )
         }
-        let caller = try ClusterCaller(access)
+        var refused: [String] = []
+        if options.isSharded {
+            try DatabaseZero.checkMerge(of: checked, in: input, selection)
+            if !options.isKeysOnly { refused = checked.moveEvictionRuleOfDatabaseZero() }
+        }
+        let caller = try ClusterCaller(access, keepsExisting: options.existing == .keep)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
         if let reason = checked.objection(
-            toDatabaseZero: DatabaseZero.kind(in: facts.parameters), isSharded: isSharded)
+            toDatabaseZero: DatabaseZero.kind(in: facts.parameters), isSharded: options.isSharded)
         {
             throw .refused(reason)
         }
-        let hadKeys = try check(caller, against: checked, replacesKeys: replacesKeys)
+        let (hadKeys, now) = try check(caller, against: checked, existing: options.existing)
+        if caller.keepsExisting { try checkConditionalWrites(caller) }
         if checked.rows.hasCollections {
             try caller.checkCollections(else: "nothing was restored: the backup")
         }
         willBegin(checked)
-        try restoreScripts(of: checked, caller, replaces: replacesKeys)
+        if options.isKeysOnly {
+            checked.header.parameters = []
+        } else {
+            try restoreScripts(of: checked, caller, replaces: options.existing == .replace)
+        }
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in
             name.hasPrefix("maxmemory") || name == ParameterTable.minReplicasKey
@@ -72,22 +111,40 @@ package enum Restorer {
         try suspendEviction(by: checked.header.parameters, caller)
         let before = try caller.evictedKeyCounts()
         let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
-        let summary = try explaining("The restore is not complete. \(KeyWriter.consequence)") {
-            () throws(BackupFailure) in
-            var reportedByteCount = 0
-            let summary = try BackupContents.read(path) { piece, database throws(BackupFailure) in
-                let key = BackupSummary.Key(database: database, name: piece.key)
-                guard !checked.tooLarge.contains(key) else { return }
-                let target = isSharded && database == .whole(0) ? .sharded : database
-                try writer.write(piece, from: database, to: target)
-                guard writer.progress.byteCount - reportedByteCount >= reportByteCount else {
-                    return
+        // One amount for all shards, so that a sharded stream's partitions still expire together.
+        let ttlExtension =
+            options.extendsTTLs
+            ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
+        let consequence =
+            caller.keepsExisting
+            ? "Fix the cause, and run the same command again." : KeyWriter.consequence
+        var reportedByteCount = 0
+        func write(_ piece: SnapshotPieces.Piece, of database: DatabaseID) throws(BackupFailure) {
+            guard !options.isKeysOnly || selection.contains(piece, in: database),
+                !checked.tooLarge.contains(BackupSummary.Key(database: database, name: piece.key))
+            else { return }
+            let target = options.isSharded && database == .whole(0) ? .sharded : database
+            try writer.write(piece, from: database, to: target)
+            guard writer.progress.byteCount - reportedByteCount >= reportByteCount else { return }
+            reportedByteCount = writer.progress.byteCount
+            report(writer.progress)
+        }
+        try explaining("The restore is not complete. \(consequence)") { () throws(BackupFailure) in
+            for pass in Pass.all(
+                claimingStreams: caller.keepsExisting && selection.hasShardedStreams)
+            {
+                _ = try BackupContents.read(input, extending: ttlExtension) {
+                    piece, database throws(BackupFailure) in
+                    guard pass.takes(piece), !caller.keepsExisting || piece.type != .lock else {
+                        return
+                    }
+                    guard pass == .streamNames else { return try write(piece, of: database) }
+                    if selection.contains(piece, in: database), try !writer.claim(stream: piece) {
+                        selection.remove(stream: piece)
+                    }
                 }
-                reportedByteCount = writer.progress.byteCount
-                report(writer.progress)
+                try caller.waitForAll()
             }
-            try caller.waitForAll()
-            return summary
         }
         let evicted = try caller.evictedKeyCounts().reduce(0) {
             $0 + $1.value - before[$1.key, default: $1.value]
@@ -95,19 +152,55 @@ package enum Restorer {
         refused += try setParameters(checked.header.parameters, caller, where: isLate)
         let users = try UserRestorer.run(
             checked.header.parameters, caller, as: access.server.user,
-            replacesUsers ? .all : hadKeys ? .none : .missing)
+            options.replacesUsers ? .all : hadKeys ? .none : .missing)
         return Outcome(
-            summary: summary, refusedParameters: refused, users: users,
-            evictedKeyCount: evicted)
+            summary: checked, refusedParameters: refused, users: users,
+            evictedKeyCount: evicted,
+            writtenKeyCount: writer.progress.keyCount - caller.skipped.existingCount
+                - caller.skipped.expiredCount,
+            skipped: caller.skipped)
+    }
+
+    /// The keys that one reading of the backup writes.
+    private enum Pass {
+        case everything, streamNames, partitions, otherKeys
+
+        /// Partitions are useless if their stream's name is taken, so the names go first. A stream is incomplete
+        /// until its partitions follow, so they precede the other keys.
+        static func all(claimingStreams: Bool) -> [Pass] {
+            claimingStreams ? [.streamNames, .partitions, .otherKeys] : [.everything]
+        }
+
+        func takes(_ piece: SnapshotPieces.Piece) -> Bool {
+            switch self {
+            case .everything: true
+            case .streamNames: KeySelection.isStreamName(piece)
+            case .partitions:
+                KeySelection.stream(of: piece) != nil && !KeySelection.isStreamName(piece)
+            case .otherKeys: KeySelection.stream(of: piece) == nil
+            }
+        }
+    }
+
+    /// Sends each shard a part that follows no other, which changes nothing.
+    private static func checkConditionalWrites(_ caller: ClusterCaller) throws(BackupFailure) {
+        try caller.forEachShard { slot throws(BackupFailure) in
+            let key = Array("{".utf8) + slot.shortestTag + Array("}".utf8)
+            let reply = try caller.ask(
+                WritePipeline.beginning(for: .sharded) + [key] + words("1 x NX 0"), slot: slot)
+            if case .error(let error) = reply, error.hasPrefix("ERR syntax") {
+                throw .unavailable(
+                    "nothing was restored: --keep-existing needs feature version \(ApplyLevel.conditionalRestore). Finish upgrading the cluster first"
+                )
+            }
+            return try caller.shardFacts(of: slot)
+        }
     }
 
     /// Before any key: a cluster of a lower level refuses them.
     private static func restoreScripts(
         of backup: BackupSummary, _ caller: ClusterCaller, replaces: Bool
     ) throws(BackupFailure) {
-        func words(_ line: String) -> [[UInt8]] {
-            line.split(separator: " ").map { Array($0.utf8) }
-        }
         var requests = backup.scripts.map { words("SCRIPT LOAD") + [$0] }
         if backup.libraryCount > 0 {
             let policy = words(replaces ? "REPLACE" : "APPEND")
@@ -132,23 +225,27 @@ package enum Restorer {
     /// Makes sure that nothing is overwritten unasked, and that the cluster's time is not behind the backup's: tokens of
     /// locks, and IDs in streams, must be greater than those that were given out before.
     ///
-    /// - Returns: Whether the cluster has keys.
+    /// - Returns: Whether the cluster has keys, and its time.
     private static func check(
-        _ caller: ClusterCaller, against backup: BackupSummary, replacesKeys: Bool
-    ) throws(BackupFailure) -> Bool {
-        let (keyCount, earliest) = try caller.totals()
-        guard keyCount == 0 || replacesKeys else {
-            throw .refused(
-                "the cluster has \(keyCount) keys already: --replace overwrites keys that are also in the backup "
-                    + "and keeps the others")
-        }
+        _ caller: ClusterCaller, against backup: BackupSummary, existing: ExistingKeys
+    ) throws(BackupFailure) -> (hasKeys: Bool, time: Int64) {
+        var (keyCount, earliest) = try caller.totals()
         let latest = backup.shards.map(\.time).max() ?? 0
+        if earliest < latest, latest - earliest <= clockWaitMilliseconds {
+            ClusterCaller.sleep(.milliseconds(latest - earliest + 100))
+            (keyCount, earliest) = try caller.totals()
+        }
+        guard keyCount == 0 || existing != .refuse else {
+            throw .refused(
+                "the cluster has \(keysText(keyCount)) already: --keep-existing restores only the missing keys, and "
+                    + "--replace also overwrites those that are in the backup")
+        }
         guard earliest >= latest else {
             throw .refused(
                 "the cluster's clock is \((latest - earliest) / 1000 + 1) s behind the time of the backup: "
                     + "correct the nodes' clocks first")
         }
-        return keyCount > 0
+        return (keyCount > 0, earliest)
     }
 
     private static func setParameters(

@@ -16,7 +16,7 @@ struct ShardedStreams {
         }
     }
 
-    private static func sharding(in piece: SnapshotPieces.Piece) -> StreamSharding? {
+    static func sharding(in piece: SnapshotPieces.Piece) -> StreamSharding? {
         var keyspace = Keyspace(hashSecret: 0, isWhole: true)
         var place = keyspace.locate(piece.key.span, now: .min)
         guard (try? keyspace.restore(piece.records, of: piece.key.span, at: &place)) == true else {

@@ -6,14 +6,9 @@ import RESP
 final class WritePipeline {
     private static let otherWordsByteCount = 18
 
-    private let heads = DatabaseID.all.map { database in
-        var head: [UInt8] = []
-        head.append(header: "*", 6)
-        for word in beginning(for: database) { head.append(bulk: word.span) }
-        return head
-    }
+    private let heads: [[UInt8]]
     private let offset = Array("0".utf8)
-    private let last = Array("LAST".utf8)
+    private var tail: [UInt8] = []
 
     /// Requests that are ready to be sent.
     struct Batch {
@@ -38,7 +33,17 @@ final class WritePipeline {
     private var requests: [(offset: Int, slot: SlotID)] = []
     private(set) var payloadByteCount = 0
 
-    init(to address: Address) { self.address = address }
+    /// `options` end each request.
+    init(to address: Address, options: [[UInt8]]) {
+        self.address = address
+        heads = DatabaseID.all.map { database in
+            var head: [UInt8] = []
+            head.append(header: "*", Int64(6 + options.count))
+            for word in Self.beginning(for: database) { head.append(bulk: word.span) }
+            return head
+        }
+        for word in words("LAST") + options { tail.append(bulk: word.span) }
+    }
 
     /// The words before the key.
     static func beginning(for database: DatabaseID) -> [[UInt8]] {
@@ -51,7 +56,7 @@ final class WritePipeline {
         writer.bulk(key)
         writer.bulk(offset)
         writer.bulk(record)
-        writer.bulk(last)
+        writer.raw(tail)
         payloadByteCount += key.count + record.count + Self.otherWordsByteCount
     }
 

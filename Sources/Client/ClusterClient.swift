@@ -77,8 +77,10 @@ package final class ClusterClient {
     /// Sends `count` encoded requests to one node, under one time limit.
     ///
     /// `completion` is given the positions of those that got an error or no reply. They may have been executed.
+    /// `onReply` is given the other replies.
     package func send(
-        pipeline: [UInt8], count: Int, to address: Address, _ completion: @escaping ([Int]) -> Void
+        pipeline: [UInt8], count: Int, to address: Address, onReply: ((Reply) -> Void)? = nil,
+        _ completion: @escaping ([Int]) -> Void
     ) {
         guard let connection = try? connection(to: address) else {
             return completion(Array(0..<count))
@@ -89,7 +91,7 @@ package final class ClusterClient {
         connection.send(pipeline: pipeline, count: count) { result in
             switch result {
             case .success(.error), .failure: failed.append(position)
-            case .success: break
+            case .success(let reply): onReply?(reply)
             }
             position += 1
             guard position == count else { return }

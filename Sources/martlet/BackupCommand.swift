@@ -96,7 +96,8 @@ struct BackupCommand: ParsableCommand {
             The backup contains every write acknowledged before the command started. The cluster remains \
             available. Each shard is a point-in-time snapshot, but shards are captured at different times.
 
-            With --out - the backup is written to standard output, staging one shard at a time in TMPDIR.
+            With --out - the backup is written to standard output, staging one shard at a time in TMPDIR. \
+            Without a writable temporary directory it is streamed directly, and the loss of a node can fail it.
             """)
 
     @OptionGroup var options: ClusterAccessOptions
@@ -108,6 +109,8 @@ struct BackupCommand: ParsableCommand {
     var out: String
 
     func run() throws {
+        try refuseRemoteOutput(
+            out, advice: "martlet backup --out - | rclone rcat REMOTE:BUCKET/NAME")
         let access = try options.access()
         let report = options.reporter { (progress: BackupProgress) in
             "backed up \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
@@ -121,9 +124,8 @@ struct BackupCommand: ParsableCommand {
             throw CommandFailure(
                 .usage, "--out -: standard output is a terminal; give it a file or a pipe")
         }
-        let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
         let done = try BackupTaker.stream(
-            access, folder: folder, version: Martlet.version, report: report)
+            access, folder: diskSpoolDirectory, version: Martlet.version, report: report)
         if !options.quiet { Console.error("the backup is complete: \(text(of: done))") }
     }
 
@@ -137,11 +139,18 @@ struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Restore a backup into a cluster, or verify it.",
         discussion: """
-            The cluster must be empty, and may have any number of nodes and shards. Keep clients disconnected \
-            until the restore finishes. After an interruption, rerun with --replace.
+            By default the cluster must be empty, and may have any number of nodes and shards. Keep clients \
+            disconnected until the restore finishes. After an interruption, rerun with --replace.
+
+            With --keep-existing, clients may keep writing. That option, --db and --match restore keys only: \
+            no parameters, users, scripts or functions.
+
+            A pipe is copied to TMPDIR, because the whole backup is verified before anything is written.
             """)
 
-    @Argument(help: "A file that 'martlet backup' wrote.", completion: .file())
+    @Argument(
+        help: "A file that 'martlet backup' or 'martlet recover' wrote, or - for standard input.",
+        completion: .file())
     var file: String
 
     @OptionGroup var options: ClusterAccessOptions
@@ -155,6 +164,24 @@ struct RestoreCommand: ParsableCommand {
             """)
     var replace = false
 
+    @Flag(help: "Restore only the keys that the cluster lacks. Locks are not restored.")
+    var keepExisting = false
+
+    @Option(
+        help: ArgumentHelp(
+            "Restore only this database: 0 to 15, or 'sharded'. Repeatable.", valueName: "database")
+    )
+    var db: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "Restore only keys that match this pattern, as in SCAN. Repeatable.",
+            valueName: "pattern"))
+    var match: [String] = []
+
+    @Flag(help: "Extend the TTLs of keys and hash fields by the backup's age.")
+    var extendTtls = false
+
     @Flag(
         help: """
             Restore all users and their passwords, overwriting existing ones. By default only missing users are \
@@ -166,22 +193,25 @@ struct RestoreCommand: ParsableCommand {
     var sharded = false
 
     func run() throws {
-        guard file != "-" else {
-            throw CommandFailure(
-                .usage,
-                "a backup is read twice, and so can't come through a pipe: write it to a file first"
-            )
+        guard file != "-" || isatty(STDIN_FILENO) == 0 else {
+            throw CommandFailure(.usage, "standard input is a terminal; give it a file or a pipe")
         }
-        try refuseURL(file, advice: "'martlet import' copies a running server")
+        try refuseURL(
+            file,
+            advice:
+                "'martlet import' copies a running server. For remote storage, use a pipe: rclone cat REMOTE:BUCKET/NAME | martlet restore -"
+        )
+        var selection = try KeySelection(databases: try databases(), patterns: match)
+        let choices = try choices(selection)
         if verify {
-            let summary = try BackupContents.read(file)
+            let summary = try selection.survey(BackupInput(file))
             warn(of: summary)
             return Console.print(text(of: summary))
         }
         let access = try options.access()
         let outcome = try Restorer.run(
-            file, to: access, replacesKeys: replace, replacesUsers: replaceUsers,
-            isSharded: sharded, willBegin: warn,
+            BackupInput(file, spoolingIn: spoolDirectory), to: access, options: choices,
+            willBegin: warn,
             report: options.reporter { progress in
                 "restored \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
             })
@@ -196,7 +226,11 @@ struct RestoreCommand: ParsableCommand {
                     + "refuse writes until you lower it with CONFIG SET")
         }
         tell(of: outcome.users)
-        guard outcome.evictedKeyCount == 0 else {
+        if keepExisting { tellOfSkippedKeys(outcome) }
+        if choices.isKeysOnly {
+            Console.print("parameters, users, scripts and functions were left unchanged")
+        }
+        guard outcome.evictedKeyCount == 0 || keepExisting else {
             throw CommandFailure(
                 .badData,
                 "the cluster has evicted \(outcome.evictedKeyCount) keys meanwhile, by its own policy. Give it more memory, "
@@ -212,6 +246,58 @@ struct RestoreCommand: ParsableCommand {
                 "the keys are restored, but \(outcome.users.refused.count) users are not")
         }
         Console.print("restore complete")
+    }
+
+    private func databases() throws -> [DatabaseID] {
+        try db.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }.map { word in
+            if word.lowercased() == "sharded" { return .sharded }
+            guard let number = Int(word), 0..<DatabaseID.wholeCount ~= number else {
+                throw CommandFailure(
+                    .usage,
+                    "--db \(String(word).escapedForTerminal): expected a number from 0 to 15, or 'sharded'"
+                )
+            }
+            return .whole(number)
+        }
+    }
+
+    private func choices(_ selection: KeySelection) throws -> Restorer.Options {
+        guard !replace || !keepExisting else {
+            throw CommandFailure(.usage, "--replace and --keep-existing exclude each other")
+        }
+        var choices = Restorer.Options(
+            existing: replace ? .replace : keepExisting ? .keep : .refuse, selection: selection)
+        guard !replaceUsers || !choices.isKeysOnly else {
+            throw CommandFailure(
+                .usage,
+                "--replace-users cannot be combined with --keep-existing, --db or --match, which restore keys only"
+            )
+        }
+        choices.replacesUsers = replaceUsers
+        choices.isSharded = sharded
+        choices.extendsTTLs = extendTtls
+        return choices
+    }
+
+    private func tellOfSkippedKeys(_ outcome: Restorer.Outcome) {
+        Console.print(
+            "restored \(counted(outcome.writtenKeyCount, "key")), kept \(counted(outcome.skipped.existingCount, "existing key"))"
+        )
+        if outcome.skipped.expiredCount > 0 {
+            Console.print(
+                "skipped \(counted(outcome.skipped.expiredCount, "expired key"))"
+                    + (extendTtls ? "" : ": see --extend-ttls"))
+        }
+        if outcome.summary.lockCount > 0 {
+            Console.print(
+                "skipped \(counted(outcome.summary.lockCount, "lock")): old fencing tokens must stay invalid"
+            )
+        }
+        if outcome.evictedKeyCount > 0 {
+            Console.error(
+                "martlet: warning: the cluster evicted \(counted(outcome.evictedKeyCount, "key")) during the restore, by its maxmemory-policy"
+            )
+        }
     }
 
     private func tell(of users: UserRestorer.Outcome) {
@@ -261,8 +347,8 @@ struct RestoreCommand: ParsableCommand {
             : ", \(counted(summary.scripts.count, "script")), \(libraries)"
         let time = Date(timeIntervalSince1970: Double(header.time) / 1000)
         return """
-            \(file): cluster '\(header.clusterName)', \(time.formatted(.iso8601)), by Martlet \(header.version)
-            \(summary.shards.count) shards, \(summary.keyCount) keys\(scripts)
+            \(file == "-" ? "standard input" : file): cluster '\(header.clusterName)', \(time.formatted(.iso8601)), by Martlet \(header.version)
+            \(counted(summary.shards.count, "shard")), \(counted(summary.keyCount, db.isEmpty && match.isEmpty ? "key" : "selected key"))\(scripts)
             \(tableText(summary.rows))
             """
     }
@@ -278,6 +364,16 @@ func refuseURL(_ path: String, advice: String) throws {
     throw CommandFailure(.disk, "there is no file \(redacted(path)). \(advice)")
 }
 
+/// Fails if `--out` is a URL, such as `s3://bucket/name`. `advice` is a command that uploads the output.
+func refuseRemoteOutput(_ path: String, advice: String) throws {
+    guard let end = path.firstRange(of: "://")?.lowerBound, !path[..<end].contains("/" as Character)
+    else { return }
+    throw CommandFailure(
+        .usage,
+        "--out \(redacted(path).escapedForTerminal): expected a local file, not a URL. For remote storage, use a tool such as rclone: \(advice)"
+    )
+}
+
 /// A URL without the parts that can hold a password: the credentials and the query.
 private func redacted(_ url: String) -> String {
     let visible = url.lastIndex(of: "@").map { "***\(url[$0...])" } ?? url
@@ -291,6 +387,3 @@ func tableText(_ rows: [BackupSummary.Row]) -> String {
     }
     return table.text
 }
-
-/// For large temporary files: /tmp is often in memory.
-var spoolDirectory: String { ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp" }

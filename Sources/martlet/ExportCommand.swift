@@ -51,6 +51,8 @@ struct ExportCommand: ParsableCommand {
 
     func run() throws {
         let (source, conversion) = (try source(), try conversion())
+        try refuseRemoteOutput(
+            out, advice: "martlet export --out - | rclone rcat REMOTE:BUCKET/NAME")
         guard !out.isEmpty else {
             throw CommandFailure(.usage, "--out: expected a file name, or -")
         }
@@ -96,9 +98,11 @@ struct ExportCommand: ParsableCommand {
         guard 0..<Int(Int32.max) ~= shardedDb else {
             throw CommandFailure(.usage, "--sharded-db \(shardedDb): expected a database number")
         }
-        return Exporter.Options(
+        var conversion = Exporter.Options(
             format: chosen, shardedDatabase: shardedDb,
             temporaryDirectory: spoolDirectory)
+        conversion.stagesShards = diskSpoolDirectory != nil
+        return conversion
     }
 
     private func text(of summary: ExportSummary) -> String {

@@ -1,3 +1,4 @@
+import Admin
 import Backup
 import EventLoop
 import FoundationEssentials
@@ -26,24 +27,43 @@ extension ImportCommand {
                 insecure: sourceInsecure)
         }
         let access = try options.access()
+        if source.namesDatabase {
+            Console.print("All databases of the source are imported, not only database 0.")
+        }
         let orders = try TypedOrders()
         let follower = Follower(
             source, isSharded: sharded, overwrites: overwrite,
-            folder: ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp", tell: teller())
+            folder: spoolDirectory, tell: teller())
         let outcome = try follower.run(to: access, orders: orders)
-        for group in outcome.leftOut { warn(of: group, "are left out, since") }
+        for group in outcome.leftOut { warn(of: group, "left out, since") }
         for refusal in outcome.refusedLibraries {
             Console.error("martlet: left out: the library \(refusal)")
         }
         Console.print(
-            "Both are equal: \(outcome.keyCount) keys were compared, and each later change is copied. "
+            "Both are equal: \(counted(outcome.keyCount, "key was", plural: "keys were")) compared, and each later change is copied. "
                 + (outcome.whyWritable.map {
                     "No key has changed for a second, but writes are not stopped: \($0)."
                 }
                     ?? "The source refuses writes.") + " Move your clients to the cluster now."
         )
         try failIfIncomplete(
-            outcome.leftOut, libraryCount: outcome.refusedLibraries.count, "are not in the cluster")
+            outcome.leftOut, libraryCount: outcome.refusedLibraries.count, "not in the cluster")
+    }
+
+    private func warn(of differences: ConfigurationDifferences) {
+        if !differences.commands.isEmpty {
+            Console.error(
+                "martlet: warning: the source's configuration differs, and is not imported. To carry it over, send the cluster:"
+                    + differences.commands.map { "\n    \($0)" }.joined()
+                    + (differences.lacksPasswords
+                        ? "\nAppend each user's >password, or its #hash from the source's ACL LIST."
+                        : ""))
+        }
+        if !differences.unknown.isEmpty {
+            Console.error(
+                "martlet: warning: not imported, and not compared because CONFIG GET or ACL LIST failed: "
+                    + differences.unknown.joined(separator: ", "))
+        }
     }
 
     private func teller() -> (Follower.Event) -> Void {
@@ -69,11 +89,12 @@ extension ImportCommand {
                 guard !options.quiet, count != copied, Date().timeIntervalSince(copiedAt) >= 10
                 else { return }
                 (copied, copiedAt) = (count, Date())
-                Console.error("following: \(count) changed keys are copied, \(waiting) wait")
+                Console.error(
+                    "following: \(counted(count, "changed key")) copied, \(waiting) waiting")
             case .leftOut(let group):
-                if reasons.insert(group.reason).inserted { warn(of: group, "are left out, since") }
+                if reasons.insert(group.reason).inserted { warn(of: group, "left out, since") }
             case .differing(let group):
-                warn(of: group, "are")
+                warn(of: group)
                 Console.error(
                     "martlet: clients have written to the cluster, it has evicted keys, or the source was flushed or "
                         + "restarted. Type overwrite to make the keys match the source, then cutover. Ctrl-C keeps them"
@@ -84,6 +105,7 @@ extension ImportCommand {
                         + "\(names.joined(separator: ", ")). The cluster keeps them. Load them there again, or type "
                         + "overwrite to discard them"
                 )
+            case .configuration(let differences): warn(of: differences)
             case .trouble(let text): Console.error("martlet: \(text)")
             case .stopping(let address, let undo):
                 Console.print(

@@ -110,7 +110,7 @@ struct ImportCommand: ParsableCommand {
         guard !verify else {
             let summary = try importer.check()
             show(summary, of: file)
-            return try failIfIncomplete(summary.leftOut, libraryCount: 0, "can't be imported")
+            return try failIfIncomplete(summary.leftOut, libraryCount: 0, "not importable")
         }
         let access = try options.access()
         let outcome = try importer.run(
@@ -125,21 +125,26 @@ struct ImportCommand: ParsableCommand {
         case .receiving(let byteCount):
             "receiving the source's snapshot: \(sizeText(byteCount))"
         case .checking(let percent): "checking the file: \(percent) %"
-        case .writing(let percent, let keyCount): "writing: \(percent) %, \(keyCount) keys"
+        case .writing(let percent, let keyCount):
+            "writing: \(percent) %, \(counted(keyCount, "key"))"
         case .readingBack(let byteCount): "reading the cluster's keys back: \(sizeText(byteCount))"
         case .comparing(let percent): "comparing: \(percent) %"
         }
     }
 
     func show(_ summary: ImportSummary, of name: String) {
-        var counts = ["\(summary.keyCount) keys"]
+        var counts = [counted(summary.keyCount, "key")]
         if !summary.libraries.isEmpty {
             counts.append(
                 counted(summary.libraries.count, "function library", plural: "function libraries"))
         }
-        if summary.endedCount > 0 { counts.append("\(summary.endedCount) keys that have expired") }
+        if summary.endedCount > 0 {
+            counts.append(
+                counted(
+                    summary.endedCount, "key that has expired", plural: "keys that have expired"))
+        }
         Console.print("\(name): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")
-        for group in summary.leftOut { warn(of: group, "are left out, since") }
+        for group in summary.leftOut { warn(of: group, "left out, since") }
         if summary.isAOFBase {
             Console.error(
                 "martlet: warning: \(name) is the base file of an AOF, and lacks all writes since the last rewrite. "
@@ -159,35 +164,40 @@ struct ImportCommand: ParsableCommand {
             Console.error("martlet: left out: the library \(refusal)")
         }
         Console.print(
-            "\(outcome.equalCount) keys are imported, and equal to those in the file."
+            counted(
+                outcome.equalCount, "key is imported, and equal to the one",
+                plural: "keys are imported, and equal to those") + " in the file."
                 + (outcome.expiredCount > 0
-                    ? " \(outcome.expiredCount) more have expired meanwhile, or fields of them."
+                    ? " \(outcome.expiredCount) more expired meanwhile, or fields of them."
                     : ""))
         if outcome.differing.count > 0 {
-            warn(of: outcome.differing, "were written, but")
+            warn(of: outcome.differing, "written, but")
             Console.error(
                 "martlet: clients may have changed them, or they were evicted: see evicted_keys in INFO stats"
             )
         }
         try failIfIncomplete(
             outcome.summary.leftOut + [outcome.differing],
-            libraryCount: outcome.refusedLibraries.count, "are not in the cluster as in the file")
+            libraryCount: outcome.refusedLibraries.count, "not in the cluster as in the file")
     }
 
-    func warn(of group: ImportSummary.KeyGroup, _ fate: String) {
+    func warn(of group: ImportSummary.KeyGroup, _ fate: String? = nil) {
+        let words = [counted(group.count, "key is", plural: "keys are"), fate, group.reason]
         let more = group.count > group.examples.count ? ["and others"] : []
         Console.error(
-            "martlet: \(group.count) keys \(fate) \(group.reason):"
+            "martlet: \(words.compactMap { $0 }.joined(separator: " ")):"
                 + (group.examples + more).map { "\n    \($0)" }.joined())
     }
 
     func failIfIncomplete(
         _ groups: [ImportSummary.KeyGroup], libraryCount: Int, _ fate: String
     ) throws {
-        let counts = [(groups.reduce(0) { $0 + $1.count }, "keys"), (libraryCount, "libraries")]
-        let texts = counts.filter { $0.0 > 0 }.map { "\($0) \($1)" }
+        let keyCount = groups.reduce(0) { $0 + $1.count }
+        let counts = [(keyCount, "key", "keys"), (libraryCount, "library", "libraries")]
+        let texts = counts.filter { $0.0 > 0 }.map { counted($0, $1, plural: $2) }
+        let verb = keyCount + libraryCount == 1 ? "is" : "are"
         guard texts.isEmpty else {
-            throw CommandFailure(.badData, "\(texts.joined(separator: " and ")) \(fate)")
+            throw CommandFailure(.badData, "\(texts.joined(separator: " and ")) \(verb) \(fate)")
         }
     }
 }

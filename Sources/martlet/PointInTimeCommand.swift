@@ -12,23 +12,27 @@ struct PointInTimeCommand: ParsableCommand {
         discussion: """
             The nodes need journal.retention. The directories must together hold a replica of every shard. \
             They are only read, and may be copies or belong to running nodes. Without a time, the command lists \
-            the recoverable times. Load the result with 'martlet restore'.
+            the recoverable times and the flushes. To undo the last flush while clients keep writing:
 
-            After a permanent loss of quorum, see 'martlet cluster recover' instead.
+              martlet recover DIRECTORY --before-flush latest --out FILE
+              martlet restore FILE --keep-existing
+
+            This is not 'martlet cluster recover', which forces a quorum after nodes are lost for good, and can \
+            lose writes.
             """)
 
     @Argument(help: "Data directories of one cluster.", completion: .directory)
-    var directories: [String]
+    var directories: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Recover the state at a time, such as 2026-03-01T09:30:00.250Z, or 'latest'.",
+            "Recover the state at a time, such as 2026-03-01T09:30:00.250Z, '5 minutes ago', a Unix time, or 'latest'.",
             valueName: "time"))
     var to: String?
 
     @Option(
         help: ArgumentHelp(
-            "Recover the state just before the flush that a node logged with this recovery point.",
+            "Recover the state just before a flush: a listed or logged recovery point, or 'latest'.",
             valueName: "point"))
     var beforeFlush: String?
 
@@ -41,7 +45,16 @@ struct PointInTimeCommand: ParsableCommand {
     var quiet = false
 
     func run() throws {
-        let requested = try requestedPoint()
+        guard !directories.isEmpty else {
+            throw CommandFailure(
+                .usage,
+                "expected a data directory. 'martlet recover' makes a backup of an earlier state and changes nothing; "
+                    + "after a permanent loss of quorum, see 'martlet cluster recover'")
+        }
+        let now = Int64(Date().timeIntervalSince1970 * 1000)
+        let requested = try requestedPoint(now: now)
+        // Otherwise a flush of a moment ago would be missed, and an older one taken for the latest.
+        if requested == nil { ClusterHistory.wait(for: now, in: directories) }
         let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
             "scanned \(sizeText(byteCount)) of WAL"
         }
@@ -52,12 +65,36 @@ struct PointInTimeCommand: ParsableCommand {
         else {
             throw CommandFailure(.badData, history.summary)
         }
-        guard let out else { return Console.print(history.summary) }
-        try recover(history, at: point, to: out)
+        guard let out else { return try list(history) }
+        guard requested == nil, beforeFlush != nil else {
+            return try recover(history, at: point, to: out)
+        }
+        guard let flush = try history.flushes().last else {
+            throw CommandFailure(
+                .badData, "no flush was found. \(Self.scriptAdvice)\n\(history.summary)")
+        }
+        Console.print(
+            "the latest flush outside scripts: \(flush.action) at \(timestampText(flush.time))")
+        try recover(history, at: .beforeFlush(flush.time, flush.database), to: out)
     }
 
-    /// Checks the options. `nil` stands for the latest time.
-    private func requestedPoint() throws -> RecoveryPlan.Point? {
+    private static let scriptAdvice =
+        "For a flush in a script, take the recovery point from the log of the shard's leader."
+
+    private func list(_ history: ClusterHistory) throws {
+        Console.print(history.summary)
+        let times = history.recoverableTimes
+        let flushes = try history.flushes().filter { flush in
+            times.contains { $0.contains(flush.time) }
+        }
+        var table = TextTable(["FLUSH", "RECOVERY POINT"])
+        for flush in flushes { table.add([flush.action, "--before-flush \(flush.point)"]) }
+        Console.print(flushes.isEmpty ? "No flush was found." : table.text)
+        Console.print(Self.scriptAdvice)
+    }
+
+    /// Checks the options. `nil` stands for the latest time or flush.
+    private func requestedPoint(now: Int64) throws -> RecoveryPlan.Point? {
         guard to == nil || beforeFlush == nil else {
             throw CommandFailure(.usage, "--to and --before-flush exclude each other")
         }
@@ -69,14 +106,17 @@ struct PointInTimeCommand: ParsableCommand {
         guard !FileManager.default.fileExists(atPath: out) else {
             throw CommandFailure(.usage, "\(out) already exists and will not be overwritten")
         }
-        if to == "latest" { return nil }
+        try refuseRemoteOutput(out, advice: "rclone copyto FILE REMOTE:BUCKET/NAME")
         let words = text.split(
             separator: "/", maxSplits: to == nil ? 1 : 0, omittingEmptySubsequences: false)
-        guard let time = parseTimestamp(String(words[0])) else {
+        let expression = TimeExpression(String(words[0]), now: now)
+        if expression == .latest, words.count == 1 { return nil }
+        guard case .instant(let time)? = expression else {
             throw CommandFailure(
                 .usage,
-                "\(text): expected a time with its zone, such as 2026-03-01T09:30:00.250Z or "
-                    + "2026-03-01T10:30:00+01:00")
+                "\(text.escapedForTerminal): expected a time with its zone, such as 2026-03-01T09:30:00.250Z or "
+                    + "'2026-03-01 10:30 +01:00', a Unix time, '5 minutes ago' or 'latest'. No zone is assumed for a local time"
+            )
         }
         guard words.count > 1 else { return to == nil ? .beforeFlush(time, nil) : .time(time) }
         if let database = DatabaseID.all.first(where: {
@@ -112,6 +152,9 @@ struct PointInTimeCommand: ParsableCommand {
             ?? "at \(timestampText(plan.time))"
         Console.print(
             "\(out): the state \(point), \(counted(done.shardCount, "shard")), \(sizeText(done.byteCount))"
+        )
+        Console.print(
+            "The cluster is unchanged. 'martlet restore --keep-existing' adds the keys that it lacks."
         )
     }
 }

@@ -320,7 +320,7 @@ def left_out(nodes):
         raw(port).set("near", 1)
         running.hear("'far' in database 20")
         running.type("cutover")
-        running.end(BAD_DATA, "1 keys are not in the cluster")
+        running.end(BAD_DATA, "1 key is not in the cluster")
     assert ours.get("near") == b"1"
 
 

@@ -17,6 +17,8 @@ package final class Exporter {
         /// The sharded keyspace's database number in the file.
         let shardedDatabase: Int
         let temporaryDirectory: String
+        /// Whether a shard is staged there on its way to standard output.
+        package var stagesShards = true
 
         package init(format: RDBFormat, shardedDatabase: Int, temporaryDirectory: String) {
             self.format = format
@@ -55,7 +57,9 @@ package final class Exporter {
     ) throws(BackupFailure) -> ExportSummary {
         guard let path else {
             SignalWatcher.ignoreBrokenPipes()
-            let output = FileExportOutput(try BackupOutput(streamingBy: options.temporaryDirectory))
+            let output = FileExportOutput(
+                try BackupOutput(
+                    streamingBy: options.stagesShards ? options.temporaryDirectory : nil))
             return try Exporter(output, options, report: report).export(source)
         }
         let partial = path + ".partial"
@@ -121,7 +125,7 @@ package final class Exporter {
     private func convertBackup(_ path: String) throws(BackupFailure) -> BackupSummary {
         // At the backup's own time, a format without field TTLs would revive fields that have expired since.
         converter.now = Int64(time(nil)) * 1000
-        return try BackupContents.read(path) { piece, database throws(BackupFailure) in
+        return try BackupContents.read(BackupInput(path)) { piece, database throws(BackupFailure) in
             try converter.take(piece, in: database)
             if converter.bufferedByteCount >= Self.bufferByteCount { try commit() }
         }

@@ -1,3 +1,4 @@
+import Client
 import Keyspace
 package import Primitives
 
@@ -27,6 +28,8 @@ package final class Follower {
         case following(removedCount: Int)
         /// Changed keys that have been copied, and those that are still to be.
         case copied(Int, waiting: Int)
+        /// Reported before the initial sync, and again after the cutover.
+        case configuration(ConfigurationDifferences)
         case leftOut(ImportSummary.KeyGroup)
         /// Keys that stay different until the operator says `overwrite`.
         case differing(ImportSummary.KeyGroup)
@@ -89,7 +92,7 @@ package final class Follower {
         let keyCount = try caller.totals().keyCount
         guard keyCount == 0 || overwrites else {
             throw .refused(
-                "the cluster has \(keyCount) keys already: --overwrite makes its databases match the source, "
+                "the cluster has \(keysText(keyCount)) already: --overwrite makes its databases match the source, "
                     + "deleting keys that the source lacks")
         }
         try caller.checkCollections(else: "nothing was imported: the source possibly")
@@ -109,9 +112,19 @@ package final class Follower {
             "The import is not complete. Fix the cause, and run it again with --overwrite."
         ) {
             () throws(BackupFailure) in
+            compareConfiguration(of: servers[0], with: caller)
             try copyAll(mirror)
-            return try follow(mirror, orders: orders)
+            let outcome = try follow(mirror, orders: orders)
+            compareConfiguration(of: servers[0], with: caller)
+            return outcome
         }
+    }
+
+    private func compareConfiguration(of server: SourceServer, with caller: ClusterCaller) {
+        let differences = ConfigurationDifferences(
+            source: { try? server.ask($0) },
+            cluster: { try? caller.ask(words($0), slot: SlotID(0)) })
+        tell(.configuration(differences))
     }
 
     private func copyAll(_ mirror: Mirror) throws(BackupFailure) {

@@ -5,8 +5,10 @@ package import Primitives
 package struct SourceAccess: Sendable {
     package var address: Address
     package var server = ServerAccess()
+    /// Whether the URL ends in `/0`, as most do without meaning to exclude other databases.
+    package let namesDatabase: Bool
 
-    /// Reads `scheme://[[user]:password@]host[:port]`; TLS is for the caller to add. No error shows the password.
+    /// Reads `scheme://[[user]:password@]host[:port][/0]`; TLS is for the caller to add. No error shows the password.
     ///
     /// A single word before `@` is the password, as for redis-cli, or the user if `password` is given.
     package init(url: String, password: String? = nil) throws(BackupFailure) {
@@ -22,6 +24,8 @@ package struct SourceAccess: Sendable {
         }
         if let password { server.password = password }
         if rest.hasSuffix("/") { rest.removeLast() }
+        namesDatabase = rest.hasSuffix("/0")
+        if namesDatabase { rest.removeLast(2) }
         guard !rest.contains("/"), !rest.contains("?") else {
             throw .refused(
                 "import takes all databases and no options: leave out what follows the port")

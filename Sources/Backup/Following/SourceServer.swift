@@ -97,6 +97,11 @@ final class SourceServer {
         return result
     }
 
+    /// An error is a reply too.
+    func ask(_ request: String) throws(BackupFailure) -> Reply {
+        try use { connection throws(BackupFailure) in try connection.ask(words(request)) }
+    }
+
     func info(_ section: String) throws(BackupFailure) -> SourceInfo {
         try use { connection throws(BackupFailure) in
             SourceInfo(try connection.demand("INFO \(section)"))

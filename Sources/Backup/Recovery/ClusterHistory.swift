@@ -13,6 +13,26 @@ package final class ClusterHistory {
     /// When the metadata first names each shard.
     private var plannedAt: [GroupID: Int64] = [:]
 
+    private var databaseZero = DatabaseID.whole(0)
+
+    /// Waits until the history of running nodes, which trails by about a second, reaches `time`.
+    package static func wait(for time: Int64, in directories: [String]) {
+        // Older marks are those of stopped nodes and removed replicas.
+        let recent = time - 10_000..<time
+        for _ in 0..<30 {
+            let marks = directories.flatMap { directory in
+                (try? CommitMarks(decoding: FileSystem.read(directory + "/" + CommitMarks.fileName))
+                    .all) ?? []
+            }
+            let ends = Dictionary(grouping: marks, by: \.group).values.compactMap { marks in
+                let clock = WallClock(marks)
+                return marks.map { clock.time(of: $0.time, in: $0.term) }.max()
+            }
+            guard ends.contains(where: { recent.contains($0) }) else { return }
+            ClusterCaller.sleep(.milliseconds(100))
+        }
+    }
+
     /// Reads the directories, without locking or changing them. `report` gets the bytes read so far.
     package init(directories: [String], report: (Int) -> Void) throws(BackupFailure) {
         try recovering {
@@ -64,6 +84,34 @@ package final class ClusterHistory {
             ((lines.isEmpty ? ["no time is recoverable"] : lines)
             + (absent.isEmpty ? [] : [advice]))
             .joined(separator: "\n")
+    }
+
+    /// The flushes in the shards' logs, oldest first. Flushes in scripts leave no entry of their own.
+    package func flushes(in times: ClosedRange<Int64> = 0...Int64.max) throws(BackupFailure)
+        -> [LoggedFlush]
+    {
+        var parts: [LoggedFlush.Part] = []
+        for history in groups.values.dropFirst() {
+            let (log, clock) = (history.log, history.clock)
+            for period in history.periods {
+                var finder = FlushFinder()
+                try recovering {
+                    try log.read(
+                        after: log.lastIndex(
+                            until: times.lowerBound, by: clock, in: period.indexes),
+                        through: log.lastIndex(
+                            until: times.upperBound, by: clock, in: period.indexes)
+                    ) { entries in
+                        for entry in entries { finder.read(entry, time: clock.time(of: entry)) }
+                    }
+                }
+                parts += finder.flushes.map {
+                    LoggedFlush.Part(
+                        group: history.group, database: $0.database, index: $0.index, time: $0.time)
+                }
+            }
+        }
+        return LoggedFlush.assemble(parts, zero: databaseZero)
     }
 
     static func names(of groups: [GroupID]) -> String {
@@ -124,13 +172,14 @@ package final class ClusterHistory {
     private func findShards(in metadata: GroupHistory) throws {
         for period in metadata.periods {
             let base = metadata.base(of: period.indexes.lowerBound)
-            try Self.metadata(metadata, from: base, through: period.indexes.upperBound) {
+            let last = try Self.metadata(metadata, from: base, through: period.indexes.upperBound) {
                 state, time in
                 for group in state.shards.keys + state.splits.values.map(\.child)
                 where plannedAt[group] == nil {
                     plannedAt[group] = time
                 }
             }
+            databaseZero = DatabaseZero.kind(in: last.backupParameters) ?? databaseZero
         }
     }
 

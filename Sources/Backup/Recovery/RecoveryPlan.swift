@@ -18,6 +18,8 @@ package struct RecoveryPlan {
     private static let searchMilliseconds: Int64 = 60_000
 
     private let point: Point
+    /// Set if the point is one that ``ClusterHistory/flushes(in:)`` lists, whose entries are known.
+    private var listed: LoggedFlush?
     package let time: Int64
     /// The time of the earliest flush before which a shard stops.
     package private(set) var excludedFlush: Int64?
@@ -31,7 +33,12 @@ package struct RecoveryPlan {
         var stopsBeforeFlush = false
         switch point {
         case .time(let given): time = given
-        case .beforeFlush(let given, _): (time, stopsBeforeFlush) = (given, true)
+        case .beforeFlush(let given, let database):
+            (time, stopsBeforeFlush) = (given, true)
+            listed = try cluster.flushes(
+                in: given - Self.searchMilliseconds...given + Self.searchMilliseconds
+            )
+            .first { $0.time == given && $0.database == database }
         case .beforeEntry(let index, let stamp):
             guard let found = try recovering({ try cluster.time(ofEntry: index, stamp: stamp) })
             else {
@@ -122,6 +129,11 @@ package struct RecoveryPlan {
                 (index, excludedFlush) = (entry.previous, time)
             }
         case .beforeFlush(_, let database):
+            if let entry = listed?.index(in: history.group), period.indexes.contains(entry.previous)
+            {
+                (index, excludedFlush) = (entry.previous, time)
+                break
+            }
             guard let flush = try Self.first(of: finder.flushes, at: time, in: database) else {
                 break
             }

@@ -15,12 +15,17 @@ struct ClusterRecoverCommand: ParsableCommand {
             confirmation, and restarts such shards from the surviving replicas. Shards with a leader are not \
             affected. Afterwards, replace the lost nodes (martlet cluster replace).
 
+            \(ClusterRecoverCommand.otherCommand)
+
             """ + ProcessStatus.help)
 
     @OptionGroup var admin: AdminOptions
 
     @Flag(help: "Skip the confirmation prompt.")
     var yes = false
+
+    private static let otherCommand =
+        "To undo a flush or return to an earlier time, use 'martlet recover', which changes nothing in the cluster."
 
     /// How long the shards may take to elect leaders.
     private static let patience = 60.0
@@ -38,9 +43,11 @@ struct ClusterRecoverCommand: ParsableCommand {
         }
         guard report.leaderlessCount > 0 else {
             throw CommandFailure(
-                .unavailable, "every shard has a leader: there is nothing to recover")
+                .unavailable,
+                "every shard has a leader: there is nothing to recover. \(Self.otherCommand)")
         }
         Console.print(Self.plan(for: lost, report))
+        Console.print(Self.otherCommand)
         guard yes || isConfirmed() else {
             throw CommandFailure(.usage, "not confirmed: nothing was changed")
         }
