@@ -14,8 +14,8 @@ enum CommandPages {
 
     /// Each file of docs/reference/commands by its name.
     static var files: [(name: String, text: String)] {
-        let groups = CommandDocumentation.Group.allCases
-            .map { group in (group, commands.filter { $0.documentation.group == group }) }
+        let groups = CommandGroup.allCases
+            .map { group in (group, commands.filter { $0.group == group }) }
             .filter { !$0.1.isEmpty }
         return [("README.md", index(groups))] + groups.map { ("\($0.rawValue).md", page($0, $1)) }
     }
@@ -28,7 +28,7 @@ enum CommandPages {
 
     // MARK: docs/reference/commands
 
-    private static func index(_ groups: [(CommandDocumentation.Group, [Command])]) -> String {
+    private static func index(_ groups: [(CommandGroup, [Command])]) -> String {
         var text =
             origin + """
                 # Commands
@@ -50,7 +50,7 @@ enum CommandPages {
     }
 
     private static func page(
-        _ group: CommandDocumentation.Group, _ commands: [Command]
+        _ group: CommandGroup, _ commands: [Command]
     ) -> String {
         let sections = commands.map(section).joined(separator: "\n")
         return origin
@@ -225,7 +225,7 @@ enum CommandPages {
         return hasSeveral ? "cluster: keys of one slot; plain: any keys" : ""
     }
 
-    private static func title(_ group: CommandDocumentation.Group) -> String {
+    private static func title(_ group: CommandGroup) -> String {
         switch group {
         case .generic: "Keys of any type"
         case .string: "Strings"
@@ -261,7 +261,7 @@ enum CommandPages {
     }
 
     private static func page(of command: Command) -> String {
-        "\(command.documentation.group.rawValue).md"
+        "\(command.group.rawValue).md"
     }
 
     /// Within a table's cell, a bar has to be escaped even in code.

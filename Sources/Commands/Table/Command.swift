@@ -59,6 +59,7 @@ package final class Command: Sendable {
     package let arity: Int
     /// The apply level that has brought it. It is refused while the cluster has a lower one.
     package let level: UInt16
+    package let group: CommandGroup
     package let flags: CommandFlags
     package let categories: CommandCategories
     package let keys: KeySpecification
@@ -79,7 +80,7 @@ package final class Command: Sendable {
     ///   - line: How the command is written, as a ``SyntaxLine``; a subcommand with its container.
     ///   - summary: What it does, in a sentence.
     ///   - since: See ``CommandDocumentation/since``.
-    ///   - group: The page of the docs that it's on.
+    ///   - group: Its family, which supplies the defaults of `categories` and `level`.
     ///   - complexity: As `COMMAND DOCS` says it.
     ///   - flags: What is special about it.
     ///   - keys: What is done with its keys: see ``KeySpecification``.
@@ -102,7 +103,7 @@ package final class Command: Sendable {
     ///   - subcommands: The rows of a container.
     @inline(never)
     init(
-        _ line: String, _ summary: String, since: String, group: CommandDocumentation.Group,
+        _ line: String, _ summary: String, since: String, group: CommandGroup,
         complexity: String, flags: CommandFlags, keys: String = "", keyNotes: String? = nil,
         tips: String = "", categories: CommandCategories? = nil, arity: Int? = nil,
         level: UInt16? = nil, deprecatedSince: String? = nil, replacedBy: String? = nil,
@@ -116,7 +117,7 @@ package final class Command: Sendable {
         fullName = syntax.names.joined(separator: "|")
         self.arity = arity ?? syntax.arity
         self.level = level ?? group.level
-        self.flags = flags
+        (self.group, self.flags) = (group, flags)
         self.categories = (categories ?? group.categories).union(.init(impliedBy: flags))
         self.keys = KeySpecification(syntax.keys, flags: keys, notes: keyNotes)
         block = BlockOption(of: syntax)
@@ -126,7 +127,7 @@ package final class Command: Sendable {
         self.wholeBody = wholeBody
         self.subcommands = subcommands
         documentation = CommandDocumentation(
-            summary: summary, since: since, group: group, complexity: complexity,
+            summary: summary, since: since, complexity: complexity,
             deprecatedSince: deprecatedSince, replacedBy: replacedBy, differs: differs,
             tips: tips.split(separator: " ").map(String.init),
             arguments: syntax.arguments)
@@ -145,7 +146,7 @@ package final class Command: Sendable {
 
     /// A command that only has subcommands.
     static func container(
-        _ name: String, _ summary: String, since: String, group: CommandDocumentation.Group,
+        _ name: String, _ summary: String, since: String, group: CommandGroup,
         body: SessionCommand, _ subcommands: [Command]
     ) -> Command {
         Command(

@@ -1,32 +1,9 @@
 /// What `COMMAND DOCS` and the docs pages say of a command. A class, so that a row of the table
 /// stays small: all rows are made once and shared.
 package final class CommandDocumentation: Sendable {
-    package enum Group: String, Sendable, CaseIterable {
-        case generic
-        case string
-        case hash
-        case list
-        case set
-        case sortedSet = "sorted-set"
-        case bitmap
-        case hyperloglog
-        case geo
-        case stream
-        case connection
-        case server
-        case cluster
-        case transactions
-        case scripting
-        case pubsub
-        case lock
-        case rate
-        case cache
-    }
-
     package let summary: String
     /// The version of Redis whose command this is; of a command that Redis has not, Martlet's.
     package let since: String
-    package let group: Group
     package let complexity: String
     package let deprecatedSince: String?
     package let replacedBy: String?
@@ -37,13 +14,12 @@ package final class CommandDocumentation: Sendable {
     package let arguments: [CommandArgument]
 
     init(
-        summary: String, since: String, group: Group, complexity: String,
+        summary: String, since: String, complexity: String,
         deprecatedSince: String?, replacedBy: String?, differs: String?, tips: [String],
         arguments: [CommandArgument]
     ) {
         self.summary = summary
         self.since = since
-        self.group = group
         self.complexity = complexity
         self.deprecatedSince = deprecatedSince
         self.replacedBy = replacedBy

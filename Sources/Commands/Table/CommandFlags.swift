@@ -1,5 +1,3 @@
-import Primitives
-
 /// What is special about a command, as `COMMAND` reports it.
 package struct CommandFlags: OptionSet, Sendable {
     package let rawValue: UInt32
@@ -112,44 +110,5 @@ package struct CommandCategories: OptionSet, Sendable {
         if flags.contains(.admin) { formUnion([.admin, .dangerous]) }
         if flags.contains(.blocking) { insert(.blocking) }
         if flags.contains(.pubsub) { insert(.pubsub) }
-    }
-}
-
-extension CommandDocumentation.Group {
-    /// What Redis puts most commands of the group in.
-    var categories: CommandCategories {
-        switch self {
-        case .generic: .keyspace
-        case .string: .string
-        case .hash: .hash
-        case .list: .list
-        case .bitmap: .bitmap
-        case .hyperloglog: .hyperloglog
-        case .geo: .geo
-        case .set: .set
-        case .sortedSet: .sortedSet
-        case .stream: .stream
-        case .connection: .connection
-        case .transactions: .transaction
-        case .scripting: .scripting
-        case .lock: .lock
-        case .rate: .rate
-        case .cache: .cache
-        case .server, .cluster, .pubsub: []
-        }
-    }
-}
-
-extension CommandDocumentation.Group {
-    /// The apply level that has brought the group.
-    var level: UInt16 {
-        switch self {
-        case .list, .set, .sortedSet, .bitmap, .hyperloglog, .geo: ApplyLevel.collections
-        case .generic, .string, .hash, .stream, .connection, .transactions, .scripting, .lock,
-            .rate,
-            .cache, .server, .cluster:
-            ApplyLevel.first
-        case .pubsub: ApplyLevel.messages
-        }
     }
 }

@@ -29,7 +29,7 @@ extension Command {
     /// The row of a container's `HELP`.
     static func help(
         of container: String, since: String = "5.0.0",
-        _ group: CommandDocumentation.Group = .server, level: UInt16? = nil,
+        _ group: CommandGroup = .server, level: UInt16? = nil,
         body: SessionCommand = .help
     ) -> Command {
         Command(

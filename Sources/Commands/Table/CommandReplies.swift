@@ -216,7 +216,7 @@ package enum CommandReplies {
         reply.map(4 + optionalCount)
         pair("summary", documentation.summary, &reply)
         pair("since", documentation.since, &reply)
-        pair("group", documentation.group.rawValue, &reply)
+        pair("group", command.group.rawValue, &reply)
         pair("complexity", documentation.complexity, &reply)
         if let deprecatedSince = documentation.deprecatedSince {
             reply.bulk("doc_flags")

@@ -60,6 +60,9 @@ package struct KeyPositions: Sendable {
 
     // MARK: Hot path
 
+    /// Where a request of `count` arguments has its key, if it has only one.
+    package func likelyIndex(among count: Int) -> Int { packedToken == 0 ? first : count &- 2 }
+
     /// The slot of the keys. When their count is wrong, that of what would be the first: the command
     /// answers the error.
     package func slot(of request: borrowing Request) -> SlotVerdict {

@@ -90,7 +90,7 @@ package struct ScriptCallDrawer {
     private static let commands = CommandTable.standard.rows.filter {
         $0.subcommands.isEmpty && !$0.flags.contains(.noScript)
     }
-    private static let populatedGroups: [CommandDocumentation.Group] = [
+    private static let populatedGroups: [CommandGroup] = [
         .string, .hash, .list, .set, .sortedSet, .bitmap, .hyperloglog, .geo, .stream,
     ]
 
@@ -135,7 +135,7 @@ package struct ScriptCallDrawer {
     }
 
     private mutating func key(_ name: String, of command: Command) -> String {
-        var group = command.documentation.group
+        var group = command.group
         if ["destination", "destkey", "dst", "newkey"].contains(name) || command.name == "restore" {
             return "\(group.rawValue)2"
         }
@@ -146,7 +146,7 @@ package struct ScriptCallDrawer {
     }
 
     private func values(_ name: String, of command: Command) -> [String] {
-        let group = command.documentation.group
+        let group = command.group
         let isLexical = command.name.hasSuffix("bylex") || command.name == "zlexcount"
         switch name {
         case "numkeys", "numfields", "numids": return ["\(repeatCount)"]
