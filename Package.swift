@@ -184,7 +184,7 @@ let package = Package(
             dependencies: [
                 "Primitives", "Consensus", "Gossip", "Topology",
                 "Journal", "Node", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions",
-                "Workloads", heap,
+                "Replication", "Workloads", heap,
             ], swiftSettings: cold),
         .target(
             name: "EventLoop",
@@ -195,7 +195,7 @@ let package = Package(
             dependencies: [
                 "Primitives", "RESP", "Consensus", "Gossip", "Topology", "Journal", "Node",
                 "EventLoop", "CCrypto", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions",
-                "ShardState", deque,
+                "Replication", "ShardState", deque,
             ],
             swiftSettings: strict),
         .target(

@@ -31,7 +31,7 @@ extension Replicas {
             local.audience.lastSplit = (SlotID(last + 1), .zero)
         }
         local.audience.open(entry.term, now: now.boot)
-        for order in applier(for: shard, now: now).takeRelayOrders(now: now.boot)
+        for order in applier(for: shard, now: now).publisher.takeRelayOrders(now: now.boot)
         where services.settings.fault != .outboxNotResumed {
             add(.relays(order))
         }

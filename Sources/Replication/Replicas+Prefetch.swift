@@ -8,7 +8,7 @@ import ShardState
 /// needs what the one before has brought: the slot's table, the key's bucket in it, and the entry. Only the
 /// last step makes a look-up faster; the others are there so that no step has to wait.
 extension Replicas {
-    /// Parses the first requests in `bytes`, finds their commands and slots, and prefetches their keys, so that serving them
+    /// Appends the first requests in `bytes` to `ahead`, finds their commands and slots, and prefetches their keys, so that serving them
     /// need not wait for each in turn. Only a first argument is prefetched.
     ///
     /// The key of a write that only the log can answer is prefetched when that is applied: else it would be out of the
@@ -25,7 +25,6 @@ extension Replicas {
         var recent = RecentCommands()
         let numbered = numberedDatabase(database)
         let byteLimit = services.settings.limits.writeByteCount
-        ahead.removeAll()
         while !ahead.isFull, used < bytes.count {
             let rest = bytes.extracting(droppingFirst: used)
             let parsed = recent.parse(rest, into: &ahead, by: parser, services.executor.table)
@@ -219,9 +218,9 @@ extension CommandAhead {
                     key =
                         facts.hasPlainKey
                         ? request.arguments[1]
-                        : Self.keyToPrefetch(of: request, hasStreams: &hasStreams)
+                        : table.keyToPrefetch(of: request, row: Int(facts.row), &hasStreams)
                 } else {
-                    key = Self.keyToPrefetch(of: bytes, by: parser, hasStreams: &hasStreams)
+                    key = table.keyToPrefetch(of: bytes, &hasStreams)
                 }
                 if let key {
                     let name = bytes.extracting(
@@ -233,34 +232,6 @@ extension CommandAhead {
         }
         keys.prefetch()
         if hasStreams { keys.prefetchStreams() }
-    }
-
-    /// The first argument, but for `XREADGROUP GROUP group consumer … STREAMS key id` and for `EVALSHA script 1 key`.
-    @inline(__always)
-    private static func keyToPrefetch(of request: borrowing Request, hasStreams: inout Bool)
-        -> Argument?
-    {
-        guard request.count > 1, request[0].count > 1 else { return nil }
-        switch request[0][0] | 0x20 {
-        case UInt8(ascii: "x"):
-            hasStreams = true
-            let isReader =
-                request.count > 6 && request[1].count == 5
-                && request[0].count == "xreadgroup".utf8.count
-            return request.arguments[isReader ? request.count - 2 : 1]
-        case UInt8(ascii: "e") where request[0][1] | 0x20 == UInt8(ascii: "v"):
-            return request.count > 3 ? request.arguments[3] : nil
-        default: return request.arguments[1]
-        }
-    }
-
-    @inline(never)
-    private static func keyToPrefetch(
-        of bytes: Span<UInt8>, by parser: RequestParser, hasStreams: inout Bool
-    ) -> Argument? {
-        var frame = RequestFrame()
-        guard case .complete? = try? parser.parse(bytes, into: &frame) else { return nil }
-        return keyToPrefetch(of: Request(bytes: bytes, frame: frame), hasStreams: &hasStreams)
     }
 }
 

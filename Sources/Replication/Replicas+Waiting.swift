@@ -287,7 +287,7 @@ extension WaiterQueue {
     @inline(__always)
     mutating func add(
         _ request: borrowing Request, row: Int, _ wait: CommandReport.Wait,
-        at location: KeyLocation, tag: RequestTag = .none, _ services: borrowing LoopServices
+        at location: KeyLocation, tag: RequestTag = .none, _ services: borrowing some Services
     ) -> UInt64 {
         let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
         let waiter = Waiter(

@@ -1,5 +1,6 @@
 import EventLoop
 import NodeProtocol
+import Replication
 import Sessions
 import Synchronization
 

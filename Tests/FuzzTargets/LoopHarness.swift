@@ -3,6 +3,7 @@ import Journal
 import Node
 import NodeProtocol
 import Primitives
+import Replication
 import Sessions
 import Topology
 

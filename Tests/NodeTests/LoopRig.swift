@@ -1,6 +1,7 @@
 import Consensus
 import Journal
 import Primitives
+import Replication
 import Topology
 
 @testable import Node

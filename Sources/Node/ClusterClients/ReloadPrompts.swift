@@ -72,7 +72,7 @@ struct ReloadPrompts {
         services.connections[index].changeClient { $0.reloadPromptedFor = departedAt }
         services.connections[index].input.removeAll(keepingCapacity: true)
         services.connections[index].hasArrived = false
-        services.connections[index].loneRequest.forget()
+        services.connections[index].firstRequest.forget()
         services.statistics.redirections += 1
         _ = services.refuse(Requester(index), CommandError(text))
     }

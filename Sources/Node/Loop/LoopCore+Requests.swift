@@ -116,17 +116,19 @@ extension LoopCore {
     /// reads all requests of a turn before it serves the first. Replies leave at the end of the turn in any
     /// case.
     ///
-    /// - Returns: `false`, and nothing is kept, unless `bytes` are exactly one small request.
+    /// - Returns: Whether `bytes` are exactly one small request. Of a follower's pipeline, only the first request's parse is kept.
     private mutating func arrive(_ bytes: Span<UInt8>, of index: SessionIndex) -> Bool {
         guard bytes.count <= arrivalByteLimit,
             services.connections[index].partial.isEmpty
         else { return false }
         var frame = RequestFrame()
         guard
-            case .complete(bytes.count)? = try? services.connections.parser(for: index).parse(
-                bytes, into: &frame), frame.count > 1
+            case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
+                bytes, into: &frame), frame.count > 1,
+            byteCount == bytes.count
+                || followerReads.follower(for: index, replicas, services) != nil
         else { return false }
-        let request = Request(bytes: bytes, frame: frame)
+        let request = Request(bytes: bytes.extracting(first: byteCount), frame: frame)
         let database = services.connections[index].database
         let name = request[1]
         let slot = database.slot ?? SlotID(key: name)
@@ -140,7 +142,8 @@ extension LoopCore {
         {
             return false
         }
-        services.connections[index].loneRequest.keep(request, hints)
+        services.connections[index].firstRequest.keep(request, hints)
+        guard byteCount == bytes.count else { return false }
         replicas.awaitKey(name, at: KeyLocation(slot: slot, database: database))
         services.connections[index].input.append(copying: bytes)
         services.connections[index].hasArrived = true
@@ -181,17 +184,30 @@ extension LoopCore {
         services.executor.calls.pause()
         var ahead = RequestsAhead(blank: RequestHints())
         var (mayHaveKeys, mayHaveRun) = (true, false)
-        if services.connections[index].loneRequest.isKept,
-            services.connections[index].loneRequest.byteCount == bytes.count
+        services.connections.areKeysPrefetched = arrival != nil
+        if services.connections[index].firstRequest.isKept,
+            services.connections[index].firstRequest.byteCount == bytes.count
         {
-            ahead.append(services.connections[index].loneRequest)
+            ahead.append(services.connections[index].firstRequest)
             // A follower serves it as a run of one.
             mayHaveRun = arrival == nil && ahead.peek()?.note.path == .read
         } else if arrival != nil {
-            ahead.append(.none, services.connections[index].loneRequest.hints)
+            ahead.append(.none, services.connections[index].firstRequest.hints)
+        } else if services.connections[index].firstRequest.isKept,
+            case let row = Int(services.connections[index].firstRequest.hints.row), row >= 0,
+            !services.executor.table.rows[row].alwaysBlocks,
+            case let end = services.connections[index].firstRequest.byteCount, end < bytes.count
+        {
+            ahead.append(services.connections[index].firstRequest)
+            if bytes.count > pipelineByteCount {
+                _ = replicas.prefetchKeys(
+                    of: bytes.extracting(end...), by: services.connections.parser(for: index),
+                    database: services.connections[index].database, into: &ahead, using: services)
+                (mayHaveKeys, mayHaveRun) = (ahead.isFull, true)
+                services.connections.areKeysPrefetched = true
+            }
         }
-        services.connections[index].loneRequest.forget()
-        services.connections.areKeysPrefetched = arrival != nil
+        services.connections[index].firstRequest.forget()
         var used = 0
         var parser = services.connections.parser(for: index)
         defer {
@@ -210,10 +226,10 @@ extension LoopCore {
                 ahead.removeAll()
             }
             let rest = bytes.extracting(droppingFirst: used)
-            // Enough bytes for a few requests: a pipeline.
-            if ahead.isUsedUp, mayHaveKeys, rest.count > 128,
+            if ahead.isUsedUp, mayHaveKeys, rest.count > pipelineByteCount,
                 services.connections[index].partial.isEmpty
             {
+                ahead.removeAll()
                 mayHaveRun = replicas.prefetchKeys(
                     of: rest, by: parser, database: services.connections[index].database,
                     into: &ahead, using: services)
@@ -373,7 +389,7 @@ extension LoopCore {
         {
             disposition = done
         } else {
-            if row >= 0 { services.beginCall(row) }
+            if row >= 0 { services.executor.beginCall(row) }
             var found = row
             disposition = route(request, for: requester, slot: hints.slot, row: &found, now: now)
             row = found
@@ -492,4 +508,6 @@ extension LoopCore {
 }
 
 /// For a larger request, waiting for its key is a small part of the cost.
-private let arrivalByteLimit = 512
+var arrivalByteLimit: Int { 512 }
+/// Longer input may hold enough requests to be worth prefetching.
+private var pipelineByteCount: Int { 128 }

@@ -418,7 +418,7 @@ extension LoopCore {
                 return scatter(.flushAll(except: database), row: row, for: index, now: now)
             }
             let errorCount = services.connections.writer.errorCount
-            services.beginCall(row)
+            services.executor.beginCall(row)
             services.executor.workInTurn += workOfServerCommand
             let disposition = run(command, request, row: row, for: requester, now: now)
             switch disposition {

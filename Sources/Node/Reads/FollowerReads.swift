@@ -46,11 +46,20 @@ struct FollowerReads: ~Copyable {
         _ index: SessionIndex, before input: Span<UInt8>, now: Moment,
         _ replicas: borrowing Replicas, _ services: inout LoopServices
     ) -> Bool {
+        guard let shard = follower(for: index, replicas, services) else { return false }
+        return suspend(index, before: input, on: shard, now: now, &services)
+    }
+
+    /// The follower of the session's database, unless its input is being executed at a read index.
+    @inline(always)
+    func follower(
+        for index: SessionIndex, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> ShardIndex? {
         guard let slot = services.connections[index].database.slot,
             let shard = replicas.shard(of: slot), !replicas.shards[shard].isLeader, grant == nil,
             replicas.shards[shard].level >= ApplyLevel.followerReads
-        else { return false }
-        return suspend(index, before: input, on: shard, now: now, &services)
+        else { return nil }
+        return shard
     }
 
     @inline(never)
@@ -64,7 +73,7 @@ struct FollowerReads: ~Copyable {
             !services.connections[index].hasInputEnded,
             !services.connections[index].transaction.isExecuting,
             services.connections.replyWaitReason(of: index) == nil,
-            Self.beginsWithPlainRead(input, of: index, services)
+            Self.beginsWithPlainRead(input, of: index, &services)
         else { return false }
         guard services.connections[index].skippedFollowerReadCount == 0 else {
             services.connections[index].skippedFollowerReadCount -= 1
@@ -77,10 +86,10 @@ struct FollowerReads: ~Copyable {
     }
 
     private static func beginsWithPlainRead(
-        _ input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices
+        _ input: Span<UInt8>, of index: SessionIndex, _ services: inout LoopServices
     ) -> Bool {
-        if services.connections[index].loneRequest.isKept,
-            case let row = Int(services.connections[index].loneRequest.hints.row), row >= 0,
+        if services.connections[index].firstRequest.isKept,
+            case let row = Int(services.connections[index].firstRequest.hints.row), row >= 0,
             services.executor.table.rows[row].subcommands.isEmpty
         {
             return services.executor.table.rows[row].isPlainRead
@@ -90,10 +99,18 @@ struct FollowerReads: ~Copyable {
             first: services.connections[index].partial.isEmpty ? 64 << 10 : 512)
         var frame = RequestFrame()
         guard
-            case .complete? = try? services.connections.parser(for: index).parse(
-                bytes, into: &frame),
-            let row = services.executor.table.find(Request(bytes: bytes, frame: frame))
+            case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
+                bytes, into: &frame)
         else { return false }
+        let request = Request(bytes: bytes.extracting(first: byteCount), frame: frame)
+        var hints = RequestHints()
+        services.executor.classify(
+            request, byteLimit: services.settings.limits.writeByteCount, &hints)
+        if byteCount <= arrivalByteLimit, services.connections[index].partial.isEmpty {
+            services.connections[index].firstRequest.keep(request, hints)
+        }
+        if hints.path.isSimple { return hints.path == .read }
+        guard let row = services.executor.table.find(request) else { return false }
         return services.executor.table.rows[row].isPlainRead
     }
 

@@ -57,7 +57,7 @@ struct PlainReader: ~Copyable {
         _ request: borrowing Request, _ command: Command, at location: KeyLocation,
         on machine: StateMachine, _ services: inout LoopServices
     ) -> Bool {
-        if !command.isBrief { services.beginCall(command.row) }
+        if !command.isBrief { services.executor.beginCall(command.row) }
         context.uses.count = 0
         let isFinal = services.executor.read(
             plain: command.row, command.body, request, at: location, on: machine, &context,

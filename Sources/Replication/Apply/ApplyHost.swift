@@ -26,6 +26,8 @@ protocol ApplyHost: ~Copyable {
         of place: WaitingPlace, for ticket: ReplyTicket?, using services: inout LoopServices)
 }
 
+typealias Host = ApplyHost & ~Copyable
+
 /// An infrequent step of an entry. A blocked write is identified by its number in ``StateMachine/waiters``.
 enum ApplyEvent {
     case stateCheck

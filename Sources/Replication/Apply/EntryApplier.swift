@@ -12,8 +12,6 @@ import Topology
 /// The resulting state depends only on the previous state and the entry, never on the ``ApplyHost``. An applier lasts for one
 /// call of its host, because a worker thread may get the state afterwards. ``PartlyAppliedEntry`` keeps the progress.
 struct EntryApplier {
-    typealias Host = ApplyHost & ~Copyable
-
     private let shard: ShardIndex
     private let group: GroupID
     private let index: LogIndex
@@ -56,7 +54,7 @@ struct EntryApplier {
 
     /// Starts the entry. `batch` has its clients' operations, if this replica proposed it.
     @inline(__always)
-    func begin(_ entry: LogEntry, batch: consuming Batch?, _ services: borrowing LoopServices)
+    func begin(_ entry: LogEntry, batch: consuming Batch?, _ services: borrowing some Services)
         -> PartlyAppliedEntry
     {
         precondition(entry.index == index, "entries are applied out of order")
@@ -78,14 +76,14 @@ struct EntryApplier {
     @inline(__always)
     func run(
         _ applying: inout PartlyAppliedEntry, budget: Int, present: Int64, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) -> (cost: Int, isDone: Bool) {
         assert(!applying.context.report.isSuspended, "entry \(index) overtakes its worker")
         switch applying.entry.kind {
         // The first entry of a term.
         case .noop:
             if services.settings.fault != .waitersOutliveTerm {
-                dropWaiters(&host, &services) { _ in true }
+                blocked.drop(&host, &services) { _ in true }
             }
             machine.requestInParts = RequestInParts()
             machine.subscriberCounts = SubscriberCounts()
@@ -109,7 +107,7 @@ struct EntryApplier {
     /// - Returns: The context for ``PartlyAppliedEntry/resume(after:context:)``.
     func conclude(
         _ suspended: SuspendedRequest, _ outcome: inout WorkerJob.Outcome, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) -> ExecutionContext {
         var context = suspended.context
         machine.heldNotifications.release(
@@ -125,23 +123,26 @@ struct EntryApplier {
             if suspended.isRead {
                 let number = local.waitingReads.add(request, row: row, wait, at: location, services)
                 let place = WaitingPlace(shard: shard, number: number, isRead: true)
-                host.noteStart(of: wait, at: place, for: ticket, now: now, using: &services)
+                services.onLoop {
+                    host.noteStart(of: wait, at: place, for: ticket, now: now, using: &$0)
+                }
             } else {
-                beginWait(
-                    of: request, row: row, at: location, context.report, for: ticket, tag: tag,
+                blocked.add(
+                    request, row: row, at: location, context.report, for: ticket, tag: tag,
                     &host, &services)
             }
             return context
         }
         if tag.isSet { local.receipts.add(outcome.reply.span, for: tag, at: index) }
-        let reply = services.connections.beginReply(ticket, byteCount: outcome.reply.count)
-        services.relay(&outcome, of: suspended, request, to: reply.recipient)
+        var relayed: OpenReply?
+        services.onLoop { relayed = $0.relay(&outcome, of: suspended, request) }
+        let reply = relayed.take() ?? services.beginReply(nil, tag: .none)
         if suspended.isRead || services.settings.fault == .workerWakesNobody {
             services.endReply(reply)
         } else {
             endWrite(
                 request, row: row, reply, for: ticket, tag: tag, in: location.database,
-                context: &context, &host, &services)
+                &context, &host, &services)
         }
         return context
     }
@@ -151,7 +152,7 @@ struct EntryApplier {
     /// - Returns: Whether it is done. The child's state is then the ``StateMachine/heir``, unless the entry repeats a split.
     func divide(
         by split: ShardSplit, hashSecret: UInt64, keyCount: Int, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) -> Bool {
         // Two leaders may have proposed it.
         if machine.slots.serves(split.firstSlot) {
@@ -160,7 +161,7 @@ struct EntryApplier {
         }
         guard machine.continueSplit(keyCount: keyCount) else { return false }
         if machine.heir != nil, services.settings.fault != .waitersStayWithParent {
-            dropWaiters(&host, &services) { !machine.slots.serves($0) }
+            blocked.drop(&host, &services) { !machine.slots.serves($0) }
         }
         return true
     }
@@ -168,10 +169,19 @@ struct EntryApplier {
     @inline(__always)
     func end() { local.endEntry() }
 
+    var publisher: MessagePublisher {
+        MessagePublisher(
+            group: group, index: index, previousTerm: previousTerm, machine: machine, local: local)
+    }
+
+    private var blocked: BlockedWrites {
+        BlockedWrites(shard: shard, index: index, machine: machine, local: local, now: now)
+    }
+
     private func report(
-        _ event: ApplyEvent, _ host: inout some Host, _ services: inout LoopServices
+        _ event: ApplyEvent, _ host: inout some Host, _ services: inout some Services
     ) {
-        host.handle(event, on: shard, now: now, using: &services)
+        services.onLoop { host.handle(event, on: shard, now: now, using: &$0) }
     }
 
     // MARK: Hot path
@@ -183,7 +193,7 @@ struct EntryApplier {
     ///   work (``LoopServices/workInTurn``).
     private func runCommands(
         of applying: inout PartlyAppliedEntry, budget: Int, present: Int64, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) -> Int {
         let payload = applying.entry.payload
         let bytes = payload.span
@@ -199,10 +209,12 @@ struct EntryApplier {
                 applying.number &+ 1 < applying.commandCount
                 || applying.operation &+ 1 < operations.count
             if applying.operation < operations.count, !operations[applying.operation].isWrite {
-                applying.context.report.isSuspended = host.runBound(
-                    operations[applying.operation], reads, on: shard, context: applying.context,
-                    present: present, isLast: applying.number == applying.commandCount,
-                    isFollowed: isFollowed, now: now, using: &services)
+                services.onLoop {
+                    applying.context.report.isSuspended = host.runBound(
+                        operations[applying.operation], reads, on: shard, context: applying.context,
+                        present: present, isLast: applying.number == applying.commandCount,
+                        isFollowed: isFollowed, now: now, using: &$0)
+                }
                 applying.operation += 1
             } else if applying.number < applying.commandCount {
                 if ahead.isUsedUp {
@@ -230,7 +242,7 @@ struct EntryApplier {
                     let pending = applying.takeOperation(of: operations.span)
                     isKnown = execute(
                         ahead.request(parsed, in: request), at: command.location,
-                        context: &applying.context, for: pending, tag: tag, isFollowed: isFollowed,
+                        &applying.context, for: pending, tag: tag, isFollowed: isFollowed,
                         &host, &services)
                     if !isKnown { applying.stopBeforeUnknown(hadOperation: pending != nil) }
                     writeCount &+= 1
@@ -269,7 +281,7 @@ struct EntryApplier {
     private func runEqualWrites(
         _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
-        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout LoopServices
+        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout some Services
     ) -> Int {
         if services.executor.table.rows[row].isMessage {
             return runMessages(row, &ahead, of: &applying, payload, operations, &meter, &services)
@@ -288,7 +300,7 @@ struct EntryApplier {
     private func runEqualWrites(
         areTagged: Bool, _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
-        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout LoopServices
+        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout some Services
     ) -> Int {
         guard services.settings.takesShortWay, !services.executor.calls.timesEach,
             let body = services.executor.table.bodies[row].write
@@ -309,30 +321,32 @@ struct EntryApplier {
             applying.begin(next.command)
             let tag = areTagged ? applying.takeTag(of: next.command, in: payload) : .none
             let request = ahead.request(parsed, in: payload.extracting(next.command.request))
-            let reply = services.connections.beginReplyInPlace(
+            let reply = services.beginReplyInPlace(
                 hasClients ? operations[applying.operation].ticket : nil, tag: tag)
-            let (session, errorCount) = (reply.recipient, services.connections.writer.errorCount)
+            let (session, errorCount) = (reply.recipient, services.writer.errorCount)
             applying.context.touchesKeys = services.touchesKeys(session)
-            services.executor.write(
-                plain: body, handsOut: handsOut, request, on: machine, &applying.context,
-                into: &services.connections.writer)
+            services.execute {
+                $0.write(
+                    plain: body, handsOut: handsOut, request, on: machine, &applying.context,
+                    into: &$1)
+            }
             if applying.context.report.isSuspended {
-                services.connections.cancelReply(reply)
+                services.cancelReply(reply)
                 let ticket = applying.takeOperation(of: operations.span)?.ticket
                 services.suspend(
                     row, request.bytes, isRead: false, applying.context, for: ticket, tag: tag)
                 break
             }
-            services.replaceTooLongReplyOfWrite()
+            if services.writer.isTooLong { services.replaceTooLongReply(isWrite: true) }
             if hasClients {
                 applying.operation &+= 1
                 services.countCall(
                     row, request.bytes, of: session,
-                    hasFailed: services.connections.writer.errorCount != errorCount,
+                    hasFailed: services.writer.errorCount != errorCount,
                     sharesReading: applying.number < applying.commandCount)
             }
-            if tag.isSet { keepReceipt(services.connections.writer, for: tag) }
-            services.connections.endReplyInPlace(reply, into: &services.outbox)
+            if tag.isSet { local.receipts.add(replyIn: services.writer, for: tag, at: index) }
+            services.endReplyInPlace(reply)
             services.executor.workInTurn += applying.context.report.work
             meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
         }
@@ -344,7 +358,7 @@ struct EntryApplier {
     private func runMessages(
         _ row: Int, _ ahead: inout RequestsAhead<CommandAhead>,
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
-        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout LoopServices
+        _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout some Services
     ) -> Int {
         guard services.settings.takesShortWay, !services.executor.calls.timesEach,
             let kind = services.executor.table.heard[row].message?.kind
@@ -363,17 +377,17 @@ struct EntryApplier {
             let count = local.send(
                 .message, kind, channel: request[1], text: request[2],
                 work: &services.executor.workInTurn)
-            let reply = services.connections.beginReplyInPlace(
+            let reply = services.beginReplyInPlace(
                 hasClients ? operations[applying.operation].ticket : nil, tag: tag)
-            services.connections.writer.integer(count)
+            services.writer.integer(count)
             if hasClients {
                 applying.operation &+= 1
                 services.countCall(
                     row, request.bytes, of: reply.recipient, hasFailed: false,
                     sharesReading: applying.number < applying.commandCount)
             }
-            if tag.isSet { keepReceipt(services.connections.writer, for: tag) }
-            services.connections.endReplyInPlace(reply, into: &services.outbox)
+            if tag.isSet { local.receipts.add(replyIn: services.writer, for: tag, at: index) }
+            services.endReplyInPlace(reply)
             meter.noteCommand(byteCount: applying.offset &+ services.workInTurn)
         }
         return applying.number &- firstNumber
@@ -387,7 +401,7 @@ struct EntryApplier {
         _ kind: EntryCommandKind, _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag,
         in applying: inout PartlyAppliedEntry, _ operations: Span<PendingOperation>,
         isFollowed: Bool, writeCount: inout Int, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) -> Bool {
         if kind != .request { machine.mayHaveGarbage = true }
         switch kind {
@@ -409,7 +423,7 @@ struct EntryApplier {
         case .literal: local.receipts.add(bytes, for: tag, at: index)
         case .shadow:
             runShadow(bytes, at: location, tag: tag, context: applying.context, &services)
-        case .settle: endWaits(ofAttempts: bytes, context: &applying.context, &host, &services)
+        case .settle: blocked.endWaits(ofAttempts: bytes, &applying.context, &host, &services)
         case .subscriberCounts:
             var reader = ByteReader([UInt8](copying: bytes))
             do { try machine.subscriberCounts.update(reading: &reader) } catch {
@@ -440,7 +454,7 @@ struct EntryApplier {
             guard let ending = (try? reader.read(UInt8.self, "ending")).flatMap(WaitEnding.init),
                 let number = try? reader.read(UInt64.self, "waiter")
             else { break }
-            endWait(number, ending, context: &applying.context, &host, &services)
+            blocked.endWait(number, ending, &applying.context, &host, &services)
         case .poison where services.settings.allowsDebug:
             preconditionFailure("entry \(index) of group \(group) is poison")
         case .request, .joined, .flushDatabase, .poison:
@@ -457,13 +471,13 @@ struct EntryApplier {
                     return
                 }
                 isKnown = execute(
-                    Request(bytes: request, frame: frame), at: location, context: &applying.context,
+                    Request(bytes: request, frame: frame), at: location, &applying.context,
                     for: pending, tag: tag, isFollowed: isFollowed, &host, &services)
             }
             if kind == .flushDatabase {
                 machine.flush(location.database)
-                serveWaiters(
-                    for: machine.takeChanges(in: location.database), context: &applying.context,
+                blocked.serve(
+                    for: machine.takeChanges(in: location.database), &applying.context,
                     &host, &services)
                 if let pending { host.add(.shardDone(gather: pending.gather)) }
             } else if kind == .joined {
@@ -490,47 +504,48 @@ struct EntryApplier {
     /// - Returns: Whether this release knows the command; else nothing was done.
     @inline(__always)
     private func execute(
-        _ request: borrowing Request, at location: KeyLocation, context: inout ExecutionContext,
+        _ request: borrowing Request, at location: KeyLocation, _ context: inout ExecutionContext,
         for operation: PendingOperation?, tag: RequestTag, isFollowed: Bool,
-        _ host: inout some Host, _ services: inout LoopServices
+        _ host: inout some Host, _ services: inout some Services
     ) -> Bool {
         guard serves(location.slot, for: operation, &services) else { return true }
-        let reply = services.connections.beginReply(operation?.ticket, tag: tag)
+        let reply = services.beginReply(operation?.ticket, tag: tag)
         if operation != nil { services.executor.calls.begin() }
-        let errorCount = services.connections.writer.errorCount
+        let errorCount = services.writer.errorCount
         let session = reply.recipient
         context.mayWait = true
         services.executor.isForReceiptOnly = tag.isSet && session == nil
-        let found = runWrite(
-            request, row: Int(operation?.row ?? -1), context: &context, for: session, &services)
+        let found = services.writeLogged(
+            request, row: Int(operation?.row ?? -1), on: machine, &context, for: session)
         services.executor.isForReceiptOnly = false
         guard let row = found else {
-            services.connections.cancelReply(reply)
+            services.cancelReply(reply)
             return false
         }
         if context.report.isSuspended {
-            services.connections.cancelReply(reply)
+            services.cancelReply(reply)
             services.suspend(
                 row, request.bytes, isRead: false, context, for: operation?.ticket, tag: tag)
             return true
         }
         if context.report.wait != nil {
-            services.connections.cancelReply(reply)
-            beginWait(
-                of: request, row: row, at: location, context.report, for: operation?.ticket,
+            services.cancelReply(reply)
+            blocked.add(
+                request, row: row, at: location, context.report, for: operation?.ticket,
                 tag: tag, &host, &services)
             return true
         }
         if operation != nil {
-            services.countCall(
-                row, request.bytes, of: session,
-                hasFailed: services.connections.writer.errorCount != errorCount,
-                isFollowed: isFollowed)
+            let hasFailed = services.writer.errorCount != errorCount
+            services.onLoop {
+                $0.countCall(
+                    row, request.bytes, of: session, hasFailed: hasFailed, isFollowed: isFollowed)
+            }
         }
-        if tag.isSet { keepReceipt(services.connections.writer, for: tag) }
+        if tag.isSet { local.receipts.add(replyIn: services.writer, for: tag, at: index) }
         endWrite(
             request, row: row, reply, for: operation?.ticket, tag: tag, in: location.database,
-            context: &context, &host, &services)
+            &context, &host, &services)
         return true
     }
 
@@ -539,45 +554,21 @@ struct EntryApplier {
     private func endWrite(
         _ request: borrowing Request, row: Int, _ reply: consuming OpenReply,
         for ticket: ReplyTicket?, tag: RequestTag, in database: DatabaseID,
-        context: inout ExecutionContext, _ host: inout some Host, _ services: inout LoopServices
+        _ context: inout ExecutionContext, _ host: inout some Host, _ services: inout some Services
     ) {
         guard machine.isHeard else { return services.endReply(reply) }
-        endHeardWrite(reply, for: ticket, tag: tag, stamp: context.now, &host, &services)
-        serveWaiters(after: request, row: row, in: database, context: &context, &host, &services)
+        publisher.endWrite(reply, for: ticket, tag: tag, stamp: context.now, &host, &services)
+        blocked.serve(after: request, row: row, in: database, &context, &host, &services)
     }
 
     /// Whether the shard still has a write's slot. If not, the write is answered so.
     @inline(__always)
     private func serves(
-        _ slot: SlotID, for operation: PendingOperation?, _ services: inout LoopServices
+        _ slot: SlotID, for operation: PendingOperation?, _ services: inout some Services
     ) -> Bool {
         if machine.slots.serves(slot) { return true }
-        if let operation { services.fail(operation.ticket, slotHasLeft(slot)) }
+        if let operation { services.onLoop { $0.fail(operation.ticket, slotHasLeft(slot)) } }
         return false
-    }
-
-    /// Runs a write of an entry; `row` is its command's, or -1.
-    ///
-    /// - Returns: The command's row; `nil` when the request is none that this release knows.
-    @inline(__always)
-    private func runWrite(
-        _ request: borrowing Request, row: Int, context: inout ExecutionContext,
-        for session: SessionIndex?, _ services: inout LoopServices
-    ) -> Int? {
-        let found = row >= 0 ? row : services.executor.table.find(request) ?? -1
-        guard found >= 0, services.executor.table.rows[found].acceptsCount(request.count) else {
-            services.connections.writer.error(unreadableRequestText)
-            return nil
-        }
-        services.write(found, request, on: machine, &context, for: session)
-        services.replaceTooLongReplyOfWrite()
-        return found
-    }
-
-    /// Keeps the reply that was just written for a request of the entry being applied, if it has a tag.
-    @inline(__always)
-    private func keepReceipt(_ writer: borrowing ReplyWriter, for tag: RequestTag) {
-        if tag.isSet { local.receipts.add(replyIn: writer, for: tag, at: index) }
     }
 
     // MARK: Expiry, eviction and shadow reads
@@ -585,15 +576,17 @@ struct EntryApplier {
     /// Removes keys whose time is over, or does what else is due.
     private func expireStep(
         in applying: inout PartlyAppliedEntry, full: DatabaseMask, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) {
         let step = machine.expireStep(
             now: applying.entry.stamp, index: index, limit: expiryStepCount, full: full)
         services.executor.workInTurn +=
             step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
         report(.expired(reachedLimit: step.doneCount >= expiryStepCount), &host, &services)
-        if applying.batch != nil { services.statistics.expiredKeys += step.removedCount }
-        serveWaiters(for: step.changed, context: &applying.context, &host, &services)
+        if applying.batch != nil {
+            services.onLoop { $0.statistics.expiredKeys += step.removedCount }
+        }
+        blocked.serve(for: step.changed, &applying.context, &host, &services)
     }
 
     /// Does an eviction of the entry that is being applied.
@@ -602,7 +595,7 @@ struct EntryApplier {
     @inline(never)
     private func applyEviction(
         _ bytes: Span<UInt8>, in applying: inout PartlyAppliedEntry, _ host: inout some Host,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) -> Bool {
         guard var eviction = try? Eviction(decoding: [UInt8](copying: bytes)) else { return false }
         let database = applying.context.database
@@ -614,17 +607,17 @@ struct EntryApplier {
         services.executor.workInTurn += step.work
         report(.evicted(database, byteCount: step.byteCount, history), &host, &services)
         if applying.batch != nil {
-            services.statistics.evictedKeys += step.keyCount
-            services.statistics.evictedByteCount += step.byteCount
+            services.onLoop { $0.statistics.evictedKeys += step.keyCount }
+            services.onLoop { $0.statistics.evictedByteCount += step.byteCount }
         }
-        serveWaiters(for: step.changed, context: &applying.context, &host, &services)
+        blocked.serve(for: step.changed, &applying.context, &host, &services)
         return true
     }
 
     /// Runs a shadow read for its receipt. One that would need a worker thread leaves none.
     private func runShadow(
         _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag, context: ExecutionContext,
-        _ services: inout LoopServices
+        _ services: inout some Services
     ) {
         var frame = RequestFrame()
         var context = context
@@ -642,331 +635,16 @@ struct EntryApplier {
         else { return }
         services.executor.prepare(&context, forReadAt: location, isLast: false)
         (context.mayWait, context.inlineWork) = (false, max(context.inlineWork, leastShadowWork))
-        let reply = services.connections.beginReply(nil, tag: tag)
+        let reply = services.beginReply(nil, tag: tag)
         services.executor.isForReceiptOnly = true
         services.read(row, request, on: machine, &context, for: nil)
         services.executor.isForReceiptOnly = false
-        guard !context.report.isSuspended, !services.connections.writer.isTooLong else {
+        guard !context.report.isSuspended, !services.writer.isTooLong else {
             services.executor.dropContinuation()
-            return services.connections.cancelReply(reply)
+            return services.cancelReply(reply)
         }
-        keepReceipt(services.connections.writer, for: tag)
+        if tag.isSet { local.receipts.add(replyIn: services.writer, for: tag, at: index) }
         services.endReply(reply)
-    }
-
-    // MARK: Blocked writes
-
-    /// A write has said that it must wait.
-    @inline(never)
-    private func beginWait(
-        of request: borrowing Request, row: Int, at location: KeyLocation,
-        _ report: borrowing CommandReport, for ticket: ReplyTicket?, tag: RequestTag,
-        _ host: inout some Host, _ services: inout LoopServices
-    ) {
-        guard let wait = report.wait else { return }
-        machine.forgetChanges(in: location.database)
-        if local.audience.hasChangedKeys { local.audience.tellChangedKeys(by: nil) }
-        let number = machine.waiters.add(request, row: row, wait, at: location, tag: tag, services)
-        let place = WaitingPlace(shard: shard, number: number, isRead: false)
-        host.noteStart(of: wait, at: place, for: ticket, now: now, using: &services)
-    }
-
-    /// Serves who waits for what a write has changed.
-    @inline(never)
-    private func serveWaiters(
-        after request: borrowing Request, row: Int, in database: DatabaseID,
-        context: inout ExecutionContext, _ host: inout some Host, _ services: inout LoopServices
-    ) {
-        guard machine.hasWaiters else { return }
-        let changed = changedKeys(by: request, row: row, in: database, &services)
-        serveWaiters(for: changed, context: &context, &host, &services)
-    }
-
-    /// Takes what a write has changed, which must have been the last one on `machine`.
-    private func changedKeys(
-        by request: borrowing Request, row: Int, in database: DatabaseID,
-        _ services: inout LoopServices
-    ) -> ChangedKeys {
-        let changed = machine.takeChanges(in: database)
-        guard machine.level < ApplyLevel.changes else { return changed }
-        // There, a write changes what it names.
-        guard let named = services.executor.keyHashes(of: request, row: row, in: database) else {
-            return ChangedKeys(of: database)
-        }
-        var keys = ChangedKeys(named.filter { machine.mayWait(for: $0) })
-        keys.append(changed)
-        return keys
-    }
-
-    /// Serves the requests that waited for keys which have changed, and those that waited for what these change.
-    /// `context` is that of the entry being applied.
-    private func serveWaiters(
-        for keys: ChangedKeys, context: inout ExecutionContext, _ host: inout some Host,
-        _ services: inout LoopServices
-    ) {
-        if keys.isEmpty { return }
-        if let database = keys.emptied {
-            return serveWaiters(of: database, context: &context, &host, &services)
-        }
-        var changed = keys
-        var position = 0
-        var servedCount = 0
-        while position < changed.hashes.count {
-            lines: for line in machine.waiters.lines(waitingFor: changed.hashes[position]) {
-                var last: UInt64 = 0
-                while let number = machine.waiters.next(in: line, after: last) {
-                    guard servedCount < BlockedClients.batchLimit else {
-                        // Another entry serves the rest. If it is lost, so is the term, which ends their waits.
-                        report(.waitersLeft(key: changed.hashes[position]), &host, &services)
-                        break lines
-                    }
-                    guard
-                        let served = retry(
-                            number, mayWait: true, for: changed.hashes[position], context: &context,
-                            &host, &services)
-                    else { break }
-                    // An element may move to a list whose line has had its turn.
-                    changed.append(
-                        served, from: machine.level < ApplyLevel.collections ? 0 : position)
-                    last = number
-                    servedCount += 1
-                }
-            }
-            position += 1
-        }
-        if local.waitingReads.isEmpty { return }
-        host.wakeReads(for: changed, on: shard, context: context, now: now, using: &services)
-    }
-
-    /// Retries all requests that are blocked in a database that was emptied.
-    private func serveWaiters(
-        of database: DatabaseID, context: inout ExecutionContext, _ host: inout some Host,
-        _ services: inout LoopServices
-    ) {
-        for number in machine.waiters.numbers where machine.waiters[number]?.database == database {
-            let served = retry(number, mayWait: true, context: &context, &host, &services)
-            guard let served, machine.level >= ApplyLevel.collections else { continue }
-            serveWaiters(for: served, context: &context, &host, &services)
-        }
-        report(.emptied(database, context), &host, &services)
-    }
-
-    /// Runs a waiting request again. If it is served, it waits no longer.
-    ///
-    /// - Returns: What it has changed; `nil` when it still waits.
-    private func retry(
-        _ number: UInt64, mayWait: Bool, for key: UInt64? = nil, context: inout ExecutionContext,
-        _ host: inout some Host, _ services: inout LoopServices
-    ) -> ChangedKeys? {
-        guard let waiter = machine.waiters[number] else { return ChangedKeys() }
-        let ticket = machine.waiters.ticket(of: number)
-        context.begin(
-            in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
-        // It is a part of the write that serves it.
-        let inlineWork = exchange(&context.inlineWork, with: .max)
-        defer { context.inlineWork = inlineWork }
-        context.mayWait = mayWait
-        context.waiter = number
-        context.shard.servedKey = key
-        var frame = RequestFrame()
-        let bytes = waiter.request.span
-        let reply = services.connections.beginReply(ticket, tag: waiter.tag)
-        services.executor.calls.begin()
-        let errorCount = services.connections.writer.errorCount
-        let session = ticket.flatMap { services.connections.session($0.session) }
-        var row: Int?
-        if case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame) {
-            row = runWrite(
-                Request(bytes: bytes, frame: frame), row: -1, context: &context, for: session,
-                &services)
-        } else {
-            services.connections.writer.error(unreadableRequestText)
-        }
-        services.executor.workInTurn += context.report.work
-        if local.audience.wantsKeys { local.audience.tellChangedKeys(by: nil) }
-        guard context.report.wait == nil else {
-            machine.forgetChanges(in: waiter.database)
-            services.connections.cancelReply(reply)
-            return nil
-        }
-        var changed = ChangedKeys()
-        if let row {
-            changed = changedKeys(
-                by: Request(bytes: bytes, frame: frame), row: row, in: waiter.database, &services)
-        }
-        machine.waiters.remove(number)
-        host.noteEnd(
-            of: WaitingPlace(shard: shard, number: number, isRead: false), for: ticket,
-            using: &services)
-        if ticket != nil, let row {
-            services.countCall(
-                row, bytes, of: session,
-                hasFailed: services.connections.writer.errorCount != errorCount, isFollowed: false)
-        }
-        if services.settings.fault != .servedWithoutReceipt {
-            keepReceipt(services.connections.writer, for: waiter.tag)
-        }
-        services.endReply(reply)
-        return changed
-    }
-
-    /// Ends a blocked write's wait. For ``WaitEnding/nextTurn``, `number` is the hash of a key.
-    private func endWait(
-        _ number: UInt64, _ ending: WaitEnding, context: inout ExecutionContext,
-        _ host: inout some Host,
-        _ services: inout LoopServices
-    ) {
-        if ending == .nextTurn {
-            return serveWaiters(for: ChangedKeys([number]), context: &context, &host, &services)
-        }
-        var keys = keysHeldUp(by: number, &services)
-        if ending == .timeOut {
-            let served = retry(number, mayWait: false, context: &context, &host, &services)
-            if let served, machine.level >= ApplyLevel.collections { keys.append(served) }
-            return serveWaiters(for: keys, context: &context, &host, &services)
-        }
-        let (ticket, waiter) = (machine.waiters.ticket(of: number), machine.waiters[number])
-        if ending == .gone {
-            dropWaiter(number)
-        } else if let tag = waiter?.tag {
-            machine.waiters.remove(number)
-            let reply = Array("-\(CommandError.unblockedByClient.text)\r\n".utf8)
-            if tag.isSet { local.receipts.add(reply.span, for: tag, at: index) }
-        }
-        report(.unblocked(number, waiter, ticket, ending), &host, &services)
-        serveWaiters(for: keys, context: &context, &host, &services)
-    }
-
-    /// Applies a `settle` command.
-    private func endWaits(
-        ofAttempts bytes: Span<UInt8>, context: inout ExecutionContext, _ host: inout some Host,
-        _ services: inout LoopServices
-    ) {
-        var attempts = SortedMap<UInt64, Bool>()
-        for position in 0..<bytes.count / 8 {
-            attempts[bytes.littleEndian(UInt64.self, at: 8 * position)] = true
-        }
-        for number in machine.waiters.numbers where services.settings.fault != .waiterOutlivesSettle
-        {
-            guard let tag = machine.waiters[number]?.tag, attempts[tag.attempt] != nil else {
-                continue
-            }
-            endWait(number, .gone, context: &context, &host, &services)
-        }
-        host.add(.settled(attempts.keys))
-    }
-
-    /// The hashes of the keys for which others may have their turn when a request waits no longer: those of a lock,
-    /// where it may have been the one that had to be alone.
-    private func keysHeldUp(by number: UInt64, _ services: inout LoopServices) -> ChangedKeys {
-        guard let waiter = machine.waiters[number] else { return ChangedKeys() }
-        var frame = RequestFrame()
-        guard let row = services.executor.parseKept(waiter.request.span, into: &frame),
-            services.executor.table.rows[row].coordinates
-        else { return ChangedKeys() }
-        return ChangedKeys(
-            services.executor.keyHashes(
-                of: Request(bytes: waiter.request.span, frame: frame), row: row, in: waiter.database
-            ) ?? [])
-    }
-
-    /// Ends the waits for the selected slots. None of them was served, so their nodes ask again.
-    private func dropWaiters(
-        _ host: inout some Host, _ services: inout LoopServices, where isDropped: (SlotID) -> Bool
-    ) {
-        for number in machine.waiters.numbers {
-            guard let slot = machine.waiters[number]?.slot, isDropped(slot) else { continue }
-            let ticket = machine.waiters.ticket(of: number)
-            dropWaiter(number)
-            report(.dropped(number, slot, ticket), &host, &services)
-        }
-    }
-
-    /// Ends a wait without any effect, in the entry being applied.
-    private func dropWaiter(_ number: UInt64) {
-        if let tag = machine.waiters[number]?.tag, tag.isSet {
-            local.receipts.addDropped(tag, at: index)
-        }
-        machine.waiters.drop(number)
-    }
-
-    // MARK: Messages
-
-    /// Ends the reply to a write of an entry while the shard is heard, and tells of what it has done.
-    @inline(never)
-    private func endHeardWrite(
-        _ reply: consuming OpenReply, for ticket: ReplyTicket?, tag: RequestTag, stamp: Int64,
-        _ host: inout some Host, _ services: inout LoopServices
-    ) {
-        if local.audience.hasChangedKeys {
-            local.audience.tellChangedKeys(by: ticket.flatMap { writer(of: $0, services) })
-        }
-        guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
-        guard machine.level < ApplyLevel.loggedMessages else {
-            return publishMessages(
-                ending: reply, for: ticket, tag: tag, stamp: stamp, &host, &services)
-        }
-        if tag.isSet { local.receipts.add(channelsOf: machine.loggedMessages, for: tag, at: index) }
-        var announcement = Announcement(messages: machine.loggedMessages, ticket: ticket)
-        machine.loggedMessages = []
-        guard ticket != nil || local.audience.term != nil else {
-            local.recentChannels.add(announcement.messages, term: previousTerm, stamp: stamp)
-            return services.endReply(reply)
-        }
-        local.recentChannels.hasSent = true
-        announcement.group = group
-        // What the client publishes next must come after these.
-        announcement.reply = services.connections.writer.takeReply()
-        services.connections.cancelReply(reply)
-        host.add(.announces(announcement))
-    }
-
-    /// Publishes a request's messages on this shard's channels, and moves the others to the outbox. The reply waits for their relay,
-    /// so that the client's next message overtakes none.
-    private func publishMessages(
-        ending reply: consuming OpenReply, for ticket: ReplyTicket?, tag: RequestTag, stamp: Int64,
-        _ host: inout some Host, _ services: inout LoopServices
-    ) {
-        var own = exchange(&machine.loggedMessages, with: [])
-        var foreign: [LoggedMessage] = []
-        if own.last?.outboxByteCount != 0 {
-            swap(&own, &foreign)
-            own = foreign.filter { machine.slots.serves($0.slot) }
-            if !own.isEmpty { foreign.removeAll { machine.slots.serves($0.slot) } }
-        }
-        local.publish(consume own, work: &services.executor.workInTurn)
-        // Spends the apply budget, so that the entry's next command waits for the remaining slices.
-        if local.hasUnpublished {
-            services.executor.workInTurn += services.settings.applyBatchCommandCount << 8
-        }
-        guard !foreign.isEmpty else { return services.endReply(reply) }
-        let number = machine.outbox.append(
-            foreign, term: local.audience.backlog.position.term, stamp: stamp)
-        if tag.isSet { local.outboxProgress.note(number, of: tag.attempt) }
-        guard ticket != nil || local.audience.term != nil else { return services.endReply(reply) }
-        var orders = takeRelayOrders(now: services.executor.present.boot)
-        orders[orders.count - 1].ticket = ticket
-        orders[orders.count - 1].reply = services.connections.writer.takeReply()
-        services.connections.cancelReply(reply)
-        for order in orders { host.add(.relays(order)) }
-    }
-
-    /// Takes the outbox batches that this replica has yet to relay.
-    func takeRelayOrders(now: Instant) -> [RelayOrder] {
-        local.outboxProgress.takeBatches(of: machine.outbox, now: now)
-            .map { RelayOrder(source: group, batch: $0) }
-    }
-
-    private func writer(of ticket: ReplyTicket, _ services: borrowing LoopServices) -> (
-        address: ForwardOrigin.Key, id: ConnectionID
-    )? {
-        guard let session = services.connections.session(ticket.session) else { return nil }
-        if case .channel(let address) = services.connections[session].origin {
-            return (address.origin, address.key.connection)
-        }
-        let own = ForwardOrigin.Key(
-            node: services.settings.nodeID, loop: services.settings.loopIndex)
-        return (own, services.connections.id(of: session))
     }
 }
 
@@ -988,8 +666,6 @@ private struct ApplyMeter {
         cost = commandCount &+ (byteCount &- firstByteCount) >> 8
     }
 }
-
-private let unreadableRequestText = "ERR an entry holds a request that can't be read"
 
 /// About how many keys one expiry command removes at most, or entries that it lets enter their streams.
 let expiryStepCount = 500

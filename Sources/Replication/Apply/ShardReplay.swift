@@ -35,8 +35,7 @@ package final class ShardReplay {
     private static let now = Moment(boot: .zero, wallMilliseconds: 0)
     private static let chunkByteCount = 256 << 10
 
-    /// For the executor and the reply writer, as in a ``JobRunner``.
-    private var services: LoopServices
+    private var services: DetachedServices
     private var host = Host()
     private var group: GroupID
     private var machine = StateMachine(kind: .shard)
@@ -50,7 +49,7 @@ package final class ShardReplay {
         var settings = LoopSettings(nodeID: NodeID(1), journal: JournalSettings())
         // There are no worker threads.
         settings.inlineWork = .max
-        services = LoopServices(settings, seed: 0)
+        services = DetachedServices(settings)
         (self.group, hashSecret) = (group, metadata.hashSecret)
         try services.executor.lua.prepare()
         local.attach(machine)
@@ -92,9 +91,7 @@ package final class ShardReplay {
             applier.end()
             applied = (entry.index, entry.term)
         }
-        // Drop what a node would send or trim in its next tick.
-        var effects: [LoopEffect] = []
-        services.outbox.take(into: &effects)
+        // Drop what a node would trim in its next tick.
         local.receipts = ReceiptLog()
         local.recentChannels = RecentChannels()
     }

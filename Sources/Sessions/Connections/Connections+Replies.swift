@@ -89,21 +89,6 @@ extension Connections {
         return OpenReply(.large, of: ticket.session.index, sequence: ticket.sequence)
     }
 
-    /// ``beginReply(_:)`` for a request of the log. With a tag, the reply is written even if nobody here gets it.
-    @inline(__always)
-    package mutating func beginReplyInPlace(_ ticket: ReplyTicket?, tag: RequestTag) -> OpenReply {
-        guard tag.isSet, ticket.flatMap({ session($0.session) }) == nil else {
-            return beginReplyInPlace(ticket)
-        }
-        writer.begin(version: tag.version, countsErrors: false)
-        return OpenReply(.receipt, of: SessionIndex(0))
-    }
-
-    @inline(never)
-    package mutating func beginReply(_ ticket: ReplyTicket?, tag: RequestTag) -> OpenReply {
-        beginReplyInPlace(ticket, tag: tag)
-    }
-
     /// The reply is written. That of another loop's or node's connection goes to `outbox`.
     @inline(never)
     package mutating func endReply(_ reply: consuming OpenReply, into outbox: inout Outbox) {
@@ -225,9 +210,9 @@ extension Connections {
 
     /// Replaces a reply that is too long by an error: the writer has left out a part of it.
     @inline(never)
-    mutating func replaceTooLongReply(by error: CommandError? = nil) {
+    mutating func replaceTooLongReply() {
         replyByteCountInTurn += writer.replyByteCount
-        writer.replaceTooLong(by: (error ?? .replyTooLong(writer.byteLimit)).text)
+        writer.replaceTooLong(by: CommandError.replyTooLong(writer.byteLimit).text)
     }
 
     /// Hands out a whole reply that was written for no session of this loop.

@@ -16,7 +16,7 @@ package struct Connections: ~Copyable {
     /// Writes the present reply, see ``OpenReply``.
     package var writer = ReplyWriter()
     /// Bytes of replies written in this turn.
-    var replyByteCountInTurn = 0
+    package var replyByteCountInTurn = 0
     /// Sessions with output that the shell has not been told of.
     private var listedForOutput: [SessionIndex] = []
     /// The same of sessions that carry subrequests.

@@ -111,7 +111,7 @@ package struct Session: ~Copyable, Sendable {
     /// Whether ``input`` waits for the end of the turn, see ``LoopCore/useArrivals(now:)``.
     package var hasArrived = false
     /// The request at the start of ``input``, if it is kept.
-    package var loneRequest = LoneRequest()
+    package var firstRequest = FirstRequest()
     /// How much of the request at the start of ``input`` is known to be valid.
     package var partial = PartialRequest()
     /// Replies, behind ``ReplyQueue/chunks``. The first ``sentByteCount`` bytes of them all have left.

@@ -28,8 +28,6 @@ package struct LoopServices: ~Copyable {
 
     /// From a request's suspension until its shard's state is lent, within one call.
     package var suspended: SuspendedRequest?
-    /// Whether a worker counts the commands of a transaction, although it has no sessions.
-    var countsWithoutSession = false
     /// Whether replicas start amnesiac, because the data directory is a copy. That includes new ones: the original may have had them.
     package var mayBeStale: Bool
 
@@ -132,7 +130,7 @@ package struct LoopServices: ~Copyable {
 
     /// Logs the flush of the script that has just ended.
     @inline(never)
-    mutating func logScriptFlush(by session: SessionIndex?) {
+    package mutating func logScriptFlush(by session: SessionIndex?) {
         if let notice = executor.scriptFlush.take() { log(notice, session) }
     }
 
@@ -204,38 +202,20 @@ package struct LoopServices: ~Copyable {
         if connections.writer.isTooLong { connections.replaceTooLongReply() }
     }
 
-    /// Says that a write was done all the same, if its reply has become too long.
+    /// Whether a request of the session counts as a use of its keys. One without a session does.
     @inline(__always)
-    package mutating func replaceTooLongReplyOfWrite() {
-        guard connections.writer.isTooLong else { return }
-        connections.replaceTooLongReply(by: .replyTooLongOfWrite(connections.writer.byteLimit))
-    }
-
-    // MARK: Workers
-
-    /// Keeps a request that has just reported ``CommandReport/isSuspended``.
-    @inline(never)
-    package mutating func suspend(
-        _ row: Int, _ bytes: Span<UInt8>, isRead: Bool, _ context: ExecutionContext,
-        for ticket: ReplyTicket?, tag: RequestTag = .none
-    ) {
-        suspended = SuspendedRequest(
-            row: row,
-            bytes: longInput.span.isIdentical(to: bytes) ? longInput : [UInt8](copying: bytes),
-            isRead: isRead, ticket: ticket, tag: tag,
-            version: connections.writer.version,
-            isDiscarding: connections.writer.isDiscarding, present: executor.present,
-            dataByteCount: executor.dataByteCount,
-            context: context, continuation: executor.continuation)
-        executor.dropContinuation()
+    package func touchesKeys(_ session: SessionIndex?) -> Bool {
+        guard let session else { return true }
+        return connections[session].touchesKeys
     }
 
     /// Writes the reply that a worker has made, and counts the call.
     package mutating func relay(
         _ outcome: inout WorkerJob.Outcome, of suspended: SuspendedRequest,
-        _ request: borrowing Request, to session: SessionIndex?
-    ) {
-        guard suspended.ticket != nil else { return }
+        _ request: borrowing Request
+    ) -> OpenReply {
+        let reply = connections.beginReply(suspended.ticket, byteCount: outcome.reply.count)
+        guard suspended.ticket != nil, case let session = reply.recipient else { return reply }
         logScriptFlush(by: session)
         let (row, hasFailed) = (suspended.row, outcome.reply.first == UInt8(ascii: "-"))
         if hasFailed {
@@ -244,7 +224,7 @@ package struct LoopServices: ~Copyable {
             connections.writer.raw(taking: &outcome.reply)
         }
         if suspended.isRead || executor.table.isTransaction(row) { countLookups(suspended.context) }
-        if executor.table.isTransaction(row) { return }
+        if executor.table.isTransaction(row) { return reply }
         if executor.table.rows[row].mayRunScript, let before = suspended.continuation.grownBefore {
             executor.scriptForecast.record(
                 suspended.context.grownByteCount - before, of: request[1],
@@ -256,15 +236,10 @@ package struct LoopServices: ~Copyable {
             executor.calls.executed(row, failed: hasFailed, inSubrequests: outcome.nanoseconds)
         }
         noteSlow(row, request.bytes, outcome.nanoseconds, session)
+        return reply
     }
 
     // MARK: Counting and timing calls
-
-    /// A command is about to be executed. One that may take long isn't timed together with those before it.
-    @inline(__always)
-    package mutating func beginCall(_ row: Int) {
-        if !executor.table.rows[row].isBrief { executor.calls.endRunBefore() }
-    }
 
     /// Counts a command that was just executed for a client. Of a transaction each command is counted, and not the
     /// request that has them all.
@@ -280,9 +255,7 @@ package struct LoopServices: ~Copyable {
         isFollowed: Bool
     ) {
         if executor.table.isTransaction(row) { return }
-        let sharesReading =
-            isFollowed && !executor.calls.timesEach && executor.table.rows[row].isBrief
-            && request.count <= briefByteCount
+        let sharesReading = isFollowed && executor.sharesReading(row, byteCount: request.count)
         countCall(row, request, of: session, hasFailed: hasFailed, sharesReading: sharesReading)
     }
 
@@ -340,6 +313,3 @@ package enum Disposition {
     /// The connection takes no more requests.
     case close
 }
-
-/// A larger request is timed on its own.
-package var briefByteCount: Int { 1024 }

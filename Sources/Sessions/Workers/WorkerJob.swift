@@ -18,13 +18,10 @@ package final class WorkerJob: @unchecked Sendable {
     package var machine: StateMachine?
     package var outcome: Outcome?
 
-    package struct Outcome {
-        package var reply: [UInt8]
-        package var nanoseconds: UInt64
-        /// All of the request's ``CommandReport/work``.
-        package var work: Int
-        package var records: CommandExecutor.Records
-    }
+    /// `work` is all of the request's ``CommandReport/work``.
+    package typealias Outcome = (
+        reply: [UInt8], nanoseconds: UInt64, work: Int, records: CommandExecutor.Records
+    )
 
     package init(
         number: UInt64, shard: ShardIndex, entry: CrashMark, _ request: SuspendedRequest,
@@ -58,13 +55,24 @@ package struct SuspendedRequest {
     package let ticket: ReplyTicket?
     package let tag: RequestTag
     package let version: RESPVersion
-    let isDiscarding: Bool
+    package let isDiscarding: Bool
     package let present: Moment
     package let dataByteCount: Int
     package var context: ExecutionContext
-    var continuation: Continuation
+    package var continuation: Continuation
     /// Whether the node has a `MONITOR` client.
     package var isTraced = false
+
+    package init(
+        _ row: Int, _ bytes: [UInt8], isRead: Bool, _ context: ExecutionContext,
+        for ticket: ReplyTicket?, tag: RequestTag, _ executor: borrowing CommandExecutor,
+        _ writer: borrowing ReplyWriter
+    ) {
+        (self.row, self.bytes, self.isRead, self.context) = (row, bytes, isRead, context)
+        (self.ticket, self.tag, continuation) = (ticket, tag, executor.continuation)
+        (version, isDiscarding) = (writer.version, writer.isDiscarding)
+        (present, dataByteCount) = (executor.present, executor.dataByteCount)
+    }
 
     package var kind: Loan.Kind {
         guard let script = continuation.script else {

@@ -93,6 +93,18 @@ package struct CommandExecutor: ~Copyable {
 
     // MARK: Hot path
 
+    /// A command is about to be executed. One that may take long isn't timed together with those before it.
+    @inline(__always)
+    package mutating func beginCall(_ row: Int) {
+        if !table.rows[row].isBrief { calls.endRunBefore() }
+    }
+
+    /// Whether a call may be timed together with the next one.
+    @inline(always)
+    package func sharesReading(_ row: Int, byteCount: Int) -> Bool {
+        !calls.timesEach && table.rows[row].isBrief && byteCount <= briefByteCount
+    }
+
     /// The context of a read of applied state, which all entries up to `index` have made. It decides by two times:
     /// the stamp of the last applied entry, and the leader's clock.
     @inline(__always)
@@ -545,3 +557,6 @@ extension ReplyWriter {
 
 /// About the ``CommandReport/work`` that each word of a request causes.
 var workOfWord: Int { 256 }
+
+/// A larger request is timed on its own.
+package var briefByteCount: Int { 1024 }

@@ -289,6 +289,26 @@ package struct DispatchTable: Sendable {
         return subcommand(request[1], of: found)
     }
 
+    /// The argument that is most likely a key. `row` is -1 if it is not in the command table.
+    @inline(always)
+    package func keyToPrefetch(of request: borrowing Request, row: Int, _ hasStreams: inout Bool)
+        -> Argument?
+    {
+        guard let row = row >= 0 ? row : scriptRow(request[0]) else { return nil }
+        if rows[row].isOfStreams { hasStreams = true }
+        let index = rows[row].keys.likelyIndex(among: request.count)
+        return index > 0 && index < request.count ? request.arguments[index] : nil
+    }
+
+    @inline(never)
+    package func keyToPrefetch(of bytes: Span<UInt8>, _ hasStreams: inout Bool) -> Argument? {
+        var frame = RequestFrame()
+        guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame)
+        else { return nil }
+        let request = Request(bytes: bytes, frame: frame)
+        return keyToPrefetch(of: request, row: names.find(request[0]) ?? -1, &hasStreams)
+    }
+
     /// Whether a request asks to wait until it can be served.
     package func mayWait(_ request: borrowing Request, _ row: Int) -> Bool {
         rows[row].alwaysBlocks
@@ -328,7 +348,7 @@ package struct DispatchTable: Sendable {
 
     package func row(of name: TransactionRequest.Name) -> Int { firstTransactionRow + name.place }
 
-    /// Whether the row is that of an `EXEC` for a shard, which ``LoopServices`` runs command by command.
+    /// Whether the row is that of an `EXEC` for a shard, which runs command by command.
     package func isTransaction(_ row: Int) -> Bool { row > firstTransactionRow }
 
     /// The row of the subcommand of the container at `row` that `word` names.

@@ -66,8 +66,8 @@ extension CommandExecutor {
     }
 }
 
-/// The parse of an unpipelined request, kept while it waits for the end of the turn or for a read index.
-package struct LoneRequest: Sendable {
+/// The parse of the first request of a session's input, kept while it waits for the end of the turn or for a read index.
+package struct FirstRequest: Sendable {
     package private(set) var hints = RequestHints()
     package private(set) var byteCount = 0
     private(set) var argumentCount = 0

@@ -110,10 +110,10 @@ package struct ParsedRequest: Sendable {
 
 extension RequestsAhead<RequestHints> {
     @inline(always)
-    package mutating func append(_ lone: borrowing LoneRequest) {
-        for index in 0..<lone.argumentCount {
-            arguments[argumentCount &+ index] = lone.arguments[index]
+    package mutating func append(_ first: borrowing FirstRequest) {
+        for index in 0..<first.argumentCount {
+            arguments[argumentCount &+ index] = first.arguments[index]
         }
-        append(keep(lone.argumentCount, byteCount: lone.byteCount), lone.hints)
+        append(keep(first.argumentCount, byteCount: first.byteCount), first.hints)
     }
 }

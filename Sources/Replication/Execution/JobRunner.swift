@@ -2,16 +2,16 @@ import Commands
 import NodeProtocol
 import Primitives
 import RESP
+import Sessions
 import ShardState
 
 /// Runs ``WorkerJob``s, one at a time. It has a Lua engine, a reply writer and counters of its own, and shares nothing with a loop.
 package final class JobRunner {
     /// For the handler of fatal signals on the worker's thread.
     package let applyMark = ApplyMark()
-    /// They have no clients, and send nothing.
-    private var services: LoopServices
+    private var services: DetachedServices
 
-    package init(settings: LoopSettings) { services = LoopServices(settings, seed: 0) }
+    package init(settings: LoopSettings) { services = DetachedServices(settings) }
 
     /// Maps the memory for scripts.
     ///
@@ -46,8 +46,8 @@ package final class JobRunner {
             services.read(suspended.row, request, on: machine, &context, for: nil)
         } else {
             services.write(suspended.row, request, on: machine, &context, for: nil)
-            services.replaceTooLongReplyOfWrite()
         }
+        if services.writer.isTooLong { services.replaceTooLongReply(isWrite: !suspended.isRead) }
         services.executor.lua.supervisor = nil
         context.inlineWork = suspended.context.inlineWork
         job.request.context = context
@@ -60,17 +60,18 @@ package final class JobRunner {
         while machine.garbageByteCount > garbageBefore + keptGarbageByteCount, machine.hasGarbage {
             machine.freeSome(limit: 10_000)
         }
-        job.outcome = WorkerJob.Outcome(
-            reply: services.connections.takeWritten(), nanoseconds: (stopwatch?() ?? 0) &- start,
+        job.outcome = (
+            reply: services.writer.buffer.take(), nanoseconds: (stopwatch?() ?? 0) &- start,
             work: context.report.work,
-            records: services.executor.takeRecords())
+            records: services.executor.takeRecords()
+        )
     }
 
     private func begin(_ request: SuspendedRequest) {
         services.endTurn()
-        services.connections.writer.begin(
+        services.writer.begin(
             version: request.version, isDiscarding: request.isDiscarding)
-        services.countsWithoutSession = request.ticket != nil
+        services.worksForClient = request.ticket != nil
         services.executor.isForReceiptOnly = request.tag.isSet && request.ticket == nil
         services.executor.present = request.present
         services.executor.dataByteCount = request.dataByteCount

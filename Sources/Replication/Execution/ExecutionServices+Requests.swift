@@ -1,13 +1,15 @@
 import Commands
+import Keyspace
 import Primitives
 import RESP
+import Sessions
 import ShardState
 
 /// Running what a shard is asked for: one command, or those of a transaction as one.
-extension LoopServices {
+extension ExecutionServices where Self: ~Copyable {
     // MARK: Hot path
 
-    /// Runs a read, which may be a transaction that only reads; its reply goes to the connections' writer.
+    /// Runs a read, which may be a transaction that only reads; its reply goes to ``writer``.
     ///
     /// - Parameters:
     ///   - row: Its row in the ``DispatchTable``.
@@ -15,27 +17,27 @@ extension LoopServices {
     ///   - machine: The shard's state.
     ///   - context: What the read may know.
     ///   - session: Who asked; `nil` when the connection is gone.
-    package mutating func read(
+    mutating func read(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
-        beginCall(row)
+        executor.beginCall(row)
         context.touchesKeys = session == nil ? !executor.isForReceiptOnly : touchesKeys(session)
         guard executor.table.isTransaction(row) else {
-            return executor.read(row, request, on: machine, &context, into: &connections.writer)
+            return execute { $0.read(row, request, on: machine, &context, into: &$1) }
         }
         runTransaction(request, on: machine, &context, for: session)
     }
 
     /// The same for a write of an entry.
-    package mutating func write(
+    mutating func write(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
-        beginCall(row)
+        executor.beginCall(row)
         context.touchesKeys = touchesKeys(session)
         guard executor.table.rows[row].isBudgeted else {
-            return executor.write(row, request, on: machine, &context, into: &connections.writer)
+            return execute { $0.write(row, request, on: machine, &context, into: &$1) }
         }
         writeWithinBudget(row, request, on: machine, &context, for: session)
     }
@@ -67,7 +69,10 @@ extension LoopServices {
         defer {
             context.scriptTerms = terms
             // A worker thread leaves that to the event loop.
-            if executor.scriptFlush != nil, !countsWithoutSession { logScriptFlush(by: session) }
+            if executor.scriptFlush != nil, !worksForClient {
+                onLoop { $0.logScriptFlush(by: session) }
+                executor.scriptFlush = nil
+            }
             if context.report.isSuspended {
                 executor.continuation.grownBefore = grownBefore
             } else {
@@ -76,15 +81,15 @@ extension LoopServices {
             }
         }
         guard executor.table.isTransaction(row) else {
-            if let refusal { return connections.writer.error(refusal.text) }
-            return executor.write(row, request, on: machine, &context, into: &connections.writer)
+            if let refusal { return writer.error(refusal.text) }
+            return execute { $0.write(row, request, on: machine, &context, into: &$1) }
         }
         runTransaction(
             request, on: machine, &context, for: session,
             comparesWatched: settings.fault != .watchedKeysComparedEarly, refusal: refusal)
         if executor.isForReceiptOnly { return }
-        statistics.keyspaceHits += context.report.hits
-        statistics.keyspaceMisses += context.report.misses
+        onLoop { $0.statistics.keyspaceHits += context.report.hits }
+        onLoop { $0.statistics.keyspaceMisses += context.report.misses }
     }
 
     /// Applies the entry's ``ScriptGrant`` to a request, at whose start the entry had added `grownBefore` bytes.
@@ -106,11 +111,49 @@ extension LoopServices {
         return max(0, grownBefore - grant.grownBefore) < grant.terms.freeByteCount
     }
 
-    /// Whether a request of the session counts as a use of its keys. One without a session does.
+    /// Runs a write of an entry; `row` is its command's, or -1.
+    ///
+    /// - Returns: The command's row; `nil` when the request is none that this release knows.
     @inline(__always)
-    package func touchesKeys(_ session: SessionIndex?) -> Bool {
-        guard let session else { return true }
-        return connections[session].touchesKeys
+    mutating func writeLogged(
+        _ request: borrowing Request, row: Int, on machine: StateMachine,
+        _ context: inout ExecutionContext,
+        for session: SessionIndex?
+    ) -> Int? {
+        let found = row >= 0 ? row : executor.table.find(request) ?? -1
+        guard found >= 0, executor.table.rows[found].acceptsCount(request.count) else {
+            writer.error(unreadableRequestText)
+            return nil
+        }
+        write(found, request, on: machine, &context, for: session)
+        if writer.isTooLong { replaceTooLongReply(isWrite: true) }
+        return found
+    }
+
+    @inline(never)
+    mutating func beginReply(_ ticket: ReplyTicket?, tag: RequestTag) -> OpenReply {
+        beginReplyInPlace(ticket, tag: tag)
+    }
+
+    /// Replaces a reply that is too long by an error, which for a write says that it took effect.
+    @inline(never)
+    mutating func replaceTooLongReply(isWrite: Bool) {
+        onLoop { $0.connections.replyByteCountInTurn += $0.writer.replyByteCount }
+        let error = isWrite ? CommandError.replyTooLongOfWrite : CommandError.replyTooLong
+        writer.replaceTooLong(by: error(writer.byteLimit).text)
+    }
+
+    /// Keeps a request that has just reported ``CommandReport/isSuspended``.
+    @inline(never)
+    mutating func suspend(
+        _ row: Int, _ bytes: Span<UInt8>, isRead: Bool, _ context: ExecutionContext,
+        for ticket: ReplyTicket?, tag: RequestTag = .none
+    ) {
+        let input = longInput
+        suspended = SuspendedRequest(
+            row, input.span.isIdentical(to: bytes) ? input : [UInt8](copying: bytes),
+            isRead: isRead, context, for: ticket, tag: tag, executor, writer)
+        executor.dropContinuation()
     }
 
     // MARK: Transactions
@@ -131,7 +174,7 @@ extension LoopServices {
                     settings.fault == .onceLookedUpEarly
                     ? TransactionRequest.checkWatched : TransactionRequest.peek
                 if comparesWatched,
-                    try machine.dryRun(peek, request, &context, &connections.writer)
+                    try machine.dryRun(peek, request, &context, &writer)
                 {
                     return
                 }
@@ -144,7 +187,7 @@ extension LoopServices {
             }
             try run(once, queued, of: request, on: machine, &context, for: session)
         } catch {
-            connections.writer.error(error.text)
+            writer.error(error.text)
         }
     }
 
@@ -153,12 +196,12 @@ extension LoopServices {
         _ once: OnceCommand, _ queued: Range<Int>, of request: borrowing Request,
         on machine: StateMachine, _ context: inout ExecutionContext, for session: SessionIndex?
     ) throws(CommandError) {
-        let (version, isDiscarding) = (connections.writer.version, connections.writer.isDiscarding)
+        let (version, isDiscarding) = (writer.version, writer.isDiscarding)
         if isDiscarding {
-            connections.writer.begin(version: once.version, countsErrors: false)
+            writer.begin(version: once.version, countsErrors: false)
         }
-        connections.writer.version = once.version
-        let start = connections.writer.buffer.count
+        writer.version = once.version
+        let start = writer.buffer.count
         (context.isReplyKept, executor.isForOnceOnly) = (true, isDiscarding)
         run(queued, of: request, on: machine, &context, for: session)
         (context.isReplyKept, executor.isForOnceOnly) = (false, false)
@@ -170,12 +213,12 @@ extension LoopServices {
         }
         if !context.report.isSuspended {
             try machine.write(
-                keep, request, isHeard: machine.hasWaiters, &context, &connections.writer)
+                keep, request, isHeard: machine.hasWaiters, &context, &writer)
         }
-        connections.writer.version = version
+        writer.version = version
         if isDiscarding {
-            connections.writer.dropReply()
-            connections.writer.begin(version: version, isDiscarding: true)
+            writer.dropReply()
+            writer.begin(version: version, isDiscarding: true)
         }
     }
 
@@ -209,9 +252,9 @@ extension LoopServices {
             ? SplitMix64.mix(~context.seed) : context.seed
         var progress = TransactionProgress(seed: seed, position: queued.lowerBound)
         var frame = RequestFrame()
-        let (replyStart, workBefore) = (connections.writer.buffer.count, executor.workInTurn)
+        let (replyStart, workBefore) = (writer.buffer.count, executor.workInTurn)
         if executor.continuation.transaction == nil {
-            connections.writer.array(queued.count)
+            writer.array(queued.count)
             context.madeBeforeTransaction = context.madeByteCount
         } else {
             resume(&progress)
@@ -228,12 +271,12 @@ extension LoopServices {
                 return suspend(progress, replyFrom: replyStart, &context)
             }
             let word = request[position]
-            let start = connections.writer.beginElement()
+            let start = writer.beginElement()
             switch TransactionRequest.Queued(word) {
-            case .reply?: connections.writer.raw(word.extracting(1..<word.count))
+            case .reply?: writer.raw(word.extracting(1..<word.count))
             case .denied?:
-                connections.writer.raw(word.extracting(TransactionRequest.deniedHeaderByteCount...))
-            case .once?: connections.writer.ok()
+                writer.raw(word.extracting(TransactionRequest.deniedHeaderByteCount...))
+            case .once?: writer.ok()
             case .command?, .condition?:
                 context.begin(
                     in: context.database, slot: context.slot ?? SlotID(0),
@@ -243,15 +286,15 @@ extension LoopServices {
                     spentByteCount: &progress.spentByteCount, writeWork: &progress.writeWork,
                     for: session)
                 if context.report.isSuspended {
-                    connections.writer.endElements(of: start)
+                    writer.endElements(of: start)
                     return suspend(progress, replyFrom: replyStart, &context)
                 }
                 progress.hits &+= context.report.hits
                 progress.misses &+= context.report.misses
                 progress.work &+= context.report.work
-            case nil: connections.writer.error(CommandError.unreadableTransaction.text)
+            case nil: writer.error(CommandError.unreadableTransaction.text)
             }
-            connections.writer.endElements(of: start)
+            writer.endElements(of: start)
             progress.position &+= 1
         }
         context.madeBeforeTransaction = nil
@@ -265,7 +308,7 @@ extension LoopServices {
         _ progress: TransactionProgress, replyFrom start: Int, _ context: inout ExecutionContext
     ) {
         executor.continuation.transaction = (
-            progress, [UInt8](copying: connections.writer.buffer.span.extracting(start...))
+            progress, [UInt8](copying: writer.buffer.span.extracting(start...))
         )
         (context.report.isSuspended, context.report.hits, context.report.misses) = (true, 0, 0)
     }
@@ -274,7 +317,7 @@ extension LoopServices {
     private mutating func resume(_ progress: inout TransactionProgress) {
         guard let suspended = executor.continuation.transaction.take() else { return }
         progress = suspended.progress
-        connections.writer.raw(suspended.reply)
+        writer.raw(suspended.reply)
     }
 
     /// Runs one command of a transaction, and counts it.
@@ -288,52 +331,50 @@ extension LoopServices {
     ) {
         guard let row = executor.parseKept(bytes, into: &frame), !executor.table.isTransaction(row),
             executor.table.rows[row].acceptsCount(frame.count)
-        else { return connections.writer.error(CommandError.unreadableTransaction.text) }
+        else { return writer.error(CommandError.unreadableTransaction.text) }
         let request = Request(bytes: bytes, frame: frame)
         let isWrite = executor.table.rows[row].kind(onOneShard: true).isWrite
-        let errorCount = connections.writer.errorCount
-        let byteLimit = connections.writer.byteLimit
+        let errorCount = writer.errorCount
+        let byteLimit = writer.byteLimit
         let isSpent = spentByteCount >= settings.replyByteCount
-        beginCall(row)
+        executor.beginCall(row)
         if isWrite {
             if writeWork >= writeWorkLimit, context.level < ApplyLevel.longCommands,
                 executor.table.rows[row].level >= ApplyLevel.collections
             {
-                return connections.writer.error(
+                return writer.error(
                     "ERR the transaction has worked on too many elements while all other clients wait. "
                         + "This command was not done")
             }
-            if isSpent { connections.writer.byteLimit = connections.writer.buffer.count }
-            executor.write(row, request, on: machine, &context, into: &connections.writer)
-            connections.writer.byteLimit = byteLimit
+            if isSpent { writer.byteLimit = writer.buffer.count }
+            execute { $0.write(row, request, on: machine, &context, into: &$1) }
+            writer.byteLimit = byteLimit
             writeWork += max(0, context.report.commonWork - frame.count * workOfArgument)
             // Only reads count.
             (context.report.hits, context.report.misses) = (0, 0)
-        } else if connections.writer.isDiscarding {
+        } else if writer.isDiscarding {
             // Nobody gets the reply.
             return
         } else if isSpent {
-            return connections.writer.error(CommandError.replyTooLong(byteLimit).text)
+            return writer.error(CommandError.replyTooLong(byteLimit).text)
         } else {
-            executor.read(row, request, on: machine, &context, into: &connections.writer)
+            execute { $0.read(row, request, on: machine, &context, into: &$1) }
             if context.level < ApplyLevel.longCommands { spentByteCount += context.report.work }
             // It is counted with ``CommandExecutor/workInTurn`` already.
             context.report.work = 0
         }
         if context.report.isSuspended { return }
-        spentByteCount += connections.writer.replyByteCount
-        if connections.writer.isTooLong {
-            connections.replaceTooLongReply(
-                by: isWrite ? .replyTooLongOfWrite(byteLimit) : nil)
-        }
+        spentByteCount += writer.replyByteCount
+        if writer.isTooLong { replaceTooLongReply(isWrite: isWrite) }
         // Followers have no client.
-        if session == nil, !countsWithoutSession { return }
+        if session == nil, !worksForClient { return }
         countCall(
-            row, bytes, of: session, hasFailed: connections.writer.errorCount != errorCount,
-            isFollowed: true)
+            row, bytes, of: session, hasFailed: writer.errorCount != errorCount,
+            sharesReading: executor.sharesReading(row, byteCount: bytes.count))
     }
 }
 
+let unreadableRequestText = "ERR an entry holds a request that can't be read"
 /// See ``CommandReport/commonWork``.
 private let writeWorkLimit = 1 << 30
 /// So much of it for each argument doesn't count: the size of a transaction limits that.
