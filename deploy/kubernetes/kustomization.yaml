@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes, once there is the Secret of docs/install.md
+# kubectl apply -k deploy/kubernetes, once there is the Secret of docs/kubernetes.md
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [services.yaml, disruption.yaml, rollout.yaml, statefulset.yaml]

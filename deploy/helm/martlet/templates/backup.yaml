@@ -1,0 +1,97 @@
+{{- define "martlet.backupStep" -}}
+command: [sh, -c, {{ include "martlet.literal" (.Files.Get "files/backup.sh") }}, backup.sh]
+resources: {{ toJson .Values.backup.resources }}
+{{ include "martlet.containerSecurity" . }}
+env:
+  - {name: DIRECTORY, value: /backups}
+  - {name: TMPDIR, value: /backups}
+  - {name: PREFIX, value: "{{ .Release.Namespace }}_{{ include "martlet.name" . }}"}
+  - {name: KEEP, value: {{ include "martlet.literal" .Values.backup.keep }}}
+{{- end }}
+
+{{- if .Values.backup.enabled }}
+{{- $s3 := .Values.backup.s3 }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  {{- include "martlet.metadata" (list . "-backup") | nindent 2 }}
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  timeZone: {{ quote .Values.backup.timeZone }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: {{ int .Values.backup.timeoutSeconds }}
+      template:
+        metadata:
+          labels: {{ include "martlet.jobLabels" . }}
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          {{- include "martlet.podDefaults" . | nindent 10 }}
+          {{ if $s3.path }}initContainers{{ else }}containers{{ end }}:
+            - name: take
+              {{- include "martlet.image" . | nindent 14 }}
+              {{- include "martlet.backupStep" . | nindent 14 }}
+              args:
+                - take
+                - --connect={{ include "martlet.name" . }}-client.{{ .Release.Namespace }}.svc:7000
+                - --password-file=/run/secrets/martlet/password
+                {{- if .Values.tls.enabled }}
+                - --cacert=/run/secrets/tls/ca.crt
+                {{- if .Values.tls.authClients }}
+                - --cert=/run/secrets/tls/tls.crt
+                - --key=/run/secrets/tls/tls.key
+                {{- end }}
+                {{- end }}
+              volumeMounts:
+                - {name: backups, mountPath: /backups}
+                - {name: secrets, mountPath: /run/secrets/martlet, readOnly: true}
+                {{- if .Values.tls.enabled }}
+                - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
+                {{- end }}
+          {{- if $s3.path }}
+          containers:
+            - name: upload
+              image: {{ quote $s3.rcloneImage }}
+              {{- include "martlet.backupStep" . | nindent 14 }}
+                - {name: REMOTE, value: {{ include "martlet.literal" (print ":s3:" (trimSuffix "/" $s3.path)) }}}
+                - {name: RCLONE_CONFIG, value: /dev/null}
+                - {name: RCLONE_S3_NO_CHECK_BUCKET, value: "true"}
+                - {name: RCLONE_S3_PROVIDER, value: {{ include "martlet.literal" ($s3.provider | default (ternary "AWS" "Other" (empty $s3.endpoint))) }}}
+                - {name: RCLONE_S3_ENDPOINT, value: {{ include "martlet.literal" $s3.endpoint }}}
+                - {name: RCLONE_S3_REGION, value: {{ include "martlet.literal" $s3.region }}}
+                {{- range list "ACCESS_KEY_ID" "SECRET_ACCESS_KEY" }}
+                - name: RCLONE_S3_{{ . }}
+                  valueFrom:
+                    secretKeyRef:
+                      name: {{ required "backup.s3.path needs backup.s3.existingSecret." $s3.existingSecret | quote }}
+                      key: AWS_{{ . }}
+                {{- end }}
+              args: [upload]
+              volumeMounts:
+                - {name: backups, mountPath: /backups}
+          {{- end }}
+          volumes:
+            - name: backups
+              {{- if $s3.path }}
+              emptyDir: {}
+              {{- else }}
+              persistentVolumeClaim: {claimName: {{ quote .Values.backup.existingClaim }}}
+              {{- end }}
+            - name: secrets
+              secret:
+                secretName: {{ include "martlet.secretName" . }}
+                defaultMode: 0440
+                items: [{key: password, path: password}]
+            {{- if .Values.tls.enabled }}
+            - name: tls
+              secret:
+                secretName: {{ quote .Values.tls.existingSecret }}
+                defaultMode: 0440
+                {{- if not .Values.tls.authClients }}
+                items: [{key: ca.crt, path: ca.crt}]
+                {{- end }}
+            {{- end }}
+{{- end }}

@@ -1,0 +1,28 @@
+# Gives each node its name, such as martlet-0.martlet. They need each other's before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "martlet.metadata" (list . "") | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ include "martlet.labels" . }}
+  ports:
+    {{- range include "martlet.clientPorts" . | fromYamlArray }}
+    - {name: {{ .name }}, port: {{ .port }}}
+    {{- end }}
+    - {name: peer, port: 17000}
+    - {name: peer-udp, port: 17000, protocol: UDP}
+    - {name: metrics, port: 7081}
+---
+# Where clients begin: any node that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "martlet.metadata" (list . "-client") | nindent 2 }}
+spec:
+  selector: {{ include "martlet.labels" . }}
+  ports:
+    {{- range include "martlet.clientPorts" . | fromYamlArray }}
+    - {name: {{ .name }}, port: {{ .port }}}
+    {{- end }}
