@@ -18,6 +18,8 @@ INSTALLATION = ROOT / ".build-kubernetes"
 PROGRAMS = INSTALLATION / "bin"
 HOST, PORT = "127.0.0.1", 6443
 CLONE_NEWNET = 0x40000000
+# Less garbage collection, for less CPU time.
+GO_TUNING = {"GOGC": "400"}
 
 
 class Api:
@@ -91,7 +93,8 @@ def control_plane() -> Iterator[Api]:
     with private_network(), folder() as path, contextlib.ExitStack() as stack:
         def start(program: str, *options: str) -> subprocess.Popen[bytes]:
             with open(path / f"{program}.log", "wb") as log:
-                process = subprocess.Popen([PROGRAMS / program, *options], cwd=path, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                process = subprocess.Popen([PROGRAMS / program, *options], cwd=path, env=os.environ | GO_TUNING,
+                                           stdin=subprocess.DEVNULL, stdout=log, stderr=log)
             stack.callback(end_process, process)
             return process
 
@@ -112,7 +115,8 @@ def control_plane() -> Iterator[Api]:
         assert server.poll() is None, (path / "kube-apiserver.log").read_text()
         # As in production, the controller acts under its own service account.
         api.controllers = start(
-            "kube-controller-manager", f"--kubeconfig={api.kubeconfig}", "--controllers=statefulset-controller,disruption-controller",
+            "kube-controller-manager", f"--kubeconfig={api.kubeconfig}",
+            "--controllers=statefulset-controller,disruption-controller,job-controller,garbage-collector-controller",
             "--use-service-account-credentials", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=200")
         stack.callback(api.close)
         yield api

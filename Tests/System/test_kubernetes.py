@@ -1,17 +1,19 @@
-"""deploy/kubernetes under the real StatefulSet controller. The tests play the scheduler and the kubelet."""
+"""deploy/kubernetes and the Helm chart under the real controllers. The tests play the scheduler and the kubelet."""
 import itertools
 import os
+import subprocess
 
 import pytest
 import yaml
 
-from harness import ROOT, wait_until
+from certificates import Authority
+from harness import ROOT, end_process, wait_until
+from helm_release import NAME, helm_release
 from kubernetes_control_plane import INSTALLATION, control_plane
+from mock_kubelet import EARLIER
 
 MANIFESTS = ROOT / "deploy/kubernetes"
 CONTROLLER = "system:serviceaccount:kube-system:statefulset-controller"
-# Long ago, so that no test waits for minReadySeconds.
-EARLIER = "2020-01-01T00:00:00Z"
 NUMBERS = itertools.count()
 
 pytestmark = [
@@ -277,7 +279,13 @@ def test_the_set_scales_to_zero_and_back(pods, ready):
 
 def test_the_manifests_apply_over_those_of_earlier_releases(api):
     earlier = manifest()
-    earlier["spec"] |= {"podManagementPolicy": "Parallel", "updateStrategy": {"type": "RollingUpdate"}}
+    # The immutable fields, as released.
+    labels = {"app.kubernetes.io/name": "martlet"}
+    earlier["spec"] |= {
+        "podManagementPolicy": "Parallel", "serviceName": "martlet", "selector": {"matchLabels": labels},
+        "volumeClaimTemplates": [{"metadata": {"name": "data", "labels": labels},
+                                  "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}}]}
+    earlier["spec"]["updateStrategy"] = {"type": "RollingUpdate"}
     pods = Pods(api)
     api.kubectl("apply", "-n", pods.namespace, "-f", "-", text=yaml.safe_dump(earlier))
     pods.come_up().report(0, ready=False)
@@ -287,3 +295,135 @@ def test_the_manifests_apply_over_those_of_earlier_releases(api):
     pods.report(0, ready=True)
     tag = yaml.safe_load((MANIFESTS / "kustomization.yaml").read_text())["images"][0]["newTag"]
     pods.finish(2, 1, 0, image=f"martlet:{tag}")
+
+
+class TestChart:
+    """The life of one release, with real nodes. Each test continues from the one before."""
+
+    BASE = {"settings": {"cluster": {"shards": 1, "balance": False, "leave-delay": "0ms"}, "raft": {"heartbeat": "100ms"}}}
+    OPTIONS = BASE | {
+        "tls": {"enabled": True, "existingSecret": "tls", "authClients": True},
+        "sentinel": {"enabled": True, "masterName": "shop", "auth": True, "replicaReads": True},
+        "backup": {"enabled": True, "existingClaim": "backups", "keep": 2},
+        "proxy": {"enabled": True}, "networkPolicy": {"enabled": True}, "zones": {"enabled": True}, "separateHosts": True}
+    TLS = "--tls --cacert /run/secrets/tls/ca.crt --cert /run/secrets/tls/tls.crt --key /run/secrets/tls/tls.key"
+
+    @pytest.fixture(scope="class")
+    def release(self, api):
+        with helm_release(api, "store") as release:
+            yield release
+
+    @staticmethod
+    def shell(release, script, expected):
+        """Retries on the first node, because leaders may be changing."""
+        outputs = []
+
+        def succeeds():
+            outputs.append(release.kubelet.execute(f"{NAME}-0", "sh", "-c", f"export REDISCLI_AUTH=$(cat /run/secrets/martlet/password); {script}").stdout)
+            return expected in outputs[-1]
+
+        wait_until(succeeds, 30, lambda: f"{script}: {outputs[-1]}")
+
+    def test_one_install_gives_a_working_cluster(self, release):
+        release.apply(self.BASE)
+        done = release.kubelet.run_to_completion(release.bootstrap_pod())
+        assert done.returncode == 0, done.stdout
+        release.wait_rolled_out()
+        self.shell(release, "redis-cli set greeting hello", "OK")
+        self.shell(release, "martlet backup --out - >/dev/null", "the backup is complete")
+        assert len(set(release.kubelet.secret(NAME).values())) == 4
+
+    def test_another_attempt_changes_nothing(self, release):
+        pod = release.bootstrap_pod()
+        pod["metadata"]["uid"] = "another"
+        done = release.kubelet.run_to_completion(pod)
+        assert (done.returncode, done.stdout) == (0, "The cluster exists: nothing was changed.\n")
+        # A kubelet's cache may not have the record yet.
+        prepare = pod["spec"]["initContainers"][0]
+        prepare["env"] = [variable for variable in prepare["env"] if variable["name"] != "RECORDED"]
+        done = release.kubelet.run_to_completion(pod)
+        assert done.returncode and "immutable" in done.stdout
+
+    def test_it_scales_up_and_after_a_removal_down(self, release):
+        release.apply(self.BASE | {"replicas": 4})
+        assert not release.jobs()
+        release.wait_rolled_out()
+        release.apply(self.BASE, refusal=f"martlet cluster remove {NAME}-3")
+        release.wait(lambda: len(release.kubelet.running()) == 3 or release.kubelet.execute(
+            f"{NAME}-0", "martlet", "cluster", "remove", f"{NAME}-3").returncode == 0, "the node is removed")
+        release.wait(lambda: len(release.kubelet.running()) == 3, "the node exits")
+        release.kubelet.sync()
+        release.apply(self.BASE)
+        release.wait_rolled_out()
+
+    def test_an_upgrade_enables_the_options_and_keeps_data_and_secrets(self, release):
+        authority = Authority(release.path / "authority")
+        certificate, key = authority.issue("nodes", names=f"DNS:*.{NAME}.store.svc,DNS:{NAME}-client.store.svc")
+        release.api.call("POST", f"{release.core}/secrets", {"metadata": {"name": "tls"}, "stringData": {
+            "tls.crt": certificate.read_text(), "tls.key": key.read_text(), "ca.crt": authority.file.read_text()}})
+        secrets = release.kubelet.secret(NAME)
+        release.apply(self.OPTIONS)
+        release.wait_rolled_out()
+        assert release.kubelet.secret(NAME) == secrets
+        self.shell(release, f"redis-cli {self.TLS} -p 6380 get greeting", "hello")
+        self.shell(release, "redis-cli --tls --insecure -e ping || echo refused", "refused")
+        query = f"redis-cli {self.TLS} -p 26379 sentinel get-master-addr-by-name shop"
+        self.shell(release, query, "NOAUTH")
+        self.shell(release, f"REDISCLI_AUTH={secrets['sentinel-password']} {query}", f".{NAME}.store.svc\n6379")
+
+    def test_the_sidecar_serves_an_application(self, release):
+        patch = yaml.safe_load(release.api.call("GET", f"{release.core}/configmaps/{NAME}-proxy")["data"]["patch"])["spec"]["template"]["spec"]
+        application = {"name": "worker", "image": "worker", "securityContext": patch["initContainers"][0]["securityContext"]}
+        pod = release.api.call("POST", f"{release.core}/pods?dryRun=All&fieldValidation=Strict", {
+            "metadata": {"name": "worker"}, "spec": patch | {"containers": [application]}})
+        sidecar = release.kubelet.container(pod, pod["spec"]["initContainers"][0])
+        process = subprocess.Popen(sidecar.entry + sidecar.command)
+        try:
+            password = release.kubelet.secret(NAME)["password"]
+            wait_until(lambda: "hello" in sidecar.run("redis-cli", "-a", password, "get", "greeting").stdout, 30, "the proxy answers")
+        finally:
+            end_process(process)
+
+    def test_only_a_verified_backup_prunes(self, release, monkeypatch):
+        volume = release.kubelet.claim("backups")
+        earlier = [f"store_{NAME}_200{year}0101T000000Z.backup" for year in range(3)]
+        unrelated = {"notes", f"other_{NAME}_20000101T000000Z.backup", f"{earlier[0]}.saved", f"store_{NAME}_99990101T000000Z.backup"}
+        for name in [*earlier, *unrelated]:
+            (volume / name).touch()
+        pod = release.backup_pod()
+        corrupting = release.path / "corrupting"
+        corrupting.write_text('#!/bin/sh\n[ "$1" = backup ] || truncate -s -1 "$3"\nexec real "$@"\n')
+        corrupting.chmod(0o755)
+        with monkeypatch.context() as patch:
+            patch.setattr(release.kubelet, "programs", {"real": release.kubelet.programs["martlet"], "martlet": corrupting})
+            wait_until(lambda: release.kubelet.run_to_completion(pod).returncode == 65, 30, "verification fails")
+        assert {name for name in os.listdir(volume) if not name.endswith(".unverified")} == {*earlier, *unrelated}
+        wait_until(lambda: release.kubelet.run_to_completion(pod).returncode == 0, 30, "a backup succeeds")
+        [new] = set(os.listdir(volume)) ^ {earlier[-1], *unrelated}
+        assert new.endswith(".backup") and b"greeting" in (volume / new).read_bytes()
+
+    def test_a_rollback_keeps_a_rotated_secret_and_never_bootstraps_lost_volumes(self, release):
+        release.api.call("PATCH", f"{release.core}/secrets/{NAME}", {"stringData": {"password": "rotated"}})
+        release.helm("rollback", "1")
+        assert release.kubelet.secret(NAME)["password"] == "rotated"
+        wait_until(lambda: (found := release.api.call("GET", release.statefulset))["status"]["observedGeneration"] == found["metadata"]["generation"],
+                   30, "the controller has seen the rollback")
+        with release.empty_volumes():
+            done = release.kubelet.run_to_completion(release.bootstrap_pod())
+            assert done.returncode and "never repeated" in done.stdout
+            self.shell(release, "martlet health", "no cluster yet")
+
+    def test_a_reinstallation_finds_its_data_and_secrets(self, release):
+        release.uninstall()
+        release.apply(self.BASE)
+        assert not release.jobs()
+        release.wait_rolled_out()
+        self.shell(release, "redis-cli -a rotated get greeting", "hello")
+
+    def test_a_new_name_a_lost_secret_and_lost_volumes_are_refused(self, release):
+        release.apply({"fullnameOverride": "other"}, refusal="would replace the cluster with an empty one")
+        release.api.call("DELETE", f"{release.core}/secrets/{NAME}")
+        release.apply(self.BASE, refusal=f"its Secret {NAME} is missing")
+        release.uninstall()
+        release.delete_claims()
+        release.apply(self.BASE, refusal="its volumes are gone")

@@ -40,6 +40,7 @@ def test_the_command_line_info_and_the_image_tag_agree() -> None:
     with harness.cluster(1) as nodes, nodes.connect() as client:
         assert f"martlet_version:{found[1]}\r\nmartlet_commit:{found[2]}\r\n" in client.run("INFO", "server").decode()
     assert f"newTag: {found[1]}\n" in (harness.ROOT / "deploy/kubernetes/kustomization.yaml").read_text()
+    assert f"version: {found[1]}\nappVersion: {found[1]}\n" in (harness.ROOT / "deploy/helm/martlet/Chart.yaml").read_text()
 
 
 def test_the_header_is_rewritten_only_for_a_new_commit(tree: Path) -> None:
