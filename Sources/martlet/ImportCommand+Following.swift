@@ -53,7 +53,7 @@ extension ImportCommand {
     private func warn(of differences: ConfigurationDifferences) {
         if !differences.commands.isEmpty {
             Console.error(
-                "martlet: warning: the source's configuration differs, and is not imported. To carry it over, send the cluster:"
+                "martlet: warning: the source's configuration differs, and is not imported. Send the cluster these commands after the cutover:"
                     + differences.commands.map { "\n    \($0)" }.joined()
                     + (differences.lacksPasswords
                         ? "\nAppend each user's >password, or its #hash from the source's ACL LIST."

@@ -153,8 +153,11 @@ struct PointInTimeCommand: ParsableCommand {
         Console.print(
             "\(out): the state \(point), \(counted(done.shardCount, "shard")), \(sizeText(done.byteCount))"
         )
+        var options = "--keep-existing"
+        if case .beforeFlush(_, let database?) = goal {
+            options += " --db \(database.number.map(String.init) ?? "sharded")"
+        }
         Console.print(
-            "The cluster is unchanged. 'martlet restore --keep-existing' adds the keys that it lacks."
-        )
+            "The cluster is unchanged. 'martlet restore \(options)' adds the keys that it lacks.")
     }
 }
