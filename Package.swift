@@ -195,7 +195,7 @@ let package = Package(
             dependencies: [
                 "Primitives", "RESP", "Consensus", "Gossip", "Topology", "Journal", "Node",
                 "EventLoop", "CCrypto", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions",
-                "Replication", "ShardState", deque,
+                "Replication", "ShardState", "Commands", deque,
             ],
             swiftSettings: strict),
         .target(
@@ -229,7 +229,7 @@ let package = Package(
             name: "martlet",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Topology", "Simulation",
-                "Client", "Bench", "Backup", "Commands", "CVersion",
+                "Client", "Bench", "Backup", "Commands", "CVersion", "RESP",
                 "Admin", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions", "Workloads",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),

@@ -2,7 +2,7 @@ import CLibuv
 import Glibc
 package import Primitives
 
-/// Accepts TCP connections. Bound to `::`, it takes v4 as well.
+/// Accepts TCP or Unix socket connections. Bound to `::`, it takes v4 as well.
 ///
 /// It never shares its port (`SO_REUSEPORT`), so that a port in use is noticed; any loop can take over what it
 /// accepts.
@@ -17,6 +17,7 @@ package import Primitives
     private let loop: Loop
     private let descriptor: Int32
     private let acceptCount: Int
+    private var socketPath: String?
     private let onSocket: (consuming AcceptedSocket) -> Void
     private let onFailure: (SystemError) -> Void
 
@@ -34,20 +35,40 @@ package import Primitives
     ///   - onFailure: Called with the reason when nothing can be accepted for the moment.
     ///   - onSocket: Called with each accepted socket, which any loop can take over.
     /// - Throws: Why it can't listen there.
-    package init(
+    package convenience init(
         loop: Loop, address: SocketAddress, backlog: Int = 1024, acceptCount: Int = 64,
         onFailure: @escaping (SystemError) -> Void = { _ in },
+        onSocket: @escaping (consuming AcceptedSocket) -> Void
+    ) throws(SystemError) {
+        try self.init(
+            loop: loop, descriptor: Self.listen(on: address.bindable, backlog: backlog),
+            acceptCount: acceptCount, onFailure: onFailure, onSocket: onSocket)
+    }
+
+    /// Opens a Unix socket with the permissions `mode`. Closing the listener removes the file.
+    package convenience init(
+        loop: Loop, path: String, mode: UInt32, onFailure: @escaping (SystemError) -> Void,
+        onSocket: @escaping (consuming AcceptedSocket) -> Void
+    ) throws(SystemError) {
+        try self.init(
+            loop: loop, descriptor: UnixSocket(path: path).listen(mode: mode), acceptCount: 64,
+            onFailure: onFailure, onSocket: onSocket)
+        socketPath = path
+    }
+
+    private init(
+        loop: Loop, descriptor: Int32, acceptCount: Int, onFailure: @escaping (SystemError) -> Void,
         onSocket: @escaping (consuming AcceptedSocket) -> Void
     ) throws(SystemError) {
         self.loop = loop
         self.acceptCount = acceptCount
         self.onFailure = onFailure
         self.onSocket = onSocket
-        descriptor = try Self.listen(on: address.bindable, backlog: backlog)
+        self.descriptor = descriptor
         super.init(UV_POLL)
         let status = unsafe uv_poll_init(loop.raw, poll, descriptor)
         if status < 0 { Glibc.close(descriptor) }
-        try SystemError.check(status, "watch \(address.address)")
+        try SystemError.check(status, "watch a listener")
         didOpen()
         watch()
     }
@@ -111,10 +132,17 @@ package import Primitives
     package override func close() {
         guard isOpen else { return }
         super.close()
+        if let socketPath { unsafe unlink(socketPath) }
         Glibc.close(descriptor)
     }
 
-    private func watch() {
+    /// Leaves new connections in the system's queue until ``watch()``.
+    package func suspend() {
+        if isOpen { unsafe uv_poll_stop(poll) }
+    }
+
+    /// Accepts connections from now on.
+    package func watch() {
         guard isOpen else { return }
         unsafe uv_poll_start(poll, Int32(UV_READABLE.rawValue)) { poll, _, _ in
             guard let data = unsafe poll?.pointee.data else { return }

@@ -13,7 +13,8 @@ package enum InlineCommand {
         return request
     }
 
-    private static func split(_ line: Span<UInt8>) throws(RequestError) -> [[UInt8]] {
+    /// The words of `line`, without their quotes.
+    package static func split(_ line: Span<UInt8>) throws(RequestError) -> [[UInt8]] {
         var words: [[UInt8]] = []
         var position = 0
         while true {

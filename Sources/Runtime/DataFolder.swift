@@ -11,6 +11,7 @@ import Primitives
 /// identity         the home core's
 /// election-timeout see ``PromiseFile``
 /// copy-marker      see ``CopyMarker``
+/// declared         see ``MetadataReconciler``
 /// commit-marks     see ``Archive``
 /// crashes          what processes were applying when they died; see ``CrashRecorder``
 /// journal-0/       one for each loop

@@ -14,6 +14,8 @@ final class HomeShell {
     private var proxies: ProxyHost
     private let names: NameCache
     private var nameWatch: NameWatch
+    /// `nil` once clients are admitted.
+    private var reconciler: MetadataReconciler?
     private var copyWatch: CopyWatch?
     private var identityDisk: DiskThread<[UInt8], DiskOutcome>?
     /// The last contents of the identity file that the core wants written.
@@ -62,6 +64,9 @@ final class HomeShell {
     /// Starts the core before anything else runs: what it wants written is on disk when this
     /// returns, so that no journal is ever begun under an identity that could be lost.
     func start(now: Moment) throws(SystemError) {
+        reconciler = try MetadataReconciler(
+            shell.context.configuration, directory: shell.context.folder.path)
+        if reconciler != nil { shell.listeners?.holdClients() }
         core.start(now: now, into: &effects)
         var later: [HomeEffect] = []
         while !effects.isEmpty {
@@ -87,6 +92,7 @@ final class HomeShell {
             identityDisk?.submit(identity)
         }
         core.tick(now: now, into: &effects)
+        reconcile(now: now)
         proxies.publish(from: core, now: now.boot, into: &effects)
         shell.listeners?.sentinel.tick()
         guard let socket = shell.listeners?.packets,
@@ -94,6 +100,20 @@ final class HomeShell {
         else { return }
         for problem in nameWatch.problems {
             shell.linkFailed(problem.subject, problem.reason, now: now.boot)
+        }
+    }
+
+    private func reconcile(now: Moment) {
+        switch reconciler?.next(in: core.directory, as: shell.nodeID) {
+        case .propose(let wish):
+            received(
+                .changeDirectory(ticket: MetadataReconciler.ticket, wish), from: .loop(0), now: now)
+        case .admitClients:
+            reconciler = nil
+            shell.listeners?.admitClients()
+        case .fail(let reason):
+            shell.abandon(.stopped(.unusable("the Redis directives can't be applied: \(reason)")))
+        case nil: break
         }
     }
 
@@ -107,6 +127,8 @@ final class HomeShell {
     func proxyTraffic(now: Instant) -> ProxyActivity { core.proxyTraffic.total(now: now) }
 
     func received(frame body: [UInt8], fromProxy route: ProxyRoute, now: Moment) {
+        // The proxy polls again.
+        guard reconciler == nil else { return }
         proxies.receive(
             body, from: route.proxy, at: route.host, home: &core, now: now.boot, into: &effects)
     }
@@ -192,6 +214,7 @@ final class HomeShell {
 
     func status(_ reply: @Sendable (ClusterStatus) -> Void, now: Moment) {
         var status = core.status(now: now)
+        if status.isFormed, status.obstacle == nil { status.obstacle = reconciler?.obstacle }
         status.warnings += nameWatch.problems.map {
             ClusterWarning(.unresolvedHost, "\($0.subject): \($0.reason)")
         }
@@ -252,7 +275,13 @@ final class HomeShell {
         // Datagrams would bypass the embargo on links.
         case .post(.raftDatagram, _) where shell.context.folder.probation.isActive: break
         case .post(let message, .loop(ProxyHost.loopNumber)): proxies.relay(message, into: &effects)
+        case .post(.parametersChanged(MetadataReconciler.ticket, _, _), .loop(0)):
+            reconciler?.committed()
+            reconcile(now: now)
+        case .post(.parametersRefused(MetadataReconciler.ticket, let error), .loop(0)):
+            reconciler?.refused(error)
         case .post(let message, .loop(let number)):
+            if case .usersAreCurrent = message { reconciler?.metadataCaughtUp() }
             if number == shell.index {
                 shell.deliver(message, from: .home, now: now)
             } else if shell.mailboxes.indices.contains(number) {

@@ -6,6 +6,7 @@ import Primitives
 final class Listeners {
     let bound: BoundAddresses
     private let all: [TCPListener]
+    private let forClients: [TCPListener]
     let packets: UDPSocket
     /// What clients are told of the loops' ports; empty where they have none.
     let advertisedLoopPorts: [UInt16]
@@ -74,7 +75,12 @@ final class Listeners {
                     accept($0, .loop, number)
                 })
         }
+        let unix = try Self.openUnixSocket(configuration.settings, on: loop, fail) {
+            accept($0, .plain, nil)
+        }
+        if let unix { all.append(unix) }
         self.all = all
+        forClients = all.filter { $0 !== peer }
         bound = BoundAddresses(
             peer: peerAddress, cluster: clusterAddress, plain: plain?.boundAddress,
             loopPorts: loopPorts)
@@ -87,6 +93,11 @@ final class Listeners {
         if let last = ports.last, last > UInt16.max { throw .noSuchPort(last) }
         return ports.map { UInt16($0) }
     }
+
+    /// Clients can connect, but get no reply until ``admitClients()``.
+    func holdClients() { for listener in forClients { listener.suspend() } }
+
+    func admitClients() { for listener in forClients { listener.watch() } }
 
     /// Accepts no more; what is connected stays, except on the Sentinel port.
     func close() {
@@ -116,6 +127,21 @@ final class Listeners {
             return try TCPListener(
                 loop: loop, address: first, acceptCount: acceptCount, onFailure: fail,
                 onSocket: onSocket)
+        }
+    }
+
+    /// Returns `nil` without `listen.unix`.
+    static func openUnixSocket(
+        _ settings: NodeSettings, on loop: Loop, _ fail: @escaping (SystemError) -> Void,
+        onSocket: @escaping (consuming AcceptedSocket) -> Void
+    ) throws(StartError) -> TCPListener? {
+        guard let path = settings.unixSocketPath else { return nil }
+        let mode = UInt32(String(settings.unixSocketModeDigits), radix: 8) ?? 0
+        do throws(SystemError) {
+            return try TCPListener(
+                loop: loop, path: path, mode: mode, onFailure: fail, onSocket: onSocket)
+        } catch {
+            throw .socketRefused(path: path, error)
         }
     }
 

@@ -35,12 +35,15 @@ extension LoopShell {
         guard let connection = try? TCPConnection(loop: loop, descriptor: descriptor) else {
             return
         }
-        guard !isDisconnecting, let remote = connection.lastRemoteAddress else {
+        guard !isDisconnecting, var remote = connection.lastRemoteAddress else {
             return connection.close()
         }
+        // The client of a Unix socket has no address. Redis shows the socket's path instead.
+        let socketPath = remote.host.isEmpty ? context.configuration.settings.unixSocketPath : nil
+        if let socketPath { remote = Address(host: socketPath, port: 0) }
         let id = core.clientConnected(kind, remote: remote, now: now)
         connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
-        connection.offerTLS { [unowned self] in tlsOffer }
+        if socketPath == nil { connection.offerTLS { [unowned self] in tlsOffer } }
         register(connection, as: id, from: remote, place)
     }
 

@@ -24,6 +24,8 @@ package struct NodeConfiguration: Sendable {
     package var exportRDB: @Sendable (RDBRequest, RDBChannel) -> String? = { _, _ in
         "this node has no exporter"
     }
+    /// Stored in the cluster metadata before the first client is served.
+    package var declared = DeclaredMetadata()
     /// Whether a new node without seeds becomes a cluster of its own.
     package var foundsAlone = true
     /// See ``RaftSettings/promiseLimitMilliseconds``.

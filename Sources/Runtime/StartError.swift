@@ -11,6 +11,8 @@ package enum StartError: Error, Equatable, Sendable {
     case portTaken(listener: String, Address)
     /// A listener can't be opened for another reason.
     case listenerRefused(listener: String, Address, SystemError)
+    /// The Unix socket can't be opened.
+    case socketRefused(path: String, SystemError)
     /// The port of a loop would have this number, which is too high.
     case noSuchPort(Int)
     /// A later version of Martlet has written the folder.
@@ -45,6 +47,8 @@ extension StartError: CustomStringConvertible {
             "the \(listener) listener can't use \(address): another process listens there"
         case .listenerRefused(let listener, let address, let error):
             "the \(listener) listener can't use \(address): \(error.reason)"
+        case .socketRefused(let path, let error):
+            "the Unix socket \(path) can't be opened: \(error.reason)"
         case .noSuchPort(let port):
             "an event loop would have port \(port), and the highest is 65535: make listen.loop-step smaller"
         case .newerFormat(let path, let text):

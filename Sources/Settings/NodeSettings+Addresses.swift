@@ -1,3 +1,4 @@
+import Glibc
 package import Primitives
 
 extension NodeSettings {
@@ -26,4 +27,39 @@ extension NodeSettings {
         guard let advertisedHost, HostKind(listener.host) != .loopback else { return listener }
         return Address(host: advertisedHost, port: listener.port)
     }
+
+    /// Lets a node without seeds use wildcard listeners without `advertise.host`.
+    mutating func advertiseInterfaceIfAlone() {
+        guard cluster.seeds.isEmpty, advertisedHost == nil else { return }
+        func fill(_ advertised: inout Address?, _ listener: Address?) {
+            guard advertised == nil, let listener, HostKind(listener.host) == .wildcard else {
+                return
+            }
+            advertised = Address(host: firstInterfaceAddress() ?? "127.0.0.1", port: listener.port)
+        }
+        fill(&clusterAdvertise, clusterListen)
+        fill(&plainAdvertise, plainListen)
+        fill(&peerAdvertise, peerListen)
+        fill(&adminAdvertise, adminListen)
+        fill(&replicaAdvertise, replicaListen)
+        fill(&sentinelAdvertise, sentinelListen)
+    }
+}
+
+/// The first IPv4 address of an active interface other than loopback.
+private func firstInterfaceAddress() -> String? {
+    var list: UnsafeMutablePointer<ifaddrs>?
+    guard unsafe getifaddrs(&list) == 0 else { return nil }
+    defer { unsafe freeifaddrs(list) }
+    var next = unsafe list
+    while let entry = unsafe next?.pointee {
+        unsafe next = entry.ifa_next
+        guard unsafe entry.ifa_flags & UInt32(IFF_UP | IFF_LOOPBACK) == UInt32(IFF_UP),
+            let address = unsafe entry.ifa_addr, unsafe address.pointee.sa_family == AF_INET
+        else { continue }
+        let number = unsafe UnsafeRawPointer(address).load(as: sockaddr_in.self).sin_addr.s_addr
+        return [24, 16, 8, 0].map { (shift: UInt32) in String(number.bigEndian >> shift & 0xFF) }
+            .joined(separator: ".")
+    }
+    return nil
 }

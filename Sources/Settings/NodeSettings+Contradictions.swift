@@ -2,7 +2,9 @@ import Primitives
 
 extension NodeSettings {
     /// Settings that contradict each other, though each value is allowed by itself.
-    func contradictions(isProxy: Bool, origin: (String) -> SettingOrigin) -> [SettingProblem] {
+    func contradictions(
+        isProxy: Bool, defaultUser: RedisSettings.DefaultUser?, origin: (String) -> SettingOrigin
+    ) -> [SettingProblem] {
         var problems: [SettingProblem] = []
         func refuse(_ key: String, place: String, found: String, expected: String) {
             problems.append(
@@ -11,6 +13,11 @@ extension NodeSettings {
                     expected: expected))
         }
         checkProxySecret(refuse)
+        if UInt32(String(unixSocketModeDigits), radix: 8) == nil {
+            refuse(
+                "listen.unix-mode", place: "", found: "\(unixSocketModeDigits)",
+                expected: "octal digits, such as 770")
+        }
         if isProxy {
             checkAsProxy(origin: origin, refuse)
             checkTLS(refuse)
@@ -18,6 +25,14 @@ extension NodeSettings {
         }
         checkCluster(refuse)
         checkListeners(refuse)
+        if case .open(let location) = defaultUser, password != nil {
+            problems.append(
+                SettingProblem(
+                    location: location,
+                    found: "nopass for the default user, which would disable its password",
+                    expected: "either nopass or a password"))
+        }
+        if defaultUser != .protected { checkOpenAccess(refuse) }
         checkTiming(refuse)
         checkTLS(refuse)
         return problems
@@ -64,12 +79,22 @@ extension NodeSettings {
                     "listen.\(listener.name)", "", "\(listener.listen)",
                     "another port than listen.\(other.name)'s")
             }
-            if HostKind((listener.advertise ?? advertised(listener.listen)).host) == .wildcard {
+            if let address = listener.advertise, HostKind(address.host) == .wildcard {
                 refuse(
                     "advertise.\(listener.name)", "",
-                    listener.advertise.map { "the wildcard address \($0)" } ?? "no value",
+                    "the wildcard address \(address)",
                     "the address at which others reach listen.\(listener.name)")
             }
+        }
+        let unnamed = listeners.filter {
+            $0.advertise == nil && HostKind(advertised($0.listen).host) == .wildcard
+        }
+        if !unnamed.isEmpty {
+            refuse(
+                "advertise.host", "",
+                advertisedHost.map { "the wildcard address \($0)" } ?? "no value",
+                "the name or address at which others reach "
+                    + unnamed.map { "listen.\($0.name)" }.joined(separator: ", "))
         }
         if let replicaAdvertise, let plainListen,
             replicaAdvertise == plainAdvertise ?? advertised(plainListen)
@@ -88,14 +113,22 @@ extension NodeSettings {
         checkLoopPorts(
             beside: listeners.map { ($0.name, $0.listen) }
                 + (metricsListen.map { [("metrics", $0)] } ?? []), refuse)
+    }
+
+    /// Reports only the first open port: one choice settles all of them.
+    private func checkOpenAccess(_ refuse: Refusal) {
         for (name, address) in [
-            ("cluster", clusterListen), ("plain", plainListen), ("replica", replicaListen),
+            ("plain", plainListen), ("cluster", clusterListen), ("replica", replicaListen),
         ] {
             guard let address, HostKind(address.host) != .loopback, password == nil, !isInsecure
             else { continue }
-            refuse(
+            return refuse(
                 "listen.\(name)", "", "\(address), not on loopback, without a password",
-                "security.password, a loopback address, or --insecure to insist")
+                """
+                a loopback address or one of these:
+                    martlet serve --requirepass PASSWORD    (or security.password, or MARTLET_SECURITY_PASSWORD)
+                    martlet serve --insecure                (open to anyone; or MARTLET_SECURITY_INSECURE=true)
+                """)
         }
     }
 
@@ -140,7 +173,7 @@ extension NodeSettings {
     }
 
     func collide(_ left: Address, _ right: Address) -> Bool {
-        guard left.port == right.port else { return false }
+        guard left.port == right.port, left.port != 0 else { return false }
         return left.host == right.host || HostKind(left.host) == .wildcard
             || HostKind(right.host) == .wildcard
     }

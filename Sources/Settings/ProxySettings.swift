@@ -10,7 +10,7 @@ extension Setting {
         return ["proxy", "tls", "limits", "log"].contains(section)
             || [
                 "node.name", "cluster.seeds", "listen.plain", "listen.metrics", "security.password",
-                "security.insecure",
+                "security.insecure", "listen.unix", "listen.unix-mode",
             ].contains(key)
     }
 }
@@ -39,6 +39,7 @@ extension NodeSettings {
         }
         if proxySecret == nil { refuse("proxy.secret", "", "no value", "the nodes' proxy.secret") }
         guard let plainListen else {
+            if unixSocketPath != nil { return }
             return refuse("listen.plain", "", "\"off\"", "the address for the proxy's clients")
         }
         if let metricsListen, collide(metricsListen, plainListen) {

@@ -6,6 +6,8 @@ package enum SettingOrigin: Equatable, Sendable {
     case file(String)
     case environment
     case flag
+    /// The location of a Redis directive.
+    case directive(String)
 
     func location(of key: String) -> String {
         switch self {
@@ -13,6 +15,7 @@ package enum SettingOrigin: Equatable, Sendable {
         case .file(let path): "\(path): \(key)"
         case .environment: Setting.variable(ofKey: key)
         case .flag: "--\(key)"
+        case .directive(let location): location
         }
     }
 }
@@ -25,6 +28,12 @@ package struct SettingProblem: Equatable, Sendable {
     package var expected: String
     /// The known key that looks most like an unknown one.
     package var nearest: String?
+
+    package init(location: String, found: String, expected: String, nearest: String? = nil) {
+        (self.location, self.found, self.expected, self.nearest) = (
+            location, found, expected, nearest
+        )
+    }
 
     package var description: String {
         let text = "\(location): found \(found), expected \(expected)"

@@ -44,6 +44,14 @@ package struct SettingsFiles: Sendable {
         home: unsafe getenv("HOME").map { unsafe String(cString: $0) },
         exists: { unsafe access($0, F_OK) == 0 }
     ) { path throws(FileFailure) in
+        guard let text = String(validating: try bytes(of: path), as: UTF8.self) else {
+            throw FileFailure(reason: "not UTF-8")
+        }
+        return text
+    }
+
+    /// Reads a configuration file of this machine, which may be a pipe.
+    package static func bytes(of path: String) throws(FileFailure) -> [UInt8] {
         let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             throw FileFailure(reason: unsafe String(cString: strerror(errno)))
@@ -64,10 +72,7 @@ package struct SettingsFiles: Sendable {
                 throw FileFailure(reason: "larger than \(byteText(maximumByteCount))")
             }
         }
-        guard let text = String(validating: content, as: UTF8.self) else {
-            throw FileFailure(reason: "not UTF-8")
-        }
-        return text
+        return content
     }
 
     private static let maximumByteCount = 1 << 20

@@ -5,28 +5,42 @@ extension NodeSettings {
     ///
     /// - Parameters:
     ///   - path: The file to read, if there is one.
+    ///   - contents: Its text, if the caller has read it already.
     ///   - environment: The process's variables; those of ``Setting/variable`` count.
     ///   - flags: `--KEY VALUE` or `--KEY=VALUE` for any ``Setting``.
+    ///   - redis: Ranks between the environment and the flags.
     ///   - runtimeParameters: Names that `CONFIG SET` accepts; the error for such a key says so.
     ///   - isProxy: Whether the settings are for `martlet proxy`.
     ///   - files: How the file, and those that secrets name, are read.
     /// - Returns: Settings that a node can start with.
     /// - Throws: ``SettingsError`` with everything that is wrong.
     package static func load(
-        file path: String?, environment: [(key: String, value: String)] = [], flags: [String] = [],
-        runtimeParameters: [String] = [], isProxy: Bool = false, files: SettingsFiles = .system
+        file path: String?, contents: String? = nil,
+        environment: [(key: String, value: String)] = [], flags: [String] = [],
+        redis: RedisSettings = RedisSettings(), runtimeParameters: [String] = [],
+        isProxy: Bool = false, files: SettingsFiles = .system
     ) throws(SettingsError) -> NodeSettings {
         var loader = SettingsLoader(files: files, runtimeParameters: runtimeParameters)
         if let path {
-            try loader.readFile(path)
+            try loader.readFile(path, contents: contents)
         }
         // The container image sets variables for nodes.
         let ignored = isProxy ? Setting.all.filter { !$0.appliesToProxy }.map(\.variable) : []
         loader.readEnvironment(environment.filter { !ignored.contains($0.key) })
+        loader.read(redis)
         loader.readFlags(flags)
         guard loader.problems.isEmpty else { throw SettingsError(loader.problems) }
-        let settings = loader.settings
-        let problems = settings.contradictions(isProxy: isProxy, origin: loader.origin(of:))
+        var settings = loader.settings
+        if !isProxy { settings.advertiseInterfaceIfAlone() }
+        let isDefault = ["listen.cluster", "listen.peer", "listen.admin", "cluster.secret"]
+            .allSatisfy { loader.origin(of: $0) == .standard }
+        if redis.sharesHost, isDefault {
+            settings.clusterListen.port = 0
+            settings.peerListen.port = 0
+            settings.adminListen.port = 0
+        }
+        let problems = settings.contradictions(
+            isProxy: isProxy, defaultUser: redis.defaultUser, origin: loader.origin(of:))
         guard problems.isEmpty else { throw SettingsError(problems) }
         return settings
     }
@@ -58,10 +72,10 @@ private struct SettingsLoader {
 
     func origin(of key: String) -> SettingOrigin { origins[key] ?? .standard }
 
-    mutating func readFile(_ path: String) throws(SettingsError) {
+    mutating func readFile(_ path: String, contents: String?) throws(SettingsError) {
         let text: String
         do throws(FileFailure) {
-            text = try files.read(path)
+            text = if let contents { contents } else { try files.read(path) }
         } catch {
             throw SettingsError([
                 SettingProblem(
@@ -92,6 +106,16 @@ private struct SettingsLoader {
         }
     }
 
+    mutating func read(_ redis: RedisSettings) {
+        for value in redis.values(over: settings) {
+            guard let setting = Setting.all.first(where: { $0.key == value.key }) else {
+                preconditionFailure("\(value.key) is not a setting")
+            }
+            store(
+                setting.value(ofFlag: value.text), in: setting, origin: .directive(value.location))
+        }
+    }
+
     mutating func readFlags(_ flags: [String]) {
         var rest = flags[...]
         while let flag = rest.popFirst() {
@@ -103,10 +127,11 @@ private struct SettingsLoader {
                 continue
             }
             let body = flag.dropFirst(2)
-            let key = String(body.prefix { $0 != "=" })
+            let key = String(body.prefix { $0 != "=" && $0 != " " })
             guard let setting = Setting.all.first(where: { $0.key == key }) else {
                 problems.append(unknown(key, origin: .flag))
-                if key.count == body.count, rest.first?.hasPrefix("--") == false {
+                // Its values may be secrets.
+                while key.count == body.count, rest.first?.hasPrefix("--") == false {
                     rest.removeFirst()
                 }
                 continue

@@ -15,8 +15,8 @@ package struct NodeIdentity: Equatable, Sendable {
     }
 
     package let node: NodeID
-    /// The cluster's, as configured when the folder was made.
-    package let clusterName: String
+    /// The cluster's, as configured when the node left ``Phase/fresh``.
+    package private(set) var clusterName: String
     package var phase: Phase
     /// Of this node's process.
     package var starts = StartHistory()
@@ -86,12 +86,13 @@ package struct NodeIdentity: Equatable, Sendable {
             throw .damaged("its checksum does not match")
         }
         var reader = ByteReader(bytes, in: headByteCount..<end)
-        let identity: NodeIdentity
+        var identity: NodeIdentity
         do throws(DecodingFailure) {
             identity = try NodeIdentity(reading: &reader, version: version)
         } catch {
             throw .damaged("it has no valid \(error.what) at byte \(error.offset)")
         }
+        if let clusterName, identity.phase == .fresh { identity.clusterName = clusterName }
         if let clusterName, identity.clusterName != clusterName {
             throw .otherCluster(found: identity.clusterName, configured: clusterName)
         }

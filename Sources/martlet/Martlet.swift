@@ -35,12 +35,13 @@ struct Martlet: ParsableCommand {
         // Dispatch wants some of its threads to come before those of others, which only root may ask for. Each refusal would
         // be a line in the system's log.
         unsafe setenv("LIBDISPATCH_LOG", "NO", 0)
-        let arguments = arguments
-        if let text = unknownCommand(in: arguments ?? Array(CommandLine.arguments.dropFirst())) {
+        let invocation = Invocation(arguments ?? CommandLine.arguments)
+        if let text = unknownCommand(in: invocation.arguments) {
             exit(withError: ValidationError(text))
         }
         do {
-            var command = try parseAsRoot(arguments)
+            var command = try parseAsRoot(invocation.arguments)
+            if let serve = command as? ServeCommand { return try serve.run(invocation) }
             try command.run()
         } catch let failure as any ExitFailure {
             Console.error("martlet: \(failure.description)")
@@ -73,7 +74,7 @@ struct Martlet: ParsableCommand {
     private static var arguments: [String]? {
         guard let line = try? FileSystem.read("/proc/self/cmdline") else { return nil }
         // Each word ends with a zero.
-        return line.split(separator: 0, omittingEmptySubsequences: false).dropFirst().dropLast()
+        return line.split(separator: 0, omittingEmptySubsequences: false).dropLast()
             .map { String(decoding: $0, as: UTF8.self) }
     }
 }

@@ -29,6 +29,12 @@ private func refusal(
     }
 }
 
+private let accessChoices = """
+    expected a loopback address or one of these:
+        martlet serve --requirepass PASSWORD    (or security.password, or MARTLET_SECURITY_PASSWORD)
+        martlet serve --insecure                (open to anyone; or MARTLET_SECURITY_INSECURE=true)
+    """
+
 @Suite("Settings")
 struct SettingsLoaderTests {
     @Test("are the defaults without a file or flags")
@@ -213,15 +219,14 @@ struct SettingsLoaderTests {
                     + "listen.cluster's"
             ),
             (
-                "[listen]\npeer = \"0.0.0.0:17000\"",
-                "advertise.peer: found no value, expected the address at which others reach "
+                "[listen]\npeer = \"0.0.0.0:17000\"\n[cluster]\nsecret = \"0123456789abcdef\"\nseeds = [\"a:1\"]",
+                "advertise.host: found no value, expected the name or address at which others reach "
                     + "listen.peer"
             ),
             (
                 "[listen]\ncluster = \"10.0.0.1:7000\"",
                 "node.toml: listen.cluster: found 10.0.0.1:7000, not on loopback, without a "
-                    + "password, expected security.password, a loopback address, or --insecure to "
-                    + "insist"
+                    + "password, \(accessChoices)"
             ),
             (
                 "[raft]\nheartbeat = \"200ms\"",
@@ -355,7 +360,7 @@ struct SettingsLoaderTests {
             (
                 "MARTLET_LISTEN_CLUSTER", "10.0.0.1:7000",
                 "MARTLET_LISTEN_CLUSTER: found 10.0.0.1:7000, not on loopback, without a password, "
-                    + "expected security.password, a loopback address, or --insecure to insist"
+                    + accessChoices
             ),
         ])
     func variables(name: String, value: String, message: String) {

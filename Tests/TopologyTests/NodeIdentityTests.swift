@@ -71,8 +71,14 @@ import Topology
         }
     }
 
+    @Test("takes the configured name until bootstrap begins") func renaming() throws {
+        let bytes = NodeIdentity(node: NodeID(7), clusterName: "demo").encode()
+        #expect(try NodeIdentity(decoding: bytes, clusterName: "prod").clusterName == "prod")
+    }
+
     @Test("says why it is refused") func reasons() {
-        var bytes = NodeIdentity(node: NodeID(7), clusterName: "demo").encode()
+        var bytes = NodeIdentity(node: NodeID(7), clusterName: "demo", phase: .promised(Self.set))
+            .encode()
         #expect(throws: IdentityError.otherCluster(found: "demo", configured: "prod")) {
             try NodeIdentity(decoding: bytes, clusterName: "prod")
         }

@@ -26,6 +26,9 @@ package struct NodeSettings: Equatable, Sendable {
     package var clusterListen: Address
     package var loopPortStep: Int
     package var plainListen: Explicit<Address?>
+    package var unixSocketPath: Explicit<String?>
+    /// The octal digits of the mode, read as a decimal number.
+    package var unixSocketModeDigits: Int
     package var sentinelListen: Explicit<Address?>
     package var replicaListen: Explicit<Address?>
     package var peerListen: Address
@@ -153,6 +156,13 @@ package struct NodeSettings: Equatable, Sendable {
             The standalone port: behaves like one Redis with 16 databases, and forwards requests to shard \
             leaders. A non-loopback address requires security.password.
             """)
+        unixSocketPath = table.declare(
+            "listen.unix", .optionalPath, default: nil, absence: "none",
+            example: "\"/run/martlet/martlet.sock\"",
+            "Unix socket that behaves like the standalone port, without TLS (Redis: unixsocket).")
+        unixSocketModeDigits = table.declare(
+            "listen.unix-mode", .integer(0...777), default: 700,
+            "Permissions of the Unix socket, as for chmod (Redis: unixsocketperm).")
         sentinelListen = table.declare(
             "listen.sentinel", .optionalListener, default: nil,
             """
@@ -179,7 +189,10 @@ package struct NodeSettings: Equatable, Sendable {
         advertisedHost = table.declare(
             "advertise.host", .optionalHost, default: nil, absence: "each listener's bind address",
             example: "\"node1.example.org\"",
-            "Host name or IP address advertised for every listener without an address below.")
+            """
+            Host name or IP address advertised for every listener without an address below. With wildcard \
+            listeners, a node with seeds requires it; one without uses its first network interface.
+            """)
         clusterAdvertise = table.declare(
             "advertise.cluster", .optionalAddress, default: nil,
             absence: "advertise.host and the port of listen.cluster",

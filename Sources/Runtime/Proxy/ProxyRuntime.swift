@@ -66,7 +66,9 @@ extension LoopThread {
     func makeProxyShell(_ loop: Loop) throws(StartError) -> LoopShell {
         let id = NodeID(max(SystemRandom.number(), 1))
         var settings = makeSettings(id)
-        settings.proxyListener = context.configuration.settings.plainListen
+        settings.proxyListener =
+            context.configuration.settings.plainListen
+            ?? context.configuration.settings.unixSocketPath.map { Address(host: $0, port: 0) }
         settings.lossyChannels = LossyChannels(context.configuration.settings.proxyLossyPatterns)
         settings.preparesScripts = false
         let shell: LoopShell
@@ -80,7 +82,7 @@ extension LoopThread {
         }
         let proxy = ProxyShell(shell: shell)
         shell.proxy = proxy
-        if let address = settings.proxyListener { try proxy.listen(on: address) }
+        try proxy.listen()
         return shell
     }
 }

@@ -23,6 +23,7 @@ final class ProxyShell {
     private var core: ProxyCore
     private var effects: [ProxyCore.Effect] = []
     private var listener: TCPListener?
+    private var unixListener: TCPListener?
     private var held: [HeldClient] = []
     private var failures = FailureLog()
 
@@ -34,13 +35,21 @@ final class ProxyShell {
             timeoutMilliseconds: configuration.settings.proxyTimeoutMilliseconds)
     }
 
-    func listen(on address: Address) throws(StartError) {
+    func listen() throws(StartError) {
+        let settings = shell.context.configuration.settings
+        unixListener = try Listeners.openUnixSocket(
+            settings, on: shell.loop, { [unowned self] in shell.acceptFailed($0) },
+            onSocket: { [unowned self] in accepted($0) })
+        guard let address = settings.plainListen else { return }
         listener = try Listeners.open(
             "plain", address, on: shell.loop, { [unowned self] in shell.acceptFailed($0) },
             onSocket: { [unowned self] in accepted($0) })
     }
 
-    func closeListener() { listener?.close() }
+    func closeListener() {
+        listener?.close()
+        unixListener?.close()
+    }
 
     func status(now: Instant) -> ProxyStatus {
         var status = core.status(now: now)

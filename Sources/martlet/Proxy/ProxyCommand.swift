@@ -97,7 +97,8 @@ struct ProxyCommand: ParsableCommand {
             throw error
         }
         defer { metrics?.stop() }
-        let address = settings.plainAddress
+        let address = [settings.plainListen?.description, settings.unixSocketPath].compactMap { $0 }
+            .joined(separator: " and ")
         log(
             .info,
             "martlet \(Martlet.versionAndCommit) proxy \(runtime.id) started on \(address), pid \(getpid())"

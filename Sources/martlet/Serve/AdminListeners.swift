@@ -38,6 +38,9 @@ final class AdminListeners {
         if let address = settings.metricsListen { try open(.metrics, on: address, source) }
     }
 
+    /// The admin listener, with the port that was opened.
+    var address: Address { servers[.admin]?.address ?? settings.adminListen }
+
     func close() {
         for server in servers.values { server.stop() }
         servers = [:]

@@ -19,7 +19,7 @@ struct ServeCommand: ParsableCommand {
         discussion: """
             Without a configuration, runs a durable single-node cluster in ./martlet-data, on loopback. \
             Environment variables (MARTLET_CLUSTER_NAME for cluster.name) override the file, and flags override \
-            both.
+            both. The flags of redis-server, such as --requirepass and --maxmemory, are accepted too.
 
             SETTINGS
             \(SettingsDocuments.flags)
@@ -28,7 +28,8 @@ struct ServeCommand: ParsableCommand {
             """)
 
     @Option(
-        help: ArgumentHelp("Configuration file (TOML).", valueName: "file"), completion: .file())
+        help: ArgumentHelp("Configuration file (TOML or redis.conf).", valueName: "file"),
+        completion: .file())
     var config: String?
 
     @Flag(help: "Validate the configuration and exit.")
@@ -45,16 +46,21 @@ struct ServeCommand: ParsableCommand {
         help: ArgumentHelp("Settings as flags: --KEY VALUE or --KEY=VALUE.", valueName: "setting"))
     var settings: [String] = []
 
-    func run() throws {
+    func run(_ invocation: Invocation) throws {
         let flags = insecure ? settings + ["--security.insecure=true"] : settings
-        let load: @Sendable () -> Result<NodeSettings, SettingsError> = { [config] in
+        let load: @Sendable () -> Result<ServeConfiguration, SettingsError> = { [config] in
             Result { () throws(SettingsError) in
-                try NodeSettings.load(
+                try ServeConfiguration(
                     file: config, environment: Array(ProcessInfo.processInfo.environment),
-                    flags: flags, runtimeParameters: runtimeParameterNames())
+                    flags: flags, invocation)
             }
         }
-        let loaded = try load().mapError { CommandFailure(.settings, $0.description) }.get()
+        let configuration = try load().mapError { CommandFailure(.settings, $0.description) }.get()
+        let loaded = configuration.settings
+        let isRepeatable = ![config, loaded.secretFile?.path, loaded.proxySecretFile?.path]
+            .contains { $0.map(CredentialWatch.isStream) == true }
+        let foundsAlone = !service || loaded.cluster.isStandalone
+        let redisData = try RedisData(configuration, foundsAlone: foundsAlone)
         guard !check else {
             let credentials = try watchCredentials(of: loaded, log: { _, _ in })
             if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
@@ -62,21 +68,22 @@ struct ServeCommand: ParsableCommand {
             if loaded.tls.mode == .off, loaded.tls.certificatePath != nil {
                 Console.error("martlet: tls.cert-file is not used, since tls.mode is \"off\"")
             }
-            for text in credentials.current.warnings + PathCheck.warnings(for: loaded) {
+            var warnings = credentials.current.warnings + PathCheck.warnings(for: loaded)
+            if isRepeatable, let user = ServiceUser(dataDirectory: loaded.dataDirectory) {
+                warnings += user.warnings {
+                    _ = try CredentialWatch(load().get().settings) { _, _ in }
+                }
+            }
+            for text in warnings + configuration.redis.warnings {
                 Console.error("martlet: warning: \(text)")
             }
+            for text in configuration.redis.summary { Console.print(text) }
             return Console.print("the settings are valid")
         }
         let writer = try LogWriter(path: loaded.logFile)
         defer { writer.flush() }
-        let isRepeatable = ![config, loaded.secretFile?.path, loaded.proxySecretFile?.path]
-            .contains {
-                $0.map(CredentialWatch.isStream) == true
-            }
-        try NodeServer(
-            settings: loaded, writer: writer,
-            foundsAlone: !service || loaded.cluster.isStandalone
-        ).run { isRepeatable ? load() : nil }
+        try NodeServer(settings: loaded, writer: writer, foundsAlone: foundsAlone)
+            .run(configuration.redis, redisData) { isRepeatable ? load().map(\.settings) : nil }
     }
 }
 
@@ -110,7 +117,10 @@ private struct NodeServer {
         }
     }
 
-    func run(reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?) throws {
+    func run(
+        _ redis: RedisTranslation, _ redisData: RedisData,
+        reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
+    ) throws {
         let log: CredentialWatch.Log = { [logger] level, text in
             logger.log(level: Logger.Level(level), "\(text)")
         }
@@ -119,7 +129,14 @@ private struct NodeServer {
             "martlet \(Martlet.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
         )
         for warning in credentials.current.warnings { log(.warning, warning) }
+        for line in redis.summary { log(.info, line) }
+        for warning in redis.warnings { log(.warning, warning) }
         exitOnSignalsDuringRecovery()
+        do throws(CommandFailure) {
+            try redisData.load(log: log)
+        } catch {
+            throw failure(error.status, error.text)
+        }
         let admin = AdminListeners(settings: settings, credentials: credentials) {
             log(.warning, $0)
         }
@@ -130,6 +147,7 @@ private struct NodeServer {
             var configuration = NodeConfiguration(settings, log: log)
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
+            configuration.declared = redis.declared
             configuration.foundsAlone = foundsAlone
             runtime = try NodeRuntime.start(configuration) { publish($0, to: admin, &progressLog) }
         } catch {
@@ -138,7 +156,7 @@ private struct NodeServer {
         let source = try attach(runtime, to: admin, credentials, reload: reload)
         let label = runtime.nodeID.label(named: settings.nodeName)
         logger.info(
-            "node \(label) started: peer \(runtime.listeners.peer), admin \(settings.adminListen)")
+            "node \(label) started: peer \(runtime.listeners.peer), admin \(admin.address)")
         let watch = Task(executorPreference: source.tasks) { [progressLog] in
             await logReadiness(of: runtime, label, source, progressLog)
         }
@@ -193,6 +211,8 @@ private struct NodeServer {
                         node \(label) is ready: cluster \(runtime.listeners.cluster), standalone \
                         \(runtime.listeners.plain.map { "\($0)" } ?? "off")\(ports.isEmpty ? "" : ", event loops on ports \(ports)")
                         """)
+                    // Testcontainers and many scripts wait for these words of Redis.
+                    logger.info("* Ready to accept connections")
                 case .readyAgain: logger.info("node \(label) is ready again")
                 case .notReady(let reasons):
                     logger.warning(
@@ -256,7 +276,7 @@ extension ProcessStatus {
         self =
             switch error {
             case .folderInUse, .folderUnusable: .folder
-            case .portTaken, .listenerRefused, .noSuchPort: .unavailable
+            case .portTaken, .listenerRefused, .socketRefused, .noSuchPort: .unavailable
             case .newerFormat, .corrupt, .identity: .badData
             case .tooFewDescriptors, .system: .internalError
             }

@@ -1,0 +1,161 @@
+import Admin
+import Backup
+import Client
+import EventLoop
+import Glibc
+import NodeProtocol
+import Primitives
+import Runtime
+import Settings
+
+/// The files that Redis has left in a node's directory. A new node imports them or refuses to start; it never changes them.
+///
+/// The import runs in a first start of the node, on private ports. A marker file exists from before that start until all keys are verified,
+/// so that clients never see a partial import.
+struct RedisData {
+    private let settings: NodeSettings
+    private var rdbToImport: String?
+    private var ignored: [String] = []
+
+    private var markerPath: String { settings.dataDirectory + "/import-incomplete" }
+
+    /// Only reads. Throws if the node would start without data that Redis had.
+    init(_ configuration: ServeConfiguration, foundsAlone: Bool) throws(CommandFailure) {
+        settings = configuration.settings
+        func find(_ names: [String]) -> [String] {
+            configuration.redisDirectories.flatMap { directory in names.map { directory + "/" + $0 }
+            }.filter(Self.hasContents)
+        }
+        let (rdbs, aofs) = (find([configuration.redis.rdbName]), find(configuration.redis.aofNames))
+        let isIncomplete = Self.hasContents(markerPath)
+        guard isIncomplete || !Self.hasContents(settings.dataDirectory + "/identity") else {
+            ignored = rdbs + aofs
+            return
+        }
+        if let aof = aofs.first {
+            throw CommandFailure(
+                .badData,
+                "\(aof) is a Redis AOF, which Martlet can't load. Start Redis on it, run 'redis-cli SHUTDOWN SAVE', and rename "
+                    + "\(aof). The next start imports \(configuration.redis.rdbName)")
+        }
+        if isIncomplete, (try? FileSystem.read(markerPath)) != rdbs.first.map(Self.marker(for:)) {
+            throw CommandFailure(
+                .badData,
+                "\(settings.dataDirectory) holds the incomplete import of an RDB file that has since been changed or removed. "
+                    + "Put the file back, or use a new data directory")
+        }
+        guard let rdb = rdbs.first else { return }
+        guard foundsAlone, settings.cluster.seeds.isEmpty,
+            settings.literals["cluster.bootstrap"] == nil
+        else {
+            throw CommandFailure(
+                .badData,
+                "\(rdb) holds Redis data, which only a standalone node imports at startup. Move it elsewhere, start the cluster, "
+                    + "and run 'martlet import' on it")
+        }
+        (rdbToImport, ignored) = (rdb, Array(rdbs.dropFirst()))
+    }
+
+    func load(log: @escaping CredentialWatch.Log) throws(CommandFailure) {
+        for path in ignored {
+            log(
+                .warning, "\(path) is neither loaded nor updated, because the node has its own data"
+            )
+        }
+        guard let path = rdbToImport else { return }
+        log(.info, "importing \(path)")
+        do {
+            let importer = Importer(path, isSharded: false) { _ in }
+            if let group = try importer.check().leftOut.first {
+                throw CommandFailure(
+                    .badData,
+                    "\(group.count) keys would be lost, since \(group.reason). To load the others, move the file elsewhere, "
+                        + "start the node, and run 'martlet import' on it")
+            }
+            try FileSystem.makeFolder(settings.dataDirectory)
+            try FileSystem.replace(markerPath, with: Self.marker(for: path))
+            let outcome = try run(importer, log: log)
+            if let refusal = outcome.refusedLibraries.first {
+                throw CommandFailure(.badData, "the library \(refusal)")
+            }
+            guard outcome.differing.count == 0 else {
+                throw CommandFailure(
+                    .badData, "\(outcome.differing.count) keys differ from the file")
+            }
+            // If the marker came back after a power loss, a second import would overwrite newer writes.
+            try FileSystem.replace(markerPath, with: [])
+            try FileSystem.remove(markerPath)
+            log(
+                .info,
+                "imported and verified \(outcome.equalCount) keys from \(path), which is no longer needed"
+            )
+        } catch {
+            let failure = error as? any ExitFailure
+            throw CommandFailure(
+                failure?.status ?? (error as? StartError).map(ProcessStatus.init) ?? .folder,
+                "\(path) can't be imported: \(failure?.description ?? "\(error)")")
+        }
+    }
+
+    private func run(_ importer: Importer, log: @escaping CredentialWatch.Log) throws
+        -> Importer.Outcome
+    {
+        // The defaults evict nothing, and sync every write.
+        var staging = NodeSettings.standard
+        staging.dataDirectory = settings.dataDirectory
+        staging.loopCount = settings.loopCount
+        staging.cluster = settings.cluster
+        staging.segmentByteCount = settings.segmentByteCount
+        staging.plainListen = nil
+        staging.clusterListen.port = 0
+        staging.peerListen.port = 0
+        staging.password = (0..<2).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }
+            .joined()
+        var configuration = NodeConfiguration(staging) { if $0 == .error { log($0, $1) } }
+        configuration.handlesSignals = false
+        let runtime = try NodeRuntime.start(configuration)
+        defer {
+            runtime.requestStop()
+            _ = runtime.run()
+        }
+        let access = ClusterAccess(
+            addresses: [runtime.listeners.cluster],
+            server: ServerAccess(password: staging.password), byteCountPerSecond: nil)
+        try Self.awaitReadiness(of: runtime)
+        return try importer.run(
+            to: access, replacesKeys: true, temporaryDirectory: settings.dataDirectory
+        ) { _ in }
+    }
+
+    private static func awaitReadiness(of runtime: NodeRuntime) throws {
+        let tasks = try TaskThread()
+        let deadline = ContinuousClock.now + .seconds(600)
+        while true {
+            let missing = try? waitFor {
+                try await RuntimeStatusSource.answer(on: tasks) {
+                    (reply: @escaping @Sendable ([String]) -> Void) in
+                    runtime.status { reply(StatusReport($0).missing) }
+                }
+            }
+            if missing == [] { return }
+            guard .now < deadline else {
+                throw CommandFailure(.unavailable, missing?.first ?? "the node doesn't answer")
+            }
+            usleep(20_000)
+        }
+    }
+
+    private static func marker(for path: String) -> [UInt8] {
+        var facts = stat()
+        _ = unsafe stat(path, &facts)
+        return Array("\(facts.st_size) bytes, modified at \(facts.st_mtim.tv_sec)\n".utf8)
+    }
+
+    /// An unreadable directory may have contents.
+    private static func hasContents(_ path: String) -> Bool {
+        var facts = stat()
+        guard unsafe stat(path, &facts) == 0 else { return false }
+        return facts.st_mode & S_IFMT == S_IFDIR
+            ? (try? FileSystem.names(in: path)) != [] : facts.st_size > 0
+    }
+}

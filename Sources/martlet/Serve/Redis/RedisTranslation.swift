@@ -1,0 +1,275 @@
+import Commands
+import Primitives
+import Runtime
+import Settings
+
+/// Translates Redis directives into settings, parameters and users.
+///
+/// Each directive in force ends up in ``summary``, ``warnings`` or ``problems``, none of which quotes a secret.
+struct RedisTranslation: Sendable {
+    private enum Outcome {
+        case applied, unnecessary
+        case warning(String)
+    }
+
+    private(set) var settings = RedisSettings()
+    private(set) var declared = DeclaredMetadata()
+    private(set) var warnings: [String] = []
+    private(set) var problems: [SettingProblem] = []
+    private var applied: Set<String> = []
+    private var unnecessary: Set<String> = []
+    /// The last directive of each name, which overrides earlier ones.
+    private let last: [String: RedisDirective]
+
+    private static let cumulativeNames = ["user", "client-output-buffer-limit"]
+    /// These stay per node, so that nodes of different sizes can have different limits.
+    private static let settingKeys = [
+        "maxmemory": "limits.max-memory", "maxclients": "limits.max-clients",
+        "maxmemory-policy": "limits.eviction-policy", "maxmemory-databases": "limits.databases",
+    ]
+
+    init(_ directives: [RedisDirective]) {
+        last = Dictionary(directives.map { ($0.name, $0) }) { $1 }
+        for directive in directives
+        where last[directive.name] == directive || Self.cumulativeNames.contains(directive.name) {
+            do throws(SettingsError) {
+                switch try translate(directive) {
+                case .applied: applied.insert(directive.name)
+                case .unnecessary: unnecessary.insert(directive.name)
+                case .warning(let text): warnings.append("\(directive.location): \(text)")
+                }
+            } catch {
+                problems += error.problems
+            }
+        }
+    }
+
+    var summary: [String] {
+        [("applied", applied), ("unnecessary in Martlet", unnecessary)].filter { !$1.isEmpty }
+            .map { "Redis directives \($0): \($1.sorted().joined(separator: ", "))" }
+    }
+
+    var directory: String? { last["dir"]?.text }
+    var rdbName: String { last["dbfilename"]?.text ?? "dump.rdb" }
+    var aofNames: [String] {
+        [
+            last["appenddirname"]?.text ?? "appendonlydir",
+            last["appendfilename"]?.text ?? "appendonly.aof",
+        ]
+    }
+
+    private mutating func translate(_ directive: RedisDirective) throws(SettingsError) -> Outcome {
+        switch RedisDirectiveKind(directive.name) {
+        case .special: return try translateSpecial(directive)
+        case .parameter(let parameter): return try translate(directive, as: parameter)
+        case .unnecessary: return .unnecessary
+        case .warned(let text, let harmless):
+            return harmless.contains(directive.text.lowercased())
+                ? .unnecessary : .warning("has no effect; \(text)")
+        case .refused(let alternative, let harmless):
+            if harmless.contains(directive.text.lowercased()) { return .unnecessary }
+            throw directive.error(
+                found: "an unsupported \(harmless.isEmpty ? "directive" : "value")",
+                expected: alternative)
+        case nil:
+            var error = directive.error(
+                found: "an unknown directive", expected: "one of docs/redis-server.md")
+            error.problems[0].nearest = nearestKey(
+                to: directive.name, among: RedisDirectiveKind.names)
+            throw error
+        }
+    }
+
+    private mutating func translateSpecial(_ directive: RedisDirective) throws(SettingsError)
+        -> Outcome
+    {
+        switch directive.name {
+        case "bind": return try bind(directive)
+        case "port":
+            let port = try directive.port()
+            if settings.port == nil { settings.port = (port, directive.location) }
+            if port == 0, last["tls-port"]?.text ?? "0" == "0" {
+                return .warning("the cluster port stays open on loopback; requirepass protects it")
+            }
+        case "tls-port": try enableTLS(directive)
+        case "unixsocket": try setPath("listen.unix", directive)
+        case "unixsocketperm":
+            if Int(try directive.value()) == 0 { return .unnecessary }
+            set("listen.unix-mode", directive.text, directive)
+        case "protected-mode":
+            if try directive.isYes() { return .unnecessary }
+            set("security.insecure", "true", directive)
+        case "requirepass":
+            if try directive.value().isEmpty { return .warning("is empty, so it sets no password") }
+            try setSecret("security.password", directive)
+            declared.hasPassword = true
+        case "user": try addUser(directive)
+        case "aclfile":
+            if try directive.value().isEmpty { return .unnecessary }
+            let path = RedisConfigReader.resolve(directive.text, in: directory)
+            for user in try RedisConfigReader.users(in: path, for: directive) { try addUser(user) }
+        case "dir": set("node.data-dir", try directive.value(), directive)
+        case "logfile": try setPath("log.file", directive)
+        case "loglevel":
+            let levels = [
+                "debug": "debug", "verbose": "info", "notice": "info", "warning": "warning",
+                "nothing": "error",
+            ]
+            set(
+                "log.level", levels[try directive.choice(of: levels.keys.sorted())] ?? "info",
+                directive)
+        default: return try translatePersistence(directive)
+        }
+        return .applied
+    }
+
+    private mutating func translatePersistence(_ directive: RedisDirective) throws(SettingsError)
+        -> Outcome
+    {
+        let wantsLog = last["appendonly"]?.text.lowercased() == "yes"
+        let alwaysOn = Outcome.warning(
+            "has no effect; every write is logged to disk and survives a restart")
+        switch directive.name {
+        case "appendonly": return try directive.isYes() ? .unnecessary : alwaysOn
+        case "appendfsync":
+            let isAlways = try directive.choice(of: ["always", "everysec", "no"]) == "always"
+            guard wantsLog || isAlways else { return .unnecessary }
+            set("durability", isAlways ? "sync" : "periodic", directive)
+            return .applied
+        case "save" where ["", "\"\""].contains(directive.text):
+            return wantsLog ? .unnecessary : alwaysOn
+        case "save":
+            return .warning(
+                "no RDB file is written; every write is logged, and martlet backup takes backups")
+        default:
+            _ = try directive.value()
+            return .unnecessary
+        }
+    }
+
+    private mutating func translate(_ directive: RedisDirective, as parameter: Parameter)
+        throws(SettingsError) -> Outcome
+    {
+        let name = parameter.name
+        let value: String
+        if directive.arguments.isEmpty { throw directive.error(found: "no value", expected: "one") }
+        do throws(ParameterError) {
+            value = try parameter.kind.value(
+                of: directive.text, present: declared.parameters[name] ?? parameter.standard,
+                name: name)
+        } catch {
+            throw directive.error(
+                found: directive.text.debugDescription, expected: "a valid value: \(error.text)")
+        }
+        switch parameter.effect {
+        case .works:
+            if let key = Self.settingKeys[name] {
+                set(key, value, directive)
+                declared.settingParameters.append(name)
+            } else {
+                declared.parameters[name] = value
+            }
+        case .ofNode:
+            let key = "tls." + name.dropFirst("tls-".count)
+            if value.isEmpty { return .unnecessary }
+            if name.hasSuffix("-file") || name.hasSuffix("-dir") {
+                try setPath(key, directive)
+            } else if name.hasSuffix("-pass") {
+                try setSecret(key, directive)
+            } else if case .yesNo = parameter.kind {
+                set(key, "\(value == "yes")", directive)
+            } else {
+                set(key, value, directive)
+            }
+        case .unsupported(let alternative) where value != parameter.standard:
+            throw directive.error(found: "an unsupported directive", expected: alternative)
+        case .unsupported, .ignored, .fixed, .settled: return .unnecessary
+        }
+        return .applied
+    }
+
+    private mutating func bind(_ directive: RedisDirective) throws(SettingsError) -> Outcome {
+        let aliases = ["*": "0.0.0.0", "::*": "::", "localhost": "127.0.0.1"]
+        // A leading dash marks an address that may be unavailable.
+        let hosts = directive.text.lowercased().split(separator: " ").map {
+            String($0.trimmingPrefix("-"))
+        }.map { aliases[$0] ?? $0 }
+        let wildcard = ["::", "0.0.0.0"].first { hosts.contains($0) }
+        guard let host = wildcard ?? hosts.min(),
+            wildcard != nil || hosts.count == 1 || hosts.allSatisfy({ HostKind($0) == .loopback })
+        else {
+            throw directive.error(
+                found: "\(hosts.count) addresses", expected: "one address, or 0.0.0.0 for all")
+        }
+        settings.bind = (host, directive.location)
+        if host == "::" {
+            return hosts.contains("0.0.0.0")
+                ? .applied : .warning(":: accepts IPv4 clients on all interfaces too")
+        }
+        return hosts.count == 1 ? .applied : .warning("the node listens on \(host) only")
+    }
+
+    private mutating func enableTLS(_ directive: RedisDirective) throws(SettingsError) {
+        let port = try directive.port()
+        guard port != 0 else { return }
+        guard try last["port"]?.port() == 0 else {
+            throw directive.error(
+                found: "a TLS port beside the plaintext port",
+                expected:
+                    "port 0 for TLS only, or --tls.mode allowed instead of tls-port for both on one port"
+            )
+        }
+        settings.port = (port, directive.location)
+        set("tls.mode", "required", directive)
+        if last["tls-auth-clients"] == nil { set("tls.auth-clients", "yes", directive) }
+    }
+
+    private mutating func addUser(_ directive: RedisDirective) throws(SettingsError) {
+        let arguments =
+            directive.arguments.count == 1
+            ? directive.text.split(separator: " ").map(String.init) : directive.arguments
+        let words = arguments.map { Array($0.utf8) }
+        guard let name = words.first.flatMap({ try? UserReplies.newName($0) }),
+            declared.users[name] == nil
+        else {
+            throw directive.error(
+                found: "an invalid or repeated user name", expected: "each user once")
+        }
+        let rules = Array(words.dropFirst())
+        var user = User(allowsChannels: false)
+        do throws(CommandError) {
+            try user.change(by: rules, allowsChannels: false, setting: nil)
+        } catch {
+            // The error quotes the rule, which may be a password.
+            let position = arguments.dropFirst().firstIndex { error.text.contains("'\($0)'") }
+            let reason = error.text.firstMatch(of: /': ([^:]+)$/).map { " (\($0.1))" } ?? ""
+            throw directive.error(
+                found: "an error in \(position.map { "rule \($0)" } ?? "the rules")\(reason)",
+                expected: "the rules of ACL SETUSER")
+        }
+        declared.users[name] = rules
+        guard name == .standard else { return }
+        settings.defaultUser = user.admits([]) ? .open(location: directive.location) : .protected
+    }
+
+    private mutating func set(_ key: String, _ text: String, _ directive: RedisDirective) {
+        settings.values.append((key, text, directive.location))
+    }
+
+    private mutating func setPath(_ key: String, _ directive: RedisDirective) throws(SettingsError)
+    {
+        let path = try directive.value()
+        if !path.isEmpty { set(key, RedisConfigReader.resolve(path, in: directory), directive) }
+    }
+
+    private mutating func setSecret(_ key: String, _ directive: RedisDirective)
+        throws(SettingsError)
+    {
+        guard try !directive.value().hasPrefix("file:") else {
+            throw directive.error(
+                found: "a value that starts with \"file:\"",
+                expected: "the secret itself, or --\(key) file:PATH")
+        }
+        set(key, directive.text, directive)
+    }
+}

@@ -1,0 +1,46 @@
+import Primitives
+import Settings
+
+/// Everything that `martlet serve` was given, in Martlet's syntax or in Redis's.
+struct ServeConfiguration: Sendable {
+    let settings: NodeSettings
+    let redis: RedisTranslation
+    /// Where a Redis with the same command line could have left its data.
+    let redisDirectories: [String]
+
+    init(
+        file: String?, environment: [(key: String, value: String)], flags: [String],
+        _ invocation: Invocation
+    ) throws(SettingsError) {
+        // A pipe can be read only once. The loader reports an unreadable file.
+        let bytes = file.flatMap { try? SettingsFiles.bytes(of: $0) }
+        var reader = RedisConfigReader()
+        var tomlFile = file
+        if let file, let bytes, !file.hasSuffix(".toml"), RedisConfigReader.recognizes(bytes) {
+            reader.read(bytes, from: file)
+            tomlFile = nil
+        } else if let file, let bytes, String(validating: bytes, as: UTF8.self) == nil {
+            throw SettingsError([
+                SettingProblem(
+                    location: file, found: "a file that can't be read (not UTF-8)",
+                    expected: "settings in TOML")
+            ])
+        }
+        for flag in invocation.redisFlags { reader.read(flag: flag) }
+        redis = RedisTranslation(reader.directives)
+        let problems = reader.problems + redis.problems
+        guard problems.isEmpty else { throw SettingsError(problems) }
+
+        var translated = redis.settings
+        translated.sharesHost = invocation.isRedisServer && translated.port?.number ?? 6379 != 6379
+        settings = try NodeSettings.load(
+            file: tomlFile, contents: bytes.map { String(decoding: $0, as: UTF8.self) },
+            environment: environment, flags: flags, redis: translated,
+            runtimeParameters: runtimeParameterNames())
+        let replacesRedis = invocation.isRedisServer || !reader.directives.isEmpty
+        let isDefault = settings.dataDirectory == NodeSettings.standard.dataDirectory
+        let former = redis.directory ?? (replacesRedis && isDefault ? "." : settings.dataDirectory)
+        redisDirectories =
+            [settings.dataDirectory] + (former == settings.dataDirectory ? [] : [former])
+    }
+}
