@@ -79,8 +79,8 @@ struct BlockedWrites {
                     }
                     guard
                         let served = retry(
-                            number, mayWait: true, for: changed.hashes[position], &context,
-                            &host, &services)
+                            number, mayWait: true, for: changed.hashes[position], &context, &host,
+                            &services)
                     else { break }
                     // An element may move to a list whose line has had its turn.
                     changed.append(
@@ -157,8 +157,8 @@ struct BlockedWrites {
         services.onLoop { host.noteEnd(of: place, for: ticket, using: &$0) }
         if ticket != nil, let row {
             services.countCall(
-                row, bytes, of: session,
-                hasFailed: services.writer.errorCount != errorCount, sharesReading: false)
+                row, bytes, of: session, hasFailed: services.writer.errorCount != errorCount,
+                sharesReading: false)
         }
         if services.settings.fault != .servedWithoutReceipt, waiter.tag.isSet {
             local.receipts.add(replyIn: services.writer, for: waiter.tag, at: index)
@@ -170,8 +170,7 @@ struct BlockedWrites {
     /// Ends a blocked write's wait. For ``WaitEnding/nextTurn``, `number` is the hash of a key.
     func endWait(
         _ number: UInt64, _ ending: WaitEnding, _ context: inout ExecutionContext,
-        _ host: inout some Host,
-        _ services: inout some Services
+        _ host: inout some Host, _ services: inout some Services
     ) {
         if ending == .nextTurn {
             return serve(for: ChangedKeys([number]), &context, &host, &services)

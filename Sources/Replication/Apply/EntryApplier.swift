@@ -128,8 +128,8 @@ struct EntryApplier {
                 }
             } else {
                 blocked.add(
-                    request, row: row, at: location, context.report, for: ticket, tag: tag,
-                    &host, &services)
+                    request, row: row, at: location, context.report, for: ticket, tag: tag, &host,
+                    &services)
             }
             return context
         }
@@ -141,8 +141,8 @@ struct EntryApplier {
             services.endReply(reply)
         } else {
             endWrite(
-                request, row: row, reply, for: ticket, tag: tag, in: location.database,
-                &context, &host, &services)
+                request, row: row, reply, for: ticket, tag: tag, in: location.database, &context,
+                &host, &services)
         }
         return context
     }
@@ -157,7 +157,7 @@ struct EntryApplier {
         // Two leaders may have proposed it.
         if machine.slots.serves(split.firstSlot) {
             machine.beginSplit(at: split.firstSlot, hashSecret: hashSecret)
-            report(.slotsChanged, &host, &services)
+            services.onLoop { host.handle(.slotsChanged, on: shard, now: now, using: &$0) }
         }
         guard machine.continueSplit(keyCount: keyCount) else { return false }
         if machine.heir != nil, services.settings.fault != .waitersStayWithParent {
@@ -176,12 +176,6 @@ struct EntryApplier {
 
     private var blocked: BlockedWrites {
         BlockedWrites(shard: shard, index: index, machine: machine, local: local, now: now)
-    }
-
-    private func report(
-        _ event: ApplyEvent, _ host: inout some Host, _ services: inout some Services
-    ) {
-        services.onLoop { host.handle(event, on: shard, now: now, using: &$0) }
     }
 
     // MARK: Hot path
@@ -221,7 +215,7 @@ struct EntryApplier {
                     CommandAhead.prefetch(
                         of: bytes, from: applying.offset,
                         count: applying.commandCount - applying.number, on: machine, into: &ahead,
-                        by: services.executor.table)
+                        by: services.executor)
                 }
                 if let row = ahead.peek()?.note.plainRow, row >= 0 {
                     let count = runEqualWrites(
@@ -241,9 +235,8 @@ struct EntryApplier {
                 if parsed.isKept {
                     let pending = applying.takeOperation(of: operations.span)
                     isKnown = execute(
-                        ahead.request(parsed, in: request), at: command.location,
-                        &applying.context, for: pending, tag: tag, isFollowed: isFollowed,
-                        &host, &services)
+                        ahead.request(parsed, in: request), at: command.location, &applying.context,
+                        for: pending, tag: tag, isFollowed: isFollowed, &host, &services)
                     if !isKnown { applying.stopBeforeUnknown(hadOperation: pending != nil) }
                     writeCount &+= 1
                     if isKnown { services.executor.workInTurn += applying.context.report.work }
@@ -417,7 +410,8 @@ struct EntryApplier {
             guard applyEviction(bytes, in: &applying, &host, &services) else {
                 return applying.stopBeforeUnreadable()
             }
-        case .checkState: report(.stateCheck, &host, &services)
+        case .checkState:
+            services.onLoop { host.handle(.stateCheck, on: shard, now: now, using: &$0) }
         case .split: return applying.stopBeforeUnreadable()
         case .part: machine.takePart(bytes)
         case .literal: local.receipts.add(bytes, for: tag, at: index)
@@ -477,8 +471,8 @@ struct EntryApplier {
             if kind == .flushDatabase {
                 machine.flush(location.database)
                 blocked.serve(
-                    for: machine.takeChanges(in: location.database), &applying.context,
-                    &host, &services)
+                    for: machine.takeChanges(in: location.database), &applying.context, &host,
+                    &services)
                 if let pending { host.add(.shardDone(gather: pending.gather)) }
             } else if kind == .joined {
                 machine.runRequestInParts(on: location.database) { whole in
@@ -531,8 +525,8 @@ struct EntryApplier {
         if context.report.wait != nil {
             services.cancelReply(reply)
             blocked.add(
-                request, row: row, at: location, context.report, for: operation?.ticket,
-                tag: tag, &host, &services)
+                request, row: row, at: location, context.report, for: operation?.ticket, tag: tag,
+                &host, &services)
             return true
         }
         if operation != nil {
@@ -582,9 +576,10 @@ struct EntryApplier {
             now: applying.entry.stamp, index: index, limit: expiryStepCount, full: full)
         services.executor.workInTurn +=
             step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
-        report(.expired(reachedLimit: step.doneCount >= expiryStepCount), &host, &services)
-        if applying.batch != nil {
-            services.onLoop { $0.statistics.expiredKeys += step.removedCount }
+        services.onLoop {
+            let event = ApplyEvent.expired(reachedLimit: step.doneCount >= expiryStepCount)
+            host.handle(event, on: shard, now: now, using: &$0)
+            if applying.batch != nil { $0.statistics.expiredKeys += step.removedCount }
         }
         blocked.serve(for: step.changed, &applying.context, &host, &services)
     }
@@ -605,10 +600,12 @@ struct EntryApplier {
         let (step, history) = Evictor.apply(
             eviction, of: applying.entry, to: database, in: machine, services.settings)
         services.executor.workInTurn += step.work
-        report(.evicted(database, byteCount: step.byteCount, history), &host, &services)
-        if applying.batch != nil {
-            services.onLoop { $0.statistics.evictedKeys += step.keyCount }
-            services.onLoop { $0.statistics.evictedByteCount += step.byteCount }
+        services.onLoop {
+            let event = ApplyEvent.evicted(database, byteCount: step.byteCount, history)
+            host.handle(event, on: shard, now: now, using: &$0)
+            guard applying.batch != nil else { return }
+            $0.statistics.evictedKeys += step.keyCount
+            $0.statistics.evictedByteCount += step.byteCount
         }
         blocked.serve(for: step.changed, &applying.context, &host, &services)
         return true

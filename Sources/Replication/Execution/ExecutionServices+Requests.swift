@@ -10,13 +10,7 @@ extension ExecutionServices where Self: ~Copyable {
     // MARK: Hot path
 
     /// Runs a read, which may be a transaction that only reads; its reply goes to ``writer``.
-    ///
-    /// - Parameters:
-    ///   - row: Its row in the ``DispatchTable``.
-    ///   - request: The request.
-    ///   - machine: The shard's state.
-    ///   - context: What the read may know.
-    ///   - session: Who asked; `nil` when the connection is gone.
+    /// `session` is `nil` if the client is not here.
     mutating func read(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, for session: SessionIndex?
@@ -212,8 +206,7 @@ extension ExecutionServices where Self: ~Copyable {
             once.keep(reply.buffer.span.extracting(start...), to: request, in: &keyspace, &context)
         }
         if !context.report.isSuspended {
-            try machine.write(
-                keep, request, isHeard: machine.hasWaiters, &context, &writer)
+            try machine.write(keep, request, isHeard: machine.hasWaiters, &context, &writer)
         }
         writer.version = version
         if isDiscarding {

@@ -62,15 +62,13 @@ package final class JobRunner {
         }
         job.outcome = (
             reply: services.writer.buffer.take(), nanoseconds: (stopwatch?() ?? 0) &- start,
-            work: context.report.work,
-            records: services.executor.takeRecords()
+            work: context.report.work, records: services.executor.takeRecords()
         )
     }
 
     private func begin(_ request: SuspendedRequest) {
         services.endTurn()
-        services.writer.begin(
-            version: request.version, isDiscarding: request.isDiscarding)
+        services.writer.begin(version: request.version, isDiscarding: request.isDiscarding)
         services.worksForClient = request.ticket != nil
         services.executor.isForReceiptOnly = request.tag.isSet && request.ticket == nil
         services.executor.present = request.present
