@@ -427,45 +427,42 @@ def follower_read(name: str, leader: Node, follower: Node) -> None:
         assert forwards(client) == before, "the counted reads were forwarded"
 
 
-def check_replicated() -> None:
+@contextlib.contextmanager
+def cluster(*options: str, counts_both: bool = False, has_proxy: bool = False) -> Iterator[list[Node]]:
+    """Two nodes and optionally a proxy, serving with slowed clocks. All but the second node are always counted."""
     with folder() as path, contextlib.ExitStack() as stack:
         clock = SlowClock(path)
         bases = free_base_port(), free_base_port()
-        seeds = ",".join(f"127.0.0.1:{base + 10000}" for base in bases)
-        options = ["--cluster.seeds", seeds, "--cluster.secret", "secret of the test", "--cluster.shards", "1",
-                   "--cluster.balance", "false", "--raft.election-timeout", "2s"]
-        nodes = [stack.enter_context(node(path / str(base), clock, base, *options)) for base in bases]
+        seeds = "--cluster.seeds", ",".join(f"127.0.0.1:{base + 10000}" for base in bases)
+        options += (*seeds, "--cluster.secret", "secret of the test", "--raft.election-timeout", "2s")
+        nodes = [stack.enter_context(node(path / str(base), clock, base, *options, is_counted=is_counted))
+                 for base, is_counted in zip(bases, (True, counts_both), strict=True)]
         for each in nodes:
             wait_until(each.serves, 60, "both nodes serve")
-        with clock.slowed():
-            for each in nodes:
-                each.control("--instr=on")
-            with RawClient("127.0.0.1", nodes[0].cluster_port, TIMEOUT) as client:
-                if client.run("GET", "key").startswith(b"-MOVED"):
-                    nodes.reverse()
-            replicated_suite.check_all(*nodes)
-
-
-def check_unreplicated() -> None:
-    with folder() as path, contextlib.ExitStack() as stack:
-        clock = SlowClock(path)
-        bases = free_base_port(), free_base_port()
-        seeds = ",".join(f"127.0.0.1:{base + 10000}" for base in bases)
-        options = ["--cluster.seeds", seeds, "--cluster.secret", "secret of the test", "--cluster.replicas", "1",
-                   "--plain.database0", "sharded", "--raft.election-timeout", "2s"]
-        counted, other = (stack.enter_context(node(path / name, clock, base, *options, is_counted=name == "counted"))
-                          for name, base in zip(("counted", "other"), bases, strict=True))
-        for each in (counted, other):
-            wait_until(each.serves, 60, "both nodes serve")
-        proxy = stack.enter_context(node(path / "proxy", clock, free_base_port(), "--cluster.seeds", seeds, is_proxy=True))
-        wait_until(proxy.serves, 60, "the proxy serves")
-        with RawClient("127.0.0.1", counted.plain_port, TIMEOUT) as client:
+        if has_proxy:
+            nodes.append(stack.enter_context(node(path / "proxy", clock, free_base_port(), *seeds, is_proxy=True)))
+            wait_until(nodes[-1].serves, 60, "the proxy serves")
+        with RawClient("127.0.0.1", nodes[0].plain_port, TIMEOUT) as client:
             for script in (SCRIPT, UNLOCK):
                 assert client.run("SCRIPT", "LOAD", script).startswith(b"$40")
         with clock.slowed():
-            counted.control("--instr=on")
-            proxy.control("--instr=on")
-            suite.check_all(Servers(counted, other, proxy))
+            for each in nodes:
+                if counts_both or each is not nodes[1]:
+                    each.control("--instr=on")
+            yield nodes
+
+
+def check_replicated() -> None:
+    with cluster("--cluster.shards", "1", "--cluster.balance", "false", counts_both=True) as nodes:
+        with RawClient("127.0.0.1", nodes[0].cluster_port, TIMEOUT) as client:
+            if client.run("GET", "key").startswith(b"-MOVED"):
+                nodes.reverse()
+        replicated_suite.check_all(*nodes)
+
+
+def check_unreplicated() -> None:
+    with cluster("--cluster.replicas", "1", "--plain.database0", "sharded", has_proxy=True) as nodes:
+        suite.check_all(Servers(*nodes))
 
 
 if __name__ == "__main__":
