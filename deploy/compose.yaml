@@ -6,6 +6,9 @@
 #     docker compose -f deploy/compose.yaml exec martlet-1 martlet cluster init      # only once, for a new cluster
 #     docker compose -f deploy/compose.yaml up --detach --wait
 #     docker compose -f deploy/compose.yaml --profile monitoring up --detach      # and Prometheus, on port 9090
+#     CONSOLE=0.0.0.0 docker compose -f deploy/compose.yaml up --detach           # and the console, on http://localhost:7080
+#
+# The console's port has no password, and can remove nodes. With CONSOLE, every container on this network can reach it.
 #
 # From this machine, ordinary Redis clients reach the nodes on ports 6379, 6380 and 6381. Redis Cluster and Sentinel clients
 # belong into the network of the containers: they are sent from one node to the other by name.
@@ -31,6 +34,7 @@ x-settings: &settings
   MARTLET_CLUSTER_BOOTSTRAP: manual
   MARTLET_CLUSTER_SEEDS: martlet-1:17000,martlet-2:17000,martlet-3:17000
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
+  MARTLET_LISTEN_ADMIN: ${CONSOLE:-127.0.0.1}:7080
   MARTLET_LISTEN_SENTINEL: "[::]:26379"
   # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/capacity.md, Memory.
   MARTLET_LIMITS_MAX_MEMORY: 600mb
@@ -40,7 +44,7 @@ services:
   martlet-1:
     <<: *server
     environment: {<<: *settings, MARTLET_ADVERTISE_HOST: martlet-1, MARTLET_NODE_NAME: martlet-1}
-    ports: ["127.0.0.1:6379:6379"]
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:7080:7080"]
     volumes: ["data-1:/data"]
   martlet-2:
     <<: *server

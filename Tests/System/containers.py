@@ -126,7 +126,16 @@ def build_image(made, program, path):
     assert "--from=build /program/martlet" in stages[-1], "the last stage takes the program from the first one"
     context = path / "context"
     shutil.copytree(program.parent, context / "program")
-    (context / "Containerfile").write_text("FROM " + stages[-1].replace("--from=build ", ""))
+    shutil.copytree(ROOT / "deploy", context / "deploy")
+    # There is no network here, so this machine's redis-cli stands in for the packages.
+    client = shutil.which("redis-cli")
+    (context / "lib").mkdir()
+    shutil.copy(client, context)
+    for library in re.findall(r"=> (\S+/lib(?:jemalloc|lzf|atomic)\S+)", run("ldd", client).stdout):
+        shutil.copy(library, context / "lib")
+    stage, count = re.subn(r"RUN apt-get .* redis-tools .*?/lists/\*", "COPY redis-cli /usr/bin/\nCOPY lib /usr/lib/", stages[-1], flags=re.DOTALL)
+    assert count == 1, "the last stage installs redis-tools"
+    (context / "Containerfile").write_text("FROM " + stage.replace("--from=build ", ""))
     made("build", "--quiet", "--format", "docker", "--tag", "martlet", context)
 
 

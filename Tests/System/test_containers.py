@@ -93,6 +93,18 @@ def image(cluster, workers, lost):
 
 
 @suite.test
+def like_redis(cluster, workers, lost):
+    """the image runs leading flags, and the shell command and health check of a Redis service"""
+    podman = cluster.podman
+    assert podman("run", "--rm", "--network", "none", "martlet", "--insecure", "--check") == "the settings are valid"
+    podman("run", "--detach", "--name", "redis", "--network", "none", "--read-only", "--env", "REDISCLI_AUTH=secret", "martlet",
+           "sh", "-c", 'exec redis-server --requirepass "$REDISCLI_AUTH" --appendonly yes')
+    wait_until(lambda: podman("exec", "redis", "redis-cli", "ping", check=False) == "PONG", 30, "redis-cli gets PONG")
+    containers.wait_ready(podman, "redis")
+    assert podman("exec", "redis", "redis-cli", "set", "key", "value") == "OK"
+
+
+@suite.test
 def notices(cluster, workers, lost):
     """the image carries NOTICE and the licence files"""
     def read(name):

@@ -1,0 +1,192 @@
+"""A node starts with the command lines, configuration files and data directories of redis-server."""
+import contextlib
+import os
+import re
+import shlex
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+import redis
+
+import harness
+from certificates import Authority
+from harness import RawClient, wait_until
+
+IMAGE = dict(re.findall(r"(MARTLET_LISTEN_\w+)=(\S+)", (harness.ROOT / "deploy/Containerfile").read_text()))
+SMALL = {"MARTLET_JOURNAL_SEGMENT_SIZE": "1mb", "MARTLET_CLUSTER_SHARDS": "1"}
+READY = "* Ready to accept connections"
+CACHE = "bind 127.0.0.1 -::1\nmaxmemory 64mb\nmaxmemory-policy allkeys-lru\ntcp-backlog 511\nappendonly no\n"
+QUEUE = "requirepass s3cret\nappendonly yes\nappendfsync everysec\nsave 900 1\nuser app on >s3cret ~app:* +@all\n"
+HARDENED = "requirepass s3cret\nrename-command CONFIG s3cret\nrename-command DEBUG s3cret2\n"
+
+
+@pytest.fixture(autouse=True)
+def working_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def port():
+    return harness.free_base_port()
+
+
+def run(line, **variables):
+    done = subprocess.run([harness.MARTLET, *shlex.split(line)], capture_output=True, text=True, timeout=120, env=os.environ | variables)
+    assert "s3cret" not in done.stdout + done.stderr
+    return done.returncode, done.stdout + done.stderr
+
+
+@contextlib.contextmanager
+def running(line, until=READY):
+    log = Path(line.split()[0] + ".log")
+    with log.open("w") as file:
+        process = subprocess.Popen([harness.MARTLET, *shlex.split(line)], stdout=file, stderr=file, env=os.environ | SMALL)
+    try:
+        wait_until(lambda: until in log.read_text() or process.poll() is not None, 30, log.read_text)
+        assert process.poll() is None, log.read_text()
+        yield process
+    finally:
+        process.kill()
+        process.wait()
+    assert "s3cret" not in log.read_text()
+
+
+def connect(port=0, **options):
+    return redis.Redis("127.0.0.1", port, decode_responses=True, socket_timeout=120, **options)
+
+
+@pytest.mark.parametrize("command, expected", [
+    ("--insecure", "valid"),
+    ("redis-server --requirepass s3cret --appendonly yes --maxmemory 1gb", "applied: maxmemory, requirepass"),
+    ("redis-server --save 60 1 --loglevel warning --protected-mode no", "--save: no RDB file"),
+    ("valkey-server '--requirepass s3cret' --save '' --appendonly no", "--appendonly: has no effect"),
+    ("--user default on >s3cret ~* +@all -flushall --slowlog-log-slower-than -1", "applied: slowlog-log-slower-than, user"),
+    ("redis-server --bind 127.0.0.1", "applied: bind"),
+])
+def test_compose_commands(command, expected):
+    status, text = run(command + " --check", **IMAGE)
+    assert status == 0 and expected in text, text
+
+
+@pytest.mark.parametrize("flags, expected", [
+    ("--appendonly yes", "martlet serve --insecure"),
+    ("--requirepass ''", "without a password"),
+    ("--user default on nopass +@all", "without a password"),
+    ("--requirepass s3cret --user default on nopass", "either nopass or a password"),
+    ("--requirepass --appendonly yes", "--requirepass: found no value"),
+    ("--requirepass my s3cret", "2 values"),
+    ("--requirepas s3cret s3cret", "--requirepas: found an unknown"),
+    ("--user app on s3cret", "rule 2 (Syntax error)"),
+    ("--replicaof primary 6379 --masterauth s3cret", "cluster.seeds"),
+    ("--tls-port 6380", "port 0"),
+    ("--maxmemory lots", "memory value"),
+])
+def test_one_obstacle_is_named(flags, expected):
+    status, text = run(f"redis-server {flags} --check", **IMAGE)
+    assert status == 78 and expected in text and text.count(": found ") == 1, text
+
+
+@pytest.mark.parametrize("text, status, expected", [
+    (CACHE, 0, "applied: maxmemory, maxmemory-policy"),
+    (QUEUE, 0, "applied: appendfsync, requirepass, user"),
+    (HARDENED, 78, "redis.conf:3: rename-command"),
+    ("port 6379\nrequirepass\ns3cret\n", 78, "redis.conf:3: found an unknown directive"),
+    ("include redis.conf\n", 78, "include itself"),
+], ids=["cache", "queue", "hardened", "wrapped", "cycle"])
+def test_files_as_people_save_them(text, status, expected):
+    Path("redis.conf").write_text(text)
+    result = run("serve --config redis.conf --check")
+    assert result[0] == status and expected in result[1], result
+    lines = ["\t".join([name.upper(), *(f'"{value}"' for value in values)]) for name, *values in map(str.split, text.splitlines())]
+    Path("redis.conf").write_bytes("\r\n".join(lines).encode("utf-8-sig") + b"\r\n# caf\xe9")
+    assert run("redis.conf --check") == result
+
+
+def first_client(port):
+    def attempt():
+        with contextlib.suppress(ConnectionRefusedError):
+            return RawClient("127.0.0.1", port, 120)
+    return wait_until(attempt, 30, "the port is open")
+
+
+def test_clients_wait_for_the_declared_users(port):
+    Path("users.acl").write_bytes(b"user default off\r\nuser app on >s3cret ~app:* +@all\r\n")
+    # Manual bootstrap keeps the users from being stored until the request has arrived.
+    line = f"redis-server --port {port} --aclfile users.acl --cluster.bootstrap manual --node.loops 2"
+    with running(line, until=" started: "), first_client(port) as client:
+        client.socket.sendall(b"PING\r\n")
+        admin = re.search(r"admin (127\S+)", Path("redis-server.log").read_text())[1]
+        assert run(f"cluster init --connect {admin}")[0] == 0
+        assert client.socket.recv(100).startswith(b"-NOAUTH")
+        assert client.run("AUTH", "app", "s3cret") == b"+OK\r\n"
+        assert client.run("GET", "other").startswith(b"-NOPERM")
+
+
+def test_a_restart_applies_changed_and_removed_directives(port):
+    start, names = f"redis-server --port {port}", ("maxmemory", "timeout", "slowlog-max-len", "acllog-max-len")
+    with running(f"{start} --requirepass s3cret1 --maxmemory 100m --timeout 900 --slowlog-max-len 5 --user app on >s3cret +@all"):
+        client = connect(port, password="s3cret1")
+        assert client.config_get(*names) == dict(zip(names, ("100000000", "900", "5", "128"), strict=True))
+        client.config_set("maxmemory", "300m", "acllog-max-len", 7)
+        client.execute_command("ACL SETUSER runtime")
+        client.config_set("requirepass", "s3cret2")
+    with running(f"{start} --requirepass s3cret3 --maxmemory 200m --timeout 800", until=""), first_client(port) as early:
+        assert early.run("AUTH", "s3cret2").startswith(b"-WRONGPASS")
+        client = connect(port, password="s3cret3")
+        assert client.config_get(*names) == dict(zip(names, ("200000000", "800", "128", "7"), strict=True))
+        assert client.acl_users() == ["default", "runtime"]
+    with running(start):
+        assert connect(port).config_get("timeout") == {"timeout": "0"}
+
+
+def test_redis_data_is_imported_once_or_refused(port):
+    with harness.redis_server() as (source, _):
+        connect(source).set("key", "old", ex=100_000)
+        connect(source, db=3).rpush("jobs", "a", "b")
+        connect(source).save()
+        dump = Path(connect(source).config_get("dir")["dir"], "dump.rdb").read_bytes()
+    line = f"redis-server --port {port} --dir . --requirepass s3cret"
+
+    def assert_refused(flags, reason):
+        status, text = run(f"{line} {flags}")
+        assert status == 65 and reason in text and not Path("identity").exists(), text
+
+    Path("dump.rdb").write_bytes(dump[:-12])
+    assert_refused("", "can't be imported")
+    Path("dump.rdb").write_bytes(dump)
+    assert_refused("--service", "martlet import")
+    Path("appendonlydir").mkdir()
+    Path("appendonlydir/appendonly.aof.1.incr.aof").write_bytes(harness.request(["SET", "key", "newer"]))
+    assert_refused("", "SHUTDOWN SAVE")
+    shutil.rmtree("appendonlydir")
+    with running(line):
+        client = connect(port, password="s3cret")
+        assert client.ttl("key") > 0 and client.getset("key", "new") == "old"
+        assert connect(port, password="s3cret", db=3).lrange("jobs", 0, -1) == ["a", "b"]
+    with running(line):
+        assert connect(port, password="s3cret").get("key") == "new"
+    assert Path("dump.rdb").read_bytes() == dump
+
+
+def test_tls_and_unix_sockets(port):
+    authority = Authority(Path("tls").absolute())
+    peer, secret = f"127.0.0.1:{port + 10000}", "--proxy.secret 0123456789abcdef"
+    node = (f"serve --port 0 --tls-port {port} {shlex.join(authority.redis_options())} --unixsocket node.sock --unixsocketperm 770 "
+            f"--timeout 900 --listen.peer {peer} --listen.cluster 127.0.0.1:{port + 1} --listen.admin 127.0.0.1:{port + 2} {secret}")
+    proxy = f"proxy --cluster.seeds {peer} {secret} --listen.plain off --listen.unix"
+    with running(node):
+        client = connect(unix_socket_path="node.sock")
+        assert client.set("key", "value") and client.client_info()["addr"] == "node.sock:0"
+        assert Path("node.sock").stat().st_mode & 0o777 == 0o770
+        with authority.connect(port) as secure, first_client(port) as plain:
+            assert secure.run("PING") == b"+PONG\r\n" and b"TLS" in plain.run("PING")
+        for taken in ("node.sock", "serve.log"):
+            assert run(f"{proxy} {taken}")[0] == 69 and Path(taken).exists()
+        with running(f"{proxy} proxy.sock", until="proxy is ready"):
+            assert connect(unix_socket_path="proxy.sock").get("key") == "value"
+        # The killed proxy has left its socket behind.
+        with running(f"{proxy} proxy.sock", until="proxy is ready") as process:
+            process.terminate()
+            assert process.wait(120) == 0 and not Path("proxy.sock").exists()
