@@ -7,6 +7,7 @@ import NodeProtocol
 import Primitives
 import Runtime
 import Settings
+import Topology
 
 /// The files that Redis has left in a node's directory. A new node imports them or refuses to start; it never changes them.
 ///
@@ -28,7 +29,7 @@ struct RedisData {
         }
         let (rdbs, aofs) = (find([configuration.redis.rdbName]), find(configuration.redis.aofNames))
         let isIncomplete = Self.hasContents(markerPath)
-        guard isIncomplete || !Self.hasContents(settings.dataDirectory + "/identity") else {
+        guard isIncomplete || Self.isNewNode(in: settings.dataDirectory) else {
             ignored = rdbs + aofs
             return
         }
@@ -143,6 +144,14 @@ struct RedisData {
             }
             usleep(20_000)
         }
+    }
+
+    /// A node that has only waited for its cluster is still new.
+    private static func isNewNode(in directory: String) -> Bool {
+        let path = directory + "/identity"
+        guard hasContents(path) else { return true }
+        return (try? NodeIdentity(decoding: FileSystem.read(path), clusterName: nil))?.phase
+            == .fresh
     }
 
     private static func marker(for path: String) -> [UInt8] {
