@@ -1,7 +1,7 @@
 import Foundation
 import PackagePlugin
 
-/// Writes the current commit to a header before each build. The manifest can't supply it, because SwiftPM caches manifests.
+/// Writes the current commit to a header when SwiftPM plans a build. The manifest can't supply it, because SwiftPM caches manifests.
 @main
 struct CommitStamp: BuildToolPlugin {
     func createBuildCommands(context: PluginContext, target: any Target) -> [Command] {
