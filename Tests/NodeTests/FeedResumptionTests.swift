@@ -94,8 +94,7 @@ import Topology
     func countAfterTransfer(request: [String]) {
         _ = client(["SUBSCRIBE", "c"])
         advance(100)
-        rig.core(0, hosting: 1).core.received(
-            .transferLeadership(GroupID(1), to: ClusterRig.nodeID(1)), from: .home, now: rig.now)
+        rig.tell(0, .transferLeadership(GroupID(1), to: ClusterRig.nodeID(1)))
         rig.advance(milliseconds: 50)
         #expect(rig.leader(of: 1) == 1)
         let counter = rig.connect(1, .plain)
