@@ -87,6 +87,8 @@ package enum ApplyLevel {
     package static let loggedMessages: UInt16 = 15
     /// Followers are listed as replicas, and serve the reads of Sentinel and cluster clients.
     package static let listedReplicas: UInt16 = 15
+    /// Peers answer polls for key samples, and the leader of database 0 reports its load.
+    package static let keySamples: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

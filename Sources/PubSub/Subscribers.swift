@@ -127,13 +127,16 @@ package struct Subscribers: ~Copyable {
             || changes.count(of: index) > 0
     }
 
-    func noteListeners(using services: inout LoopServices) {
-        services.connections.hasListeners = clientCount > 0 || monitors.areThere
+    package func noteListeners(using services: inout LoopServices) {
+        let isSampling = services.executor.keySampler.isActive
+        services.connections.hasListeners = clientCount > 0 || monitors.areThere || isSampling
         if monitors.areLocal {
             services.executor.scriptTrace.isOn = true
         } else {
             services.executor.scriptTrace = ScriptTrace()
+            services.executor.scriptTrace.isOn = isSampling
         }
+        services.executor.scriptTrace.keepsCalls = monitors.areLocal
     }
 
     /// Ends all that a client listens to, without a word to it.

@@ -358,6 +358,14 @@ package struct Replicas: ~Copyable {
         return index < 0 ? nil : ShardIndex(Int(index))
     }
 
+    /// The state that holds a whole database, if this event loop leads it and no worker thread has it.
+    package func ledMachine(of database: DatabaseID) -> StateMachine? {
+        guard let slot = database.slot, let index = shard(of: slot), shards[index].isLeader else {
+            return nil
+        }
+        return shards[index].machine
+    }
+
     /// Works out again which shard of this loop serves which slot. A replica may know of a split before the directory does.
     mutating func indexSlots(by cluster: borrowing ClusterView) {
         shardOfSlot = Array(repeating: -1, count: SlotID.count)

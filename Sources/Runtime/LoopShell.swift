@@ -179,6 +179,7 @@ final class LoopShell {
         if index == 0 { context.shortage.tick(now: now.boot) }
         core.noteDescriptors(areUsedUp: context.shortage.isPresent)
         core.noteRefusalOfWrite(code: journal?.refusalOfWrite ?? 0, now: now)
+        if let percent = meter.takeUsage() { core.noteProcessorUsage(percent: percent) }
         core.tick(now: now)
         if core.endProbationIfCaughtUp() { context.folder.probation.loopCaughtUp() }
         if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
@@ -249,6 +250,9 @@ final class LoopShell {
             case .folder(let measures): home?.measured(measures)
             case .request(let wish, let reply): reply(home?.request(wish))
             case .metrics(let reply): reply(core.metrics())
+            case .keySamples(let observer, let poll, let reply):
+                needsEndOfTurn = true
+                reply(core.collectKeySamples(for: observer, asking: poll, now: now))
             case .credentials(let credentials): use(credentials, now: now)
             case .tlsChanged(let ticket, let name, let failure):
                 core.tlsChanged(ticket: ticket, name, failure: failure, now: now)

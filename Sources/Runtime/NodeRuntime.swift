@@ -214,6 +214,15 @@ package final class NodeRuntime: Sendable {
         mailboxes[0].post(.history(reply))
     }
 
+    /// Polls the cluster for key samples. Calls `reply` on one of the node's threads with the answers to earlier polls; never
+    /// when the node has ended.
+    package func keySamples(
+        for observer: UInt64, asking poll: KeySampleAnswers.Poll,
+        _ reply: @escaping @Sendable (KeySampleAnswers) -> Void
+    ) {
+        mailboxes[0].post(.keySamples(observer: observer, poll, reply))
+    }
+
     /// Has the node go by other secrets and certificates.
     package func use(_ credentials: NodeCredentials) {
         for mailbox in mailboxes { mailbox.post(.credentials(credentials)) }

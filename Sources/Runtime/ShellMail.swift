@@ -56,6 +56,9 @@ enum ShellMail: Sendable {
     case folder(FolderMeasures)
     /// Call this with what the loop counts.
     case metrics(@Sendable (LoopReport) -> Void)
+    /// To loop 0: call this with the answers to the observer's earlier polls.
+    indirect case keySamples(
+        observer: UInt64, KeySampleAnswers.Poll, @Sendable (KeySampleAnswers) -> Void)
     /// To loop 0: send the request on. Call this with the reason if it is refused, else with `nil`.
     case request(ClusterWish, @Sendable (String?) -> Void)
     case credentials(NodeCredentials)

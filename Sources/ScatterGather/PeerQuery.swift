@@ -26,6 +26,7 @@ package enum PeerQuery: Sendable {
     case denials
     case resetDenials
     case tlsPolicy(TLSPolicy)
+    case keySamples(observer: UInt64, isLast: Bool)
 
     /// What a client of the standalone port needs from peers; empty if its own node suffices. ``PeerCounters`` asks for counters.
     package static func parts(of query: NodeQuery, isProxy: Bool = false) -> [PeerQuery] {
@@ -57,7 +58,7 @@ package enum PeerQuery: Sendable {
     var isAboutStatistics: Bool {
         switch self {
         case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate, .pause,
-            .monitorLines, .denials, .resetDenials, .tlsPolicy, .resetStatistics:
+            .monitorLines, .denials, .resetDenials, .tlsPolicy, .resetStatistics, .keySamples:
             false
         case .executionCounts, .counterSamples, .nodeMemory, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
@@ -80,6 +81,7 @@ package enum PeerQuery: Sendable {
             .nodeMemory:
             ApplyLevel.clusterWideControls
         case .executionCounts, .resetStatistics: ApplyLevel.statisticsQueries
+        case .keySamples: ApplyLevel.keySamples
         default: ApplyLevel.peerQueries
         }
     }
@@ -110,6 +112,7 @@ package enum PeerQuery: Sendable {
         case .denials: .clusterAccessLog(count: .max, at: .zero)
         case .resetDenials: .resetClusterAccessLog
         case .tlsPolicy(let policy): .tlsPolicy(policy)
+        case .keySamples(let observer, let isLast): .keySamples(observer: observer, isLast: isLast)
         }
     }
 
@@ -134,6 +137,7 @@ package enum PeerQuery: Sendable {
         // Health checks call INFO, commonly with a timeout of one second.
         case .keyspace, .executionCounts, .counterSamples, .nodeMemory: 400
         case .killClients, .unblock, .tlsPolicy: 3000
+        case .keySamples: 5000
         default: 1000
         }
     }
@@ -179,6 +183,10 @@ package enum PeerQuery: Sendable {
         case .tlsPolicy(let policy):
             bytes.append(52)
             policy.encode(into: &bytes)
+        case .keySamples(let observer, let isLast):
+            bytes.append(64)
+            bytes.append(littleEndian: observer)
+            bytes.append(isLast ? 1 : 0)
         }
     }
 
@@ -207,6 +215,10 @@ package enum PeerQuery: Sendable {
         case 50: self = .denials
         case 51: self = .resetDenials
         case 52: self = .tlsPolicy(try TLSPolicy(reading: &reader))
+        case 64:
+            self = .keySamples(
+                observer: try reader.read(UInt64.self, "observer"),
+                isLast: try reader.read(UInt8.self, "last poll") != 0)
         default: throw DecodingFailure(what: "query", offset: reader.offset - 1)
         }
     }
@@ -240,6 +252,9 @@ package enum PeerQuery: Sendable {
         case .resetStatistics, .resetSlowLog, .resetScriptDenials, .resetDenials: return .done
         case .monitorLines:
             return .encoded(try reader.readBytes(reader.remainingByteCount, "lines"))
+        case .keySamples:
+            // The admin listener decodes them, off the event loop.
+            return .encoded(try reader.readBytes(reader.remainingByteCount, "samples"))
         case .denials:
             // They stay encoded, because a relay passes them on.
             var copy = reader

@@ -135,6 +135,18 @@ import Topology
             try HomeMessage(decoding: message.encode(for: ApplyLevel.users)) == .activity(plain))
     }
 
+    @Test("carry the load of database 0 only to peers that can read it") func load() throws {
+        var plain = Self.activity
+        plain.credentials = Credentials()
+        var loaded = plain
+        loaded.databaseLoad = DatabaseLoad(byteCount: 5 << 30, processorPercent: 93)
+        let message = HomeMessage.activity(loaded)
+        #expect(try HomeMessage(decoding: message.encode()) == message)
+        #expect(
+            try HomeMessage(decoding: message.encode(for: ApplyLevel.keySamples - 1))
+                == .activity(plain))
+    }
+
     @Test("are refused when cut short", arguments: messages)
     func truncation(message: HomeMessage, _: String) {
         if case .gossip = message { return }

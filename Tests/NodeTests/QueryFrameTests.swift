@@ -55,6 +55,7 @@ import Testing
             (.monitorLines(poller: 1), .encoded(Array("+1.0 [0 a:1]\r\n".utf8))),
             (.denials, .encoded(denials.encoded(firstID: 1, now: Self.now.boot))),
             (.invalidate(notice), .count(1)),
+            (.keySamples(observer: 1, isLast: true), .encoded(KeySamples().encoded)),
             (.counterSamples(withCalls: true), .counterSamples([sample])),
             (.keyspace, .keyspace(keyspace)), (.logSyncs, .logSyncs([sync])),
             (.clientList(filter), .clients([ClientLine(id: 1, text: "id=1")])),

@@ -22,4 +22,18 @@ import Testing
         let preempted = turn(wall: 50_000_000, busy: 6_000_000)
         #expect((6_000_000...7_000_000).contains(preempted))
     }
+
+    @Test func reportsProcessorUsageEveryTenSeconds() {
+        var meter = TurnMeter()
+        func usage(second: UInt64, busySeconds: UInt64) -> Int? {
+            _ = meter.turnEnded(at: Instant(nanoseconds: second * 1_000_000_000)) {
+                busySeconds * 1_000_000_000
+            }
+            return meter.takeUsage()
+        }
+        #expect(usage(second: 1, busySeconds: 1) == 0)
+        #expect(usage(second: 10, busySeconds: 9) == nil)
+        #expect(usage(second: 11, busySeconds: 10) == 90)
+        #expect(usage(second: 31, busySeconds: 11) == 5)
+    }
 }

@@ -89,7 +89,7 @@ def healthy(nodes, browser, _disk):
     assert sorted(int(row.split("\t")[-1]) for row in shards) == list(range(16)), "each shard shows its database"
     console.wait(lambda: "p99" in console.page.inner_text("#writes"), "writes")
     paths = {url.removeprefix(console.address) for method, url in console.requests if method == "GET"}
-    assert paths == {"", "topology", "history"} and len(console.requests) == 3, console.requests
+    assert paths == {"", "topology", "history", "prefixes"} and len(console.requests) == 4, console.requests
     assert not console.faults, console.faults
     # On a phone nothing is beside the screen.
     console.page.set_viewport_size({"width": 390, "height": 844})
@@ -129,6 +129,24 @@ def proxy_traffic(nodes, browser, _disk):
     console.wait(lambda: console.page.is_hidden("#proxies"), "that the proxy is gone")
     assert not console.faults, console.faults
     console.page.unroute_all(behavior="wait")
+    console.page.close()
+
+
+@suite.test
+def key_prefixes(nodes, browser, _disk):
+    """the button observes database 0, and the report fits a phone"""
+    console = Console(browser, nodes.nodes[0])
+    console.page.evaluate("document.querySelector('#observe-seconds option').value = 1")
+
+    def is_shown():
+        if console.page.inner_text("#prefix-state").startswith(("Samples", "Failed")):
+            console.page.click("#observe")
+        return any(row[0].strip() == "key:*" for row in rows(console, "prefixes"))
+
+    console.wait(is_shown, "the writer's prefix")
+    console.page.set_viewport_size({"width": 390, "height": 844})
+    assert console.page.evaluate("document.documentElement.scrollWidth") == 390
+    assert not console.faults, console.faults
     console.page.close()
 
 

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-ZLg+H31PrshMQcY8KBcRgqGLaMnaFxqCp4wScrndJtw='; style-src 'sha256-42QRhi4SxYRskvl6WXDk+rhIdkAz5NvmOKSh2riPS7M='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-KIOn9JdFfthKyyUr8M2o3y4nWozJlHTvs3X0o5GGEFQ='; style-src 'sha256-CKtPxkqDe/ApTQjMgSjgmZ+c5Rn1ifaTx5QvoAT4EmY='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -68,12 +68,20 @@ th:last-child, td:last-child { padding-right: 0; }
 .key { overflow-wrap: anywhere; }
 .chart svg { display: block; width: 100%; height: 80px; border: solid var(--line); border-width: 1px 0; }
 progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--accent); }
+button, select { font: inherit; padding: 4px 10px; }
+.controls { display: flex; flex-wrap: wrap; align-items: center; gap: 8px; }
+#prefix-report > * { margin-top: 10px; }
+#prefix-report p { overflow-wrap: anywhere; }
+#prefix-report .key { width: 34%; }
+.narrow { display: none; }
 .axis { display: flex; justify-content: space-between; font-size: 12px; }
 @media (max-width: 800px) {
   body { padding: 12px; }
   h1 { font-size: 22px; }
   main { grid-template-columns: minmax(0, 1fr); }
   .wide { display: none; }
+  .narrow { display: block; }
+  #prefix-report .key { width: auto; }
   th, td { padding-right: 8px; }
   th.number, #nodes .number { white-space: normal; }
 }
@@ -92,6 +100,17 @@ progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--
   <section id="proxies" class="full" hidden></section>
   <section id="progress" class="full" hidden></section>
   <section id="moves" class="full" hidden></section>
+  <section id="prefixes" class="full">
+    <h2>Database 0 by key prefix</h2>
+    <div class="controls">
+      <button id="observe">Observe</button>
+      <select id="observe-seconds" aria-label="Duration">
+        <option value="10">for 10 s</option><option value="60">for 1 min</option><option value="600">for 10 min</option>
+      </select>
+      <span id="prefix-state" class="faint" aria-live="polite"></span>
+    </div>
+    <div id="prefix-report"></div>
+  </section>
   <section id="shards"></section>
   <div class="stack">
     <section id="past"></section>
@@ -102,7 +121,7 @@ progress { width: 60%; max-width: 240px; margin-right: 8px; accent-color: var(--
 </main>
 <script>
 "use strict";
-// Shows what GET /topology and GET /history answer. It sends nothing else, and changes nothing.
+// Shows what GET /topology and GET /history answer. On request, it observes key prefixes. It changes nothing.
 
 let topology = null;
 let recent = null;
@@ -204,13 +223,14 @@ function showHealth() {
     `Cluster ${name}: ${count(topology.nodes.length, "node")}, ${count(topology.shards.length, "shard")}, ` +
     `${count(replicas, "replica")} each. Reported by ${nodeName(topology.node)}` +
     (silentSince ? `, at ${clock(silentSince)}.` : ".");
-  show("problems", silentSince ? [silentSince, problems] : [null, problems], () => [
+  show("problems", [silentSince, problems, topology.hints], () => [
     ...(silentSince ? [silence()] : []),
     ...problems.map(problem => make(
       "div", `problem ${problem.severity}`,
       make("strong", "", problem.what), " ",
       problem.since ? make("span", "faint", `since ${clock(problem.since)}`) : null,
       problem.advice ? advice(problem.advice) : null)),
+    ...(topology.hints ?? []).map(hint => make("div", "problem", make("strong", "", hint.what), advice(hint.advice))),
   ]);
 }
 
@@ -359,6 +379,57 @@ function showBusyKeys() {
   ]);
 }
 
+// MARK: Key prefixes
+
+function prefixReport(report) {
+  const rate = requests => requests && requests < report.seconds ? "<1" : format(requests / report.seconds);
+  const verdict = (row, classes) => make(
+    "div", classes, make("strong", { spread: "good", keep: "accent" }[row.advice] ?? "faint", row.advice), `: ${row.reason}`);
+  return [
+    make("p", "", `Last observation: ${count(report.keys, "key")}, ${size(report.bytes)}, ` +
+                  `${rate(report.requests)} requests/s over ${span(report.seconds * 1000)}.`),
+    report.prefixes.length && table(
+      [["Prefix", "key"], ["Keys", "number wide"], ["Memory", "number"], ["Requests/s", "number"], ["Advice", "wide"]],
+      report.prefixes.map(row => [
+        make("div", "", make("code", "", row.prefix), verdict(row, "narrow")),
+        format(row.keys), size(row.bytes), rate(row.requests), verdict(row, "")])),
+    report.groups.length && table(
+      [["Used together", "key"], ["Times", "number"], ["In", ""]],
+      report.groups.map(group => [
+        make("code", "", group.prefixes.join(", ")), format(group.count),
+        group.via + (group.atomic ? "" : " (can span shards)")])),
+    ...report.notes.map(note => make("p", "faint", note)),
+  ].filter(Boolean);
+}
+
+let prefixTimer = null;
+
+// Starts an observation if given its duration, and follows the running one to its end.
+async function followPrefixes(seconds) {
+  const state = document.getElementById("prefix-state");
+  try {
+    if (seconds) {
+      const answer = await fetch("prefixes", {
+        method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ seconds }),
+        signal: AbortSignal.timeout(10000) });
+      if (!answer.ok) throw new Error((await answer.json()).error);
+    }
+    const { secondsLeft, report, error } = await ask("prefixes");
+    state.textContent = secondsLeft !== undefined ? `Observing, ${secondsLeft} s left …`
+      : error ?? "Samples keys and requests to show which keys could move.";
+    show("prefix-report", report ?? null, () => report ? prefixReport(report) : []);
+    if (secondsLeft === undefined) return;
+  } catch (error) {
+    state.textContent = `Failed: ${error.message}`;
+    if (seconds) return;
+  }
+  clearTimeout(prefixTimer);
+  prefixTimer = setTimeout(() => followPrefixes(), 1000);
+}
+
+document.getElementById("observe").addEventListener(
+  "click", () => followPrefixes(Number(document.getElementById("observe-seconds").value)));
+
 // MARK: The last ten minutes
 
 function draw(lines, marks, ceiling) {
@@ -502,6 +573,7 @@ async function refresh() {
     showShards();
     showBusyKeys();
     showHistory();
+    document.getElementById("prefixes").hidden = topology.cluster.database0 === "sharded";
     document.getElementById("main").hidden = false;
   } else if (!topology) {
     document.getElementById("health").textContent = "This node is unreachable";
@@ -510,6 +582,7 @@ async function refresh() {
 }
 
 refresh();
+followPrefixes();
 </script>
 </body>
 </html>

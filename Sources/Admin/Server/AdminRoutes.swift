@@ -17,10 +17,17 @@ package protocol StatusSource: Sendable {
     ///
     /// - Returns: Why the request is refused; `nil` when it was sent on.
     func request(_ wish: ClusterWish) async throws -> String?
+    /// Starts observing key prefixes. Returns the reason if that is refused.
+    func observePrefixes(seconds: Int) async throws -> String?
+    var prefixes: PrefixProgress { get }
 }
 
 extension StatusSource {
     package func readiness() async throws -> Readiness { Readiness(try await report()) }
+    package func observePrefixes(seconds: Int) async throws -> String? {
+        "the node is still starting"
+    }
+    package var prefixes: PrefixProgress { PrefixProgress() }
 }
 
 /// What `POST /departures` takes.
@@ -101,7 +108,7 @@ package struct AdminRoutes: Sendable {
     private static let methods = [
         "livez": reading, "readyz": reading, "metrics": reading, "topology": reading,
         "departures": ["POST"], "removals": ["POST"], "recoveries": ["POST"], "history": reading,
-        "bootstrap": ["POST"],
+        "bootstrap": ["POST"], "prefixes": reading + ["POST"],
         // The console.
         "": reading,
     ]
@@ -148,6 +155,10 @@ package struct AdminRoutes: Sendable {
                 return HTTPResponse(
                     .ok, contentType: "text/html; charset=utf-8",
                     securityPolicy: ConsolePage.securityPolicy, body: Array(ConsolePage.text.utf8))
+            case "prefixes":
+                try names.check(request)
+                guard request.method == "POST" else { return Self.json(source.prefixes, .ok) }
+                return try await observePrefixes(request)
             case "bootstrap":
                 try names.check(request)
                 return try await change(
@@ -179,14 +190,7 @@ package struct AdminRoutes: Sendable {
     private func change<Body: Decodable>(
         _ request: HTTPRequest, _ type: Body.Type, _ wish: (Body) -> ClusterWish?, expected: String
     ) async throws -> HTTPResponse {
-        // A web form can't send this type, and a page's script would have to ask for permission first.
-        let mediaType = request.contentType?.lowercased().prefix { $0 != ";" && $0 != " " }
-        guard mediaType == "application/json" else {
-            let found = request.contentType.map(HTTPRefusal.quote) ?? "missing"
-            throw HTTPRefusal(
-                .unsupportedMediaType, "Content-Type is \(found), expected application/json")
-        }
-        let body = try? JSONDecoder().decode(type, from: Data(request.body))
+        let body = try body(of: request, as: type)
         guard let wish = body.flatMap(wish) else {
             let hasIDs = expected.firstRange(of: "ID") != nil
             let error =
@@ -195,6 +199,32 @@ package struct AdminRoutes: Sendable {
         }
         let error = try await source.request(wish)
         return Self.json(AdminOutcome(error: error), error == nil ? .accepted : .conflict)
+    }
+
+    private func observePrefixes(_ request: HTTPRequest) async throws -> HTTPResponse {
+        let allowed = PrefixRequest.allowedSeconds
+        guard let seconds = try body(of: request, as: PrefixRequest.self)?.seconds,
+            allowed.contains(seconds)
+        else {
+            let error =
+                "expected {\"seconds\": N}, from \(allowed.lowerBound) to \(allowed.upperBound)"
+            return Self.json(AdminOutcome(error: error), .badRequest)
+        }
+        let error = try await source.observePrefixes(seconds: seconds)
+        return Self.json(AdminOutcome(error: error), error == nil ? .accepted : .conflict)
+    }
+
+    /// The body of a `POST`; `nil` if it is malformed.
+    private func body<Body: Decodable>(of request: HTTPRequest, as type: Body.Type) throws -> Body?
+    {
+        // A web form can't send this type, and a page's script would have to ask for permission first.
+        let mediaType = request.contentType?.lowercased().prefix { $0 != ";" && $0 != " " }
+        guard mediaType == "application/json" else {
+            let found = request.contentType.map(HTTPRefusal.quote) ?? "missing"
+            throw HTTPRefusal(
+                .unsupportedMediaType, "Content-Type is \(found), expected application/json")
+        }
+        return try? JSONDecoder().decode(type, from: Data(request.body))
     }
 
     package static func json(_ value: some Encodable, _ status: HTTPStatus) -> HTTPResponse {

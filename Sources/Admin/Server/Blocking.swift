@@ -17,6 +17,12 @@ final class Handover<Value: Sendable>: @unchecked Sendable {
         guard let result else { preconditionFailure("signalled without a result") }
         return try result.get()
     }
+
+    /// Returns `nil` if no result comes in time.
+    func wait(milliseconds: Int) throws -> Value? {
+        done.wait(timeout: .now() + .milliseconds(milliseconds)) == .success
+            ? try result?.get() : nil
+    }
 }
 
 /// Runs `work` on the cooperative pool and waits. Commands are synchronous, so that `serve` needs

@@ -79,6 +79,18 @@ extension StatusReport {
         }
         let found = findProblems(warnings: status.warnings)
         problems = found.isEmpty ? nil : found
+        hints = capacityHints(status)
+    }
+
+    private func capacityHints(_ status: ClusterStatus) -> [CapacityHint]? {
+        guard let shard = shards.first(where: { $0.databases?.contains(0) == true }),
+            let leader = status.nodes.first(where: { $0.id.description == shard.leader }),
+            let load = leader.activity?.databaseLoad
+        else { return nil }
+        let hosts = nodes.filter { node in shard.replicas.contains { $0.node == node.id } }
+        let hints = CapacityHint.hints(
+            for: load, memoryLimit: hosts.compactMap(\.memory?.limit).min())
+        return hints.isEmpty ? nil : hints
     }
 }
 

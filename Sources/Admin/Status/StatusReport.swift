@@ -269,6 +269,8 @@ package struct StatusReport: Codable, Equatable, Sendable {
     package var starting: Bool?
     /// Those that report to the node that answers, the busiest first; absent when there are none.
     package var proxies: [Proxy]?
+    /// Absent when there are none.
+    package var hints: [CapacityHint]?
 
     package var ownProgress: Progress? { nodes.first { $0.id == node }?.progress }
 

@@ -24,7 +24,8 @@ package struct StatusTable {
             + report.missing.map { "NOT READY: \($0)" }
         let tables: [String] = [["", nodes], proxies, catchUp, moves, ["", shards], busyKeys]
             .flatMap { $0 }
-        return (summary.map(\.escapedForTerminal) + tables).joined(separator: "\n")
+        let hints = (report.hints ?? []).flatMap { ["HINT: \($0.what)", "    \($0.advice)"] }
+        return ((summary + hints).map(\.escapedForTerminal) + tables).joined(separator: "\n")
     }
 
     private static let proxyLimit = 10

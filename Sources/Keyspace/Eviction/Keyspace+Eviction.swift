@@ -41,6 +41,22 @@ extension Keyspace {
             + (entry.expiryIndex == Entry.notInHeap ? 0 : ExpiryHeap.itemByteCount)
     }
 
+    /// Visits about `limit` keys of a whole database in hash order, each with its share of ``memoryByteCount``.
+    ///
+    /// - Returns: The hash to continue from; `nil` at the end.
+    package func measureKeys(
+        from start: UInt64, limit: Int,
+        _ visit: (Span<UInt8>, _ byteCount: Int, _ isCollection: Bool) -> Void
+    ) -> UInt64? {
+        precondition(isWhole, "a sharded keyspace has a table for each slot")
+        return tables[0].scan(from: start, limit: limit, secret: hashSecret) { entry in
+            let type = entry.type
+            visit(
+                entry.key, Self.memoryByteCount(of: entry),
+                type == .list || type == .set || type == .sortedSet || type == .stream)
+        }
+    }
+
     /// No more of ``memoryByteCount`` may go by any policy.
     package var evictableByteCount: Int {
         memoryByteCount - kept.byteCount - Self.tableByteCount * kept.count

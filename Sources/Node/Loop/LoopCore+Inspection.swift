@@ -200,6 +200,9 @@ extension LoopCore {
             services.statistics.longProcessorTurns += 1
         }
     }
+
+    /// Records how much of a core this event loop's thread has used lately.
+    package mutating func noteProcessorUsage(percent: Int) { reporter.processorPercent = percent }
 }
 
 /// `DEBUG`: plants faults, to test how the node handles them. Refused unless the settings allow it.

@@ -92,6 +92,8 @@ extension LoopCore {
     private mutating func conclude(_ outcome: PeerQueries.Outcome) {
         if case .logSyncs = outcome.query {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
+        } else if case .keySamples = outcome.query {
+            administration.keySamplePolls.receive(outcome)
         } else if outcome.query.isAboutCounters {
             guard let counts = administration.peerCounters.receive(outcome) else { return }
             finishPart(outcome.gather, counts)

@@ -130,6 +130,11 @@ extension LoopCore {
             result = .encoded(log.encoded(firstID: services.firstClientID, now: now.boot))
         case .monitorLines(let poller):
             result = .encoded(subscribers.takeMonitorLines(for: poller, now: now, using: &services))
+        case .keySamples(let observer, let isLast):
+            let samples = services.executor.keySampler.poll(
+                by: observer, isLast: isLast, now: now.boot)
+            subscribers.noteListeners(using: &services)
+            result = .encoded(samples.encoded)
         case .resetAccessLog, .resetClusterAccessLog:
             services.executor.accessLog.removeAll()
             result = .done

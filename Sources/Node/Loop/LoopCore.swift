@@ -115,6 +115,7 @@ package struct LoopCore: ~Copyable {
         {
             pollForMonitors(for: 0, now: now)
         }
+        if services.executor.keySampler.isActive { tickKeySampler(now: now.boot) }
         if !relay.isIdle { relay.tick(now: now.boot, using: &services) }
         dropStalledClients(now: now)
         dropIdleClients(now: now)

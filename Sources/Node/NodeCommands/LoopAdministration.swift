@@ -10,6 +10,7 @@ struct LoopAdministration: Sendable {
     /// The last reply of `TIME`, in microseconds.
     var lastTime: Int64 = 0
     var peerCounters = PeerCounters()
+    var keySamplePolls = KeySamplePolls()
     var fsyncBarrier = FsyncBarrier()
     var lastIdleCheckAt = Instant.zero
     var lastBrowserWarningAt: Instant?

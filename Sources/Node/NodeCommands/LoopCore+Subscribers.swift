@@ -25,7 +25,9 @@ extension LoopCore {
         {
             return .wait(.leader(owner))
         }
-        guard subscribers.listens(index) || subscribers.monitors.areThere,
+        guard
+            subscribers.listens(index) || subscribers.monitors.areThere
+                || services.executor.keySampler.isActive,
             services.connections[index].hasSocket
         else {
             return dispatchAllowed(request, kind, for: requester, slot: hint, row: &row, now: now)
@@ -47,6 +49,9 @@ extension LoopCore {
         if case .wait = disposition { return disposition }
         if subscribers.isTracked(index) { noteTracked(found, kind, of: index) }
         if case .refused = disposition { return disposition }
+        if services.executor.keySampler.isActive {
+            sampleKeys(of: request, row: found, from: index)
+        }
         if subscribers.monitors.areThere,
             !services.executor.table.commands[found].flags.contains(.admin)
         {

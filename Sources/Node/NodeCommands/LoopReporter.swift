@@ -27,6 +27,8 @@ struct LoopReporter {
     private var rates = ServiceRates()
     /// The commits that the control plane knows of.
     private var reportedLatency = LatencyHistogram()
+    /// This thread's recent CPU usage; `nil` where the shell doesn't measure it.
+    var processorPercent: Int?
 
     init(now: Instant) { process = ProcessFigures(startedAt: now) }
 
@@ -112,6 +114,13 @@ struct LoopReporter {
             activity.slowCommands.keepSlowest(limit)
         }
         activity.busyKeys = replicas.busyKeySearch.found
+        if let processorPercent, let machine = replicas.ledMachine(of: .whole(0)),
+            machine.keyCount(of: .whole(0)) > 0
+        {
+            activity.databaseLoad = DatabaseLoad(
+                byteCount: machine.memoryByteCount(of: .whole(0)),
+                processorPercent: processorPercent)
+        }
         if services.settings.proxyListener != nil {
             let clientCount = services.connections.indices.count {
                 services.connections[$0].isOpen && services.connections[$0].hasSocket

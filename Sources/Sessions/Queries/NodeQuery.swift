@@ -66,6 +66,8 @@ package enum NodeQuery: Sendable {
     case monitor(loop: Int)
     /// For a peer with a monitor: the commands since its last poll.
     case monitorLines(poller: UInt64)
+    /// For a node that observes key prefixes: the samples since its last poll.
+    case keySamples(observer: UInt64, isLast: Bool)
 
     /// Whether its client counts as blocked.
     package var isWait: Bool {

@@ -60,7 +60,7 @@ package struct SuspendedRequest {
     package let dataByteCount: Int
     package var context: ExecutionContext
     package var continuation: Continuation
-    /// Whether the node has a `MONITOR` client.
+    /// Whether the node has a `MONITOR` client, or samples keys.
     package var isTraced = false
 
     package init(

@@ -127,6 +127,9 @@ extension CommandExecutor {
             ending == .outOfMemory && context.scriptMemoryLeft < 0 && script.withheldByteCount > 0
         end(script, isAborted: ending != .answered, on: machine, &context)
         if needsGrant { return awaitGrant(&context) }
+        if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
+            sample(request, keyCount: call.keyCount, used: script.usedKeys)
+        }
         if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
             let byteCount = context.grownByteCount - script.before.made - script.before.stored
             scriptForecast.record(byteCount, of: request[1], now: present.boot)
@@ -172,6 +175,28 @@ extension CommandExecutor {
         }
         return machine.scriptClock.nextRead(
             present: ScriptClock.microseconds(stamp: context.present, now: present))
+    }
+
+    @inline(never)
+    private mutating func trace(
+        _ call: borrowing Request, _ row: Int, from script: inout ScriptRun, in database: DatabaseID
+    ) {
+        scriptTrace.add(call.bytes, in: database)
+        guard script.isMeasured, database == KeySampler.database, table.heard[row].message == nil
+        else { return }
+        var keys = script.usedKeys.take() ?? SampledKeys()
+        keys.add(keysOf: call, table.commands[row])
+        script.usedKeys = keys
+    }
+
+    @inline(never)
+    private mutating func sample(_ request: borrowing Request, keyCount: Int, used: SampledKeys?) {
+        let script = SampledScript(request, keyCount: keyCount, used: used ?? SampledKeys())
+        if keySampler.isActive {
+            keySampler.add(script.keys, script.usage)
+        } else {
+            scriptTrace.add(script)
+        }
     }
 
     /// Suspends a request whose script was rolled back at its allowance.
@@ -326,7 +351,7 @@ extension CommandExecutor {
                 calls.count(row, failed: reply.isError)
             }
             if scriptTrace.isOn, !context.report.isSuspended {
-                scriptTrace.add(bytes, in: context.database)
+                trace(request, row, from: &script, in: context.database)
             }
         } catch {
             reply.error(error.text)

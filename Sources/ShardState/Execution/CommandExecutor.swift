@@ -55,6 +55,7 @@ package struct CommandExecutor: ~Copyable {
     /// For the log, if the running script has flushed its database.
     package var scriptFlush: FlushNotice?
     package var scriptTrace = ScriptTrace()
+    package var keySampler = KeySampler()
 
     package init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
@@ -491,6 +492,7 @@ package struct CommandExecutor: ~Copyable {
         calls.add(records.calls)
         scriptFlush = records.scriptFlush
         scriptTrace.add(records.scriptTrace)
+        for script in records.scriptTrace.scripts { keySampler.add(script.keys, script.usage) }
         accessLog.adopt(records.accessLog)
         denialCounts = zip(denialCounts, records.denialCounts).map(+)
         lua.messages += records.messages

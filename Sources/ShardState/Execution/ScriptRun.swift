@@ -27,6 +27,8 @@ package struct ScriptRun {
     /// How many messages and held events there were before its first write; `nil` while no undo log is kept.
     var checkpoint: (messageCount: Int, eventCount: Int)?
     var callCount: UInt64 = 0
+    /// The keys of its calls, while scripts are traced.
+    var usedKeys: SampledKeys?
     var hasWritten = false
     /// Whether it has flushed its database, which is logged unless the script is rolled back.
     var hasFlushed = false

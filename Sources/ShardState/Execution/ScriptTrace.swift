@@ -13,8 +13,14 @@ package struct ScriptTrace {
     }
 
     private static let byteLimit = 4 << 20
+    private static let scriptLimit = 64
 
+    /// Whether a monitor or the ``KeySampler`` follows scripts.
     package var isOn = false
+    /// False if only the sampler does.
+    package var keepsCalls = true
+    /// A worker thread's samples, for its event loop's sampler.
+    private(set) var scripts: [SampledScript] = []
     private var calls: [Call] = []
     private var byteCount = 0
     private var omittedCount = 0
@@ -23,14 +29,19 @@ package struct ScriptTrace {
 
     @inline(never)
     package mutating func add(_ request: Span<UInt8>, in database: DatabaseID) {
+        guard keepsCalls else { return }
         guard byteCount + request.count <= Self.byteLimit else { return omittedCount += 1 }
         byteCount += request.count
         calls.append(Call(request: [UInt8](copying: request), database: database))
     }
 
+    mutating func add(_ script: SampledScript) {
+        if scripts.count < Self.scriptLimit { scripts.append(script) }
+    }
+
     /// Adds what a worker thread has recorded.
     package mutating func add(_ other: ScriptTrace) {
-        guard isOn else { return }
+        guard isOn, keepsCalls else { return }
         calls += other.calls
         omittedCount += other.omittedCount
     }

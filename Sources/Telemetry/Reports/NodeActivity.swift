@@ -23,8 +23,22 @@ package struct NodeActivity: Equatable, Sendable {
     package var evictionRate = 0
     /// `nil` from earlier releases.
     package var credentials: Credentials?
+    /// Only from the leader of database 0.
+    package var databaseLoad: DatabaseLoad?
 
     package init() {}
+}
+
+/// How much of one node a whole database 0 uses.
+package struct DatabaseLoad: Equatable, Sendable {
+    package var byteCount: Int
+    /// The recent CPU usage of the event loop that leads it, including that loop's other work.
+    package var processorPercent: Int
+
+    package init(byteCount: Int, processorPercent: Int) {
+        self.byteCount = byteCount
+        self.processorPercent = processorPercent
+    }
 }
 
 /// A command that took long, without its values: this is shown to people who need no password.
@@ -61,6 +75,7 @@ package struct LoopActivity: Sendable {
     package var busyKeys = BusyKeys()
     /// Only on a proxy.
     package var proxy: ProxyActivity?
+    package var databaseLoad: DatabaseLoad?
 
     package init() {}
 }
@@ -82,6 +97,7 @@ extension NodeActivity {
             evictionRate += loop.evictionRate
             latency.add(loop.commitLatency)
             slowCommands += loop.slowCommands
+            databaseLoad = databaseLoad ?? loop.databaseLoad
         }
         busyKeys = BusyKeys(ofLoops: loops.map(\.busyKeys))
         typicalMicroseconds = latency.microseconds(percent: 50)
@@ -111,6 +127,9 @@ extension NodeActivity {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
         if level >= ApplyLevel.users { credentials?.encode(for: level, into: &bytes) }
+        guard level >= ApplyLevel.keySamples, credentials != nil, let databaseLoad else { return }
+        bytes.append(littleEndian: UInt64(clamping: databaseLoad.byteCount))
+        bytes.append(UInt8(clamping: databaseLoad.processorPercent))
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -134,6 +153,10 @@ extension NodeActivity {
         missRate = Int(try reader.read(UInt32.self, "misses"))
         evictionRate = Int(try reader.read(UInt32.self, "evictions"))
         if !reader.isAtEnd { credentials = try Credentials(reading: &reader) }
+        guard !reader.isAtEnd else { return }
+        databaseLoad = DatabaseLoad(
+            byteCount: try reader.readQuantity("database size"),
+            processorPercent: Int(try reader.read(UInt8.self, "CPU usage")))
     }
 }
 

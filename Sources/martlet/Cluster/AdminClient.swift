@@ -90,6 +90,21 @@ struct AdminClient: Sendable {
         try await post([String: String](), to: "/bootstrap")
     }
 
+    /// Starts an observation of key prefixes.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func request(_ observation: PrefixRequest) async throws {
+        try await post(observation, to: "/prefixes")
+    }
+
+    func prefixes() async throws -> PrefixProgress {
+        let (status, body) = try await get("/prefixes")
+        guard status == 200,
+            let progress = try? JSONDecoder().decode(PrefixProgress.self, from: body)
+        else { throw failure("/prefixes", status, body) }
+        return progress
+    }
+
     private func post(_ request: some Encodable, to path: String) async throws {
         let (status, body) = try await get(path, posting: try JSONEncoder().encode(request))
         guard status != 404 else {

@@ -80,6 +80,10 @@ private final class ReplaceableSource: StatusSource, @unchecked Sendable {
     func history() async throws -> HistoryReport { try await current.history() }
     func metrics() async throws -> String { try await current.metrics() }
     func request(_ wish: ClusterWish) async throws -> String? { try await current.request(wish) }
+    func observePrefixes(seconds: Int) async throws -> String? {
+        try await current.observePrefixes(seconds: seconds)
+    }
+    var prefixes: PrefixProgress { current.prefixes }
 
     private var current: any StatusSource { lock.withLock { source } }
 }

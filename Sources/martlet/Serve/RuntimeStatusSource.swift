@@ -15,6 +15,7 @@ struct RuntimeStatusSource: StatusSource {
     /// When the process started.
     let startedAt: Moment
     let problems = ProblemLog()
+    private let observer = PrefixObserver()
     /// When the event loops started: only since then can the node hear its peers.
     private let runningSince = SystemClock.now().boot
 
@@ -83,6 +84,19 @@ struct RuntimeStatusSource: StatusSource {
     func request(_ wish: ClusterWish) async throws -> String? {
         try await answer { reply in runtime.request(wish) { reply($0) } }
     }
+
+    func observePrefixes(seconds: Int) async throws -> String? {
+        let status = try await answer { reply in runtime.status { reply($0) } }
+        guard status.isFormed else { return "this node has not joined a cluster yet" }
+        guard !status.plainDatabaseZero.isSharded else {
+            return
+                "database 0 is already spread over all shards (\(DatabaseID.kindSetting) is \"sharded\")"
+        }
+        try observer.observe(runtime, seconds: seconds)
+        return nil
+    }
+
+    var prefixes: PrefixProgress { observer.progress }
 
     private func answer<Value: Sendable>(
         _ ask: (@escaping @Sendable (Value) -> Void) -> Void

@@ -1,0 +1,34 @@
+import Telemetry
+
+/// Says that database 0 nears what one node can give it. Unlike a ``Problem``, it doesn't affect health or exit codes.
+package struct CapacityHint: Codable, Equatable, Sendable {
+    package var code: String
+    package var what: String
+    package var advice =
+        "Adding nodes does not enlarge a database. To see which keys could move: martlet cluster prefixes"
+
+    private static let memoryPercent = 70
+    private static let processorPercent = 80
+
+    /// `memoryLimit` is the smallest among the nodes with a replica.
+    static func hints(for load: DatabaseLoad, memoryLimit: Int?) -> [CapacityHint] {
+        var hints: [CapacityHint] = []
+        if let memoryLimit, load.byteCount * 100 / max(1, memoryLimit) >= memoryPercent {
+            hints.append(
+                CapacityHint(
+                    code: "database-memory",
+                    what:
+                        "Database 0 takes \(sizeText(load.byteCount)) of a node's \(sizeText(memoryLimit))"
+                ))
+        }
+        if load.processorPercent >= processorPercent {
+            hints.append(
+                CapacityHint(
+                    code: "database-cpu",
+                    what:
+                        "The event loop that leads database 0 uses \(load.processorPercent) % of a core"
+                ))
+        }
+        return hints
+    }
+}

@@ -1,0 +1,43 @@
+import Commands
+import NodeProtocol
+package import Primitives
+import PubSub
+import RESP
+import Replication
+import ScatterGather
+import Sessions
+import ShardState
+package import Telemetry
+
+/// Connects ``KeySampler`` to requests and ticks, and ``KeySamplePolls`` to the shell.
+extension LoopCore {
+    /// Returns the answers to an observer's earlier polls, and sends the next one.
+    package mutating func collectKeySamples(
+        for observer: UInt64, asking poll: KeySampleAnswers.Poll, now: Moment
+    ) -> KeySampleAnswers {
+        guard replicas.journal.isOpen else { return KeySampleAnswers() }
+        return administration.keySamplePolls.collect(
+            for: observer, asking: poll, through: &peerQueries, now: now.boot, using: &services)
+    }
+
+    @inline(never)
+    mutating func sampleKeys(of request: borrowing Request, row: Int, from index: SessionIndex) {
+        guard services.connections[index].database == KeySampler.database else { return }
+        let id = services.connections.id(of: index)
+        let command = services.executor.table.commands[row]
+        let mayBlock = services.executor.table.mayWait(request, row)
+        let isQueued = services.connections[index].transaction.isOpen
+        services.executor.keySampler.add(
+            request, row: row, command, mayBlock: mayBlock,
+            connection: UInt64(id.index) << 32 | UInt64(id.generation), isQueued: isQueued)
+    }
+
+    @inline(never)
+    mutating func tickKeySampler(now: Instant) {
+        services.executor.keySampler.closeIdleWindows(now: now)
+        subscribers.noteListeners(using: &services)
+        if let machine = replicas.ledMachine(of: KeySampler.database) {
+            services.executor.keySampler.scan(machine)
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import Telemetry
+
+/// Samples the keys and requests of database 0 on one event loop, while `martlet cluster prefixes` polls for them.
+///
+/// Invariants:
+/// - Without an observer it holds nothing. A window closes with its last poll, or when polls stop.
+/// - Its memory depends on neither the number of keys nor the request rate.
+/// - It changes no replicated state, access time or work accounting.
+package struct KeySampler {
+    package static var database: DatabaseID { .whole(0) }
+
+    private static let observerLimit = 4
+    private static let idleMilliseconds = 10_000
+    private static let transactionLimit = 4096
+    private static let waiterLimit = 512
+
+    package private(set) var isActive = false
+    private var windows = SortedMap<UInt64, SamplingWindow>()
+    /// The keys since `WATCH` or `MULTI`, by connection.
+    private var transactions = SortedMap<UInt64, SampledKeys>()
+    private var hasDroppedTransactions = false
+
+    package init() {}
+
+    /// The samples since the observer's previous poll. Its first poll opens a window.
+    package mutating func poll(by observer: UInt64, isLast: Bool, now: Instant) -> KeySamples {
+        var samples = KeySamples()
+        if let index = windows.index(of: observer) {
+            samples = windows[valueAt: index].take(now: now)
+            samples.hasGaps = hasDroppedTransactions
+        } else if windows.count < Self.observerLimit {
+            windows[observer] = SamplingWindow(seed: observer, now: now)
+            (isActive, samples.isFirst) = (true, true)
+        } else {
+            samples.hasGaps = true
+        }
+        if isLast { windows[observer] = nil }
+        closeIdleWindows(now: now)
+        return samples
+    }
+
+    package mutating func closeIdleWindows(now: Instant) {
+        windows.removeAll { now.milliseconds(since: $1.polledAt) >= Self.idleMilliseconds }
+        if windows.isEmpty { self = KeySampler() }
+    }
+
+    /// Samples a client's request after its dispatch. Scripts are sampled where they run.
+    package mutating func add(
+        _ request: borrowing Request, row: Int, _ command: Command, mayBlock: Bool,
+        connection: UInt64, isQueued: Bool
+    ) {
+        switch command.sessionCommand {
+        case .exec?:
+            if let keys = transactions[connection] { add(keys, .transaction) }
+            transactions[connection] = nil
+        case .discard?, .reset?, .unwatch?: if !isQueued { transactions[connection] = nil }
+        default: break
+        }
+        guard command.keys.positions.first > 0, !command.categories.contains(.pubsub) else {
+            return
+        }
+        if isQueued || command.sessionCommand == .watch {
+            if transactions.count >= Self.transactionLimit {
+                transactions.removeAll()
+                hasDroppedTransactions = true
+            }
+            transactions[connection, default: SampledKeys()].add(keysOf: request, command)
+        }
+        guard !command.categories.contains(.scripting) else { return }
+        let usage: KeySamples.Usage =
+            mayBlock && !isQueued ? .blocking : command.splitting == nil ? .command : .splittable
+        for index in 0..<windows.count { add(request, row: row, command, usage, to: index) }
+    }
+
+    mutating func add(_ keys: SampledKeys, _ usage: KeySamples.Usage) {
+        for index in 0..<windows.count where !keys.names.isEmpty {
+            windows[valueAt: index].add(usage, row: 0, command: "", keyCount: keys.names.count) {
+                keys
+            }
+        }
+    }
+
+    /// Continues each window's scan on the database's leader. A scan begins with the clients that are blocked.
+    package mutating func scan(_ machine: StateMachine) {
+        for index in 0..<windows.count {
+            if !windows[valueAt: index].hasBegunScan {
+                add(machine.waiters, to: index)
+                if let local = machine.local { add(local.waitingReads, to: index) }
+            }
+            machine.withKeyspace(of: Self.database) { windows[valueAt: index].continueScan(of: $0) }
+        }
+    }
+
+    private mutating func add(_ waiters: borrowing WaiterQueue, to index: Int) {
+        let numbers = waiters.numbers
+        let step = 1 + numbers.count / Self.waiterLimit
+        for position in stride(from: 0, to: numbers.count, by: step) {
+            guard let waiter = waiters[numbers[position]], waiter.database == Self.database else {
+                continue
+            }
+            let bytes = waiter.request
+            var frame = RequestFrame()
+            guard
+                case .complete? = try? RequestParser(limits: .unlimited).parse(
+                    bytes.span, into: &frame)
+            else { continue }
+            let request = Request(bytes: bytes.span, frame: frame)
+            guard let row = CommandTable.standard.row(of: request) else { continue }
+            add(request, row: row, CommandTable.standard.rows[row], .blocked, to: index)
+        }
+    }
+
+    private mutating func add(
+        _ request: borrowing Request, row: Int, _ command: Command, _ usage: KeySamples.Usage,
+        to index: Int
+    ) {
+        let keyCount = command.keys.positions.onlyIndex(in: request) == nil ? 2 : 1
+        windows[valueAt: index].add(usage, row: row, command: command.fullName, keyCount: keyCount)
+        {
+            var keys = SampledKeys()
+            keys.add(keysOf: request, command)
+            return keys
+        }
+    }
+}

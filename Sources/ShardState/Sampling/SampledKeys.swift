@@ -1,0 +1,91 @@
+import Commands
+import Primitives
+import RESP
+import Telemetry
+
+/// The distinct key names of a request, transaction or script.
+///
+/// Beyond its limit it drops the name that is most like another, so one odd key among thousands of similar ones stays.
+package struct SampledKeys: Sendable {
+    private static let nameLimit = 16
+    /// Of a command with more keys, about this many are read, evenly spaced.
+    static let argumentLimit = 64
+
+    /// Sorted.
+    package private(set) var names: [[UInt8]] = []
+    /// How many leading bytes the last dropped name shared with another. No two kept names share more.
+    private var droppedLength = Int.max
+
+    package init() {}
+
+    package mutating func add(_ key: Span<UInt8>) { add(name: KeySamples.name(of: key)) }
+
+    /// Adds the keys of a request, and the patterns through which `SORT` reads others.
+    mutating func add(keysOf request: borrowing Request, _ command: Command) {
+        let indices = command.keys.positions.indices(in: request) ?? []
+        let step = 1 + indices.count / Self.argumentLimit
+        for position in stride(from: 0, to: indices.count, by: step) {
+            add(request[indices[position]])
+        }
+        if step > 1, let last = indices.last { add(request[last]) }
+        guard command.behavior.reach == .anyKeys, command.categories.contains(.list) else { return }
+        for index in stride(from: 3, to: min(request.count, Self.argumentLimit), by: 1) {
+            let (isBy, isGet) = (
+                request[index - 1].equalsIgnoringCase(text: "by"),
+                request[index - 1].equalsIgnoringCase(text: "get")
+            )
+            let pattern = KeySamples.name(of: request[index])
+            if isBy || isGet, pattern.contains(UInt8(ascii: "*")) { add(name: pattern) }
+        }
+    }
+
+    private mutating func add(name: [UInt8]) {
+        var (position, end) = (0, names.count)
+        while position < end {
+            let middle = (position + end) / 2
+            if names[middle] == name || Self.commonLength(names[middle], name) >= droppedLength {
+                return
+            }
+            if names[middle].lexicographicallyPrecedes(name) {
+                position = middle + 1
+            } else {
+                end = middle
+            }
+        }
+        names.insert(name, at: position)
+        guard names.count > Self.nameLimit else { return }
+        var closest = (index: 1, length: 0)
+        for index in 1..<names.count {
+            let length = Self.commonLength(names[index - 1], names[index])
+            if length > closest.length { closest = (index, length) }
+        }
+        names.remove(at: closest.index)
+        droppedLength = closest.length
+    }
+
+    private static func commonLength(_ left: [UInt8], _ right: [UInt8]) -> Int {
+        var length = 0
+        while length < min(left.count, right.count), left[length] == right[length] { length += 1 }
+        return length
+    }
+}
+
+/// The keys that one run of a script has declared or used.
+struct SampledScript: Sendable {
+    private(set) var keys: SampledKeys
+    let usage: KeySamples.Usage
+
+    /// With more declared keys than this, undeclared ones are sampled but not recognized as such.
+    private static let declaredLimit = 1024
+
+    init(_ request: borrowing Request, keyCount: Int, used: SampledKeys) {
+        keys = used
+        var undeclared = used.names
+        for position in 0..<min(keyCount, Self.declaredLimit) {
+            let name = KeySamples.name(of: request[3 + position])
+            undeclared.removeAll { $0 == name }
+            if position < SampledKeys.argumentLimit { keys.add(request[3 + position]) }
+        }
+        usage = undeclared.isEmpty || keyCount > Self.declaredLimit ? .script : .undeclared
+    }
+}

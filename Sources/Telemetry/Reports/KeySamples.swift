@@ -1,0 +1,167 @@
+import Primitives
+
+/// What one event loop has sampled of database 0 since an observer's last poll. It has key names, but no values.
+package struct KeySamples: Equatable, Sendable {
+    /// How a request uses its keys.
+    package enum Usage: UInt8, Sendable {
+        /// A command that needs all its keys on one shard.
+        case command = 1
+        /// A command that can run shard by shard, such as `MGET`.
+        case splittable = 2
+        case blocking = 3
+        /// A client that was already blocked when the observation began.
+        case blocked = 4
+        /// All keys from `WATCH` to `EXEC`. Its commands are also sampled one by one.
+        case transaction = 5
+        case script = 6
+        /// A script that used a key outside `KEYS`.
+        case undeclared = 7
+    }
+
+    /// A uniform sample of similar requests.
+    package struct Stratum: Equatable, Sendable {
+        package let usage: Usage
+        package let command: String
+        /// How many requests the sample stands for.
+        package var count: Int
+        /// The key names of each sampled request.
+        package var requests: [[[UInt8]]]
+
+        package init(usage: Usage, command: String, count: Int = 0, requests: [[[UInt8]]] = []) {
+            (self.usage, self.command) = (usage, command)
+            (self.count, self.requests) = (count, requests)
+        }
+    }
+
+    package struct StoredKey: Equatable, Sendable {
+        package let name: [UInt8]
+        package let byteCount: Int
+        /// How many visited keys it stands for.
+        package let weight: Int
+        /// Whether it is a list, set, sorted set or stream.
+        package let isCollection: Bool
+
+        package init(name: [UInt8], byteCount: Int, weight: Int, isCollection: Bool) {
+            (self.name, self.byteCount) = (name, byteCount)
+            (self.weight, self.isCollection) = (weight, isCollection)
+        }
+    }
+
+    /// A part of the leader's scan, which visits keys in hash order.
+    package struct Scan: Equatable, Sendable {
+        /// The size of the whole database.
+        package var keyCount = 0
+        package var byteCount = 0
+        /// How many keys were visited before this part, and in it.
+        package var offset = 0
+        package var visitedCount = 0
+        package var isLast = false
+        package var keys: [StoredKey] = []
+
+        package init() {}
+    }
+
+    /// Longer names are cut here, and get a checksum that keeps them distinct.
+    package static let nameByteLimit = 96
+
+    package var strata: [Stratum] = []
+    package var scan: Scan?
+    /// Whether requests were left out because of a limit.
+    package var hasGaps = false
+    /// Whether this poll opened the observation window.
+    package var isFirst = false
+
+    package init() {}
+
+    /// The sampled form of a key.
+    package static func name(of key: Span<UInt8>) -> [UInt8] {
+        var name = [UInt8](copying: key.extracting(first: nameByteLimit))
+        if key.count > nameByteLimit {
+            name.append(littleEndian: crc32c(key.extracting(last: 1024)))
+        }
+        return name
+    }
+
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = [hasGaps ? 1 : 0, isFirst ? 1 : 0]
+        bytes.append(littleEndian: UInt32(strata.count))
+        for stratum in strata {
+            bytes.append(stratum.usage.rawValue)
+            bytes.append(sized: stratum.command)
+            bytes.append(littleEndian: UInt64(stratum.count))
+            bytes.append(littleEndian: UInt32(stratum.requests.count))
+            for names in stratum.requests {
+                bytes.append(UInt8(names.count))
+                for name in names { bytes.append(sized: name) }
+            }
+        }
+        bytes.append(scan == nil ? 0 : 1)
+        guard let scan else { return bytes }
+        for number in [scan.keyCount, scan.byteCount, scan.offset, scan.visitedCount] {
+            bytes.append(littleEndian: UInt64(clamping: number))
+        }
+        bytes.append(scan.isLast ? 1 : 0)
+        bytes.append(littleEndian: UInt32(scan.keys.count))
+        for key in scan.keys {
+            bytes.append(sized: key.name)
+            bytes.append(littleEndian: UInt64(clamping: key.byteCount))
+            bytes.append(UInt8(key.weight))
+            bytes.append(key.isCollection ? 1 : 0)
+        }
+        return bytes
+    }
+
+    package init(reading reader: inout ByteReader) throws(DecodingFailure) {
+        hasGaps = try reader.read(UInt8.self, "gaps") != 0
+        isFirst = try reader.read(UInt8.self, "first poll") != 0
+        for _ in 0..<(try reader.read(UInt32.self, "strata")) {
+            guard let usage = Usage(rawValue: try reader.read(UInt8.self, "usage")) else {
+                throw DecodingFailure(what: "usage", offset: reader.offset - 1)
+            }
+            var stratum = Stratum(
+                usage: usage, command: try reader.readText("command"),
+                count: try reader.readQuantity("request count"))
+            for _ in 0..<(try reader.read(UInt32.self, "requests")) {
+                var names: [[UInt8]] = []
+                for _ in 0..<(try reader.read(UInt8.self, "keys")) {
+                    names.append(try reader.readSized("key"))
+                }
+                stratum.requests.append(names)
+            }
+            strata.append(stratum)
+        }
+        guard try reader.read(UInt8.self, "scan") != 0 else { return }
+        var scan = Scan()
+        scan.keyCount = try reader.readQuantity("key count")
+        scan.byteCount = try reader.readQuantity("database size")
+        scan.offset = try reader.readQuantity("scan offset")
+        scan.visitedCount = try reader.readQuantity("visited keys")
+        scan.isLast = try reader.read(UInt8.self, "end of scan") != 0
+        for _ in 0..<(try reader.read(UInt32.self, "stored keys")) {
+            scan.keys.append(
+                StoredKey(
+                    name: try reader.readSized("key"),
+                    byteCount: try reader.readQuantity("key size"),
+                    weight: Int(try reader.read(UInt8.self, "weight")),
+                    isCollection: try reader.read(UInt8.self, "type") != 0))
+        }
+        self.scan = scan
+    }
+}
+
+/// The answers to an observer's polls that have arrived since it last collected them.
+package struct KeySampleAnswers: Sendable {
+    /// What the observer asks of all nodes and proxies as it collects.
+    package enum Poll: Sendable {
+        case next
+        /// Also closes their windows.
+        case last
+        case nothing
+    }
+
+    /// The encoded ``KeySamples`` of each peer's event loops; `nil` if it could not be asked or did not answer.
+    package var parts: [(peer: NodeID, bytes: [UInt8]?)] = []
+    package var pendingCount = 0
+
+    package init() {}
+}

@@ -1,0 +1,190 @@
+"""`martlet cluster prefixes` and `/prefixes`: database 0 by key prefix, asked of any node."""
+import contextlib
+import json
+import random
+import string
+import subprocess
+import urllib.error
+import urllib.request
+import uuid
+
+import pytest
+
+import harness
+import proxies
+
+RANDOM = random.Random(1)
+VALUE = "private-value" * 20
+
+
+def tokens(count, length, alphabet=string.ascii_letters + string.digits):
+    return ["".join(RANDOM.choices(alphabet, k=length)) for _ in range(count)]
+
+
+def uuids(count):
+    return [str(uuid.UUID(int=RANDOM.getrandbits(128))) for _ in range(count)]
+
+
+STORED = {
+    ":1:views.decorators.cache.cache_page.": tokens(200, 32, "0123456789abcdef"),
+    ":1:django.contrib.sessions.cache": tokens(200, 32, string.ascii_lowercase + string.digits),
+    "celery-task-meta-": uuids(200),
+    "rq:job:": uuids(200),
+    "sess:": tokens(200, 32, string.ascii_letters + string.digits + "-_"),
+    "laravel_database_laravel_cache_": tokens(200, 40),
+    "Xk3+9Qz-aB:": tokens(200, 20),
+    "sf_s": tokens(10, 26),
+    "user": [str(number) for number in range(70_000_000, 70_000_010)],
+    "reset:": ["opensesame:email"],
+    "": [*tokens(10, 24), "swordfish"],
+}
+
+
+def connect(node):
+    return harness.RawClient("127.0.0.1", node["plain_port"], 60)
+
+
+def run_all(client, commands):
+    client.send_raw(b"".join(harness.request(command) for command in commands))
+    for command in commands:
+        reply = client.reply()
+        assert not reply.startswith(b"-"), (command, reply)
+
+
+def get(node, path):
+    status, body = harness.admin(node, path)
+    return json.loads(body) if status == 200 else {}
+
+
+def post(node, body, **headers):
+    request = urllib.request.Request(f"http://127.0.0.1:{node['admin_port']}/prefixes", json.dumps(body).encode(),
+                                     {"Content-Type": "application/json", **headers})
+    try:
+        with urllib.request.urlopen(request, timeout=60) as answer:
+            return answer.status
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+def martlet(node, *words):
+    return subprocess.run([harness.MARTLET, *words, "--connect", f"127.0.0.1:{node['admin_port']}"],
+                          capture_output=True, text=True, timeout=120)
+
+
+def observe(node, traffic=lambda: None):
+    """The report of a window that contains all of `traffic`, and its rows. Repeats if a stall has left gaps."""
+    for _ in range(10):
+        assert post(node, {"seconds": 600}) == 202
+        harness.wait_until(lambda: get(node, "/prefixes").get("state") == "observing", 60, "all peers sample")
+        traffic()
+        done = martlet(node, "cluster", "prefixes", "--seconds", "1", "--json")
+        assert done.returncode == 0, done.stderr
+        report = json.loads(done.stdout)
+        if not report["incomplete"] and report["scannedKeys"] == report["keys"] > 0:
+            return report, {row["prefix"]: row for row in report["prefixes"]}
+    raise AssertionError(report)
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    settings = (*harness.CALM, proxies.SECRET, harness.ROUND_ROBIN, "node.loops=2", "cluster.shards=1", "cluster.balance=false",
+                "journal.segment-size=1mb")
+    with harness.cluster(4, settings) as nodes:
+        nodes.wait_ready()
+        with connect(nodes.nodes[0]) as client:
+            run_all(client, [("SET", prefix + rest, VALUE) for prefix, rests in STORED.items() for rest in rests])
+            run_all(client, [("SET", b"\x1b\xff" + bytes([number]), VALUE) for number in range(20)])
+            run_all(client, [("SADD", "_kombu.binding.celery", "a"), ("ZADD", "schedule", 1, "a"), ("ZADD", "ranking", 1, "a")])
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def outsider(nodes):
+    """The node without a replica."""
+    reports = [get(node, "/topology") for node in nodes.nodes]
+    return next(node for node, report in zip(nodes.nodes, reports, strict=True)
+                if report["node"] not in [replica["node"] for replica in report["shards"][0]["replicas"]])
+
+
+def test_finds_the_prefixes_of_libraries_and_shows_no_identifier(outsider):
+    report, rows = observe(outsider)
+    expected = {f"{prefix}*" if prefix else "(other)": len(rests) for prefix, rests in STORED.items()}
+    assert {name: row["keys"] for name, row in rows.items()} == {
+        **expected, "(binary)": 20, "_kombu.binding.*": 1, "schedule": 1, "ranking": 1}
+    assert sum(row["bytes"] for row in rows.values()) == pytest.approx(report["bytes"], rel=0.1)
+    assert [rows[name]["advice"] for name in ("rq:job:*", "schedule", "sess:*", "user*")] == ["keep", "keep", "unknown", "leave"]
+    text = martlet(outsider, "cluster", "prefixes", "--seconds", "1").stdout
+    assert text.startswith("Database 0: ") and "estimates" in text
+    shown = text + json.dumps(report)
+    assert not [rest for rests in (*STORED.values(), [VALUE]) for rest in rests if rest[:8] in shown]
+
+
+def test_counts_each_request_once_wherever_it_arrives(nodes):
+    with proxies.running(nodes, "proxy.timeout=60s") as proxy, contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(client) for client in (*map(connect, nodes.nodes * 2), proxy.connect())]
+        harness.wait_until(lambda: get(nodes.nodes[1], "/topology").get("proxies"), 60, "the proxy is linked")
+
+        def traffic():
+            for client in clients:
+                run_all(client, [("GET", f"sess:{rest}") for rest in STORED["sess:"]])
+                run_all(client, [("EVAL", "return redis.call('DEL', KEYS[1])", 1, f"limit:{number}") for number in range(40)])
+                run_all(client, [("SELECT", 1), ("GET", "elsewhere:1"), ("EVAL", "return 1", 1, "elsewhere:1"), ("SELECT", 0)])
+
+        report, rows = observe(nodes.nodes[1], traffic)
+    assert {name: (row["requests"], row["advice"]) for name, row in rows.items() if row["requests"]} == {
+        "sess:*": (9 * 200, "spread"), "limit:*": (9 * 40, "spread")}
+    assert not report["groups"]
+
+
+def test_says_what_must_stay_together(outsider):
+    # It continues on a worker thread between its two calls.
+    long_script = "redis.call('DEL', 'early:1') for i = 1, 3e6 do end redis.call('DEL', 'late:1')"
+    with connect(outsider) as client, connect(outsider) as waiter:
+        waiter.send_raw(harness.request(("DEL", "emails")) + harness.request(("BRPOP", "emails", 0)))
+        waiter.reply()
+        run_all(client, [("DEL", "emails")])
+        report, rows = observe(outsider, lambda: run_all(client, [
+            ("MGET", "page:1", "post:1"), ("SUNION", "tags:1", "likes:1"), ("SORT", "ids:1", "BY", "weight:*"),
+            ("WATCH", "stock:1"), ("MULTI",), ("DEL", "order:1"), ("EXEC",),
+            ("MULTI",), ("DEL", "page:1"), ("DEL", "page:2"), ("DISCARD",),
+            ("MULTI",), ("DEL", "post:1"), ("BLPOP", "post:1", 0), ("EXEC",),
+            ("EVAL", "for i = 1, 99 do redis.call('DEL', 'bull:mail:' .. i) end redis.call('DEL', 'hidden:1')", 1, "bull:mail:wait"),
+            ("EVAL", long_script, 0), ("BLPOP", "queue:default", "0.01")]))
+    assert {(group["via"], group["atomic"], *group["prefixes"]) for group in report["groups"]} == {
+        ("MGET", False, "page:*", "post:*"), ("SUNION", True, "likes:*", "tags:*"), ("SORT", True, "ids:*", "weight:*"),
+        ("transactions", True, "order:*", "stock:*"), ("scripts (undeclared keys)", True, "bull:mail:*", "hidden:*"),
+        ("scripts (undeclared keys)", True, "early:*", "late:*")}
+    assert {name: row["blocking"] for name, row in rows.items() if row["blocking"]} == {"emails": ["BRPOP"], "queue:*": ["BLPOP"]}
+    assert (rows["stock:*"]["advice"], rows["stock:*"]["reason"]) == ("keep", "used with order:* in transactions")
+    assert rows["page:*"]["advice"] == rows["post:*"]["advice"] == "leave"
+
+
+def test_bad_requests_start_nothing(outsider):
+    assert [post(outsider, body) for body in ({}, {"seconds": 0}, {"seconds": 601}, {"seconds": "1"})] == [400] * 4
+    assert post(outsider, {"seconds": 600}, Origin="http://example.org") == 403
+    assert post(outsider, {"seconds": 600}, **{"Content-Type": "text/plain"}) == 415
+    done = martlet(outsider, "cluster", "prefixes", "--seconds", "601")
+    assert done.returncode != 0 and "expected 1 to 600" in done.stderr
+    assert get(outsider, "/prefixes")["state"] == "idle"
+
+
+def test_a_large_database_gets_a_hint_and_stays_healthy(outsider):
+    def has_hint():
+        return "database-memory" in [hint["code"] for hint in get(outsider, "/topology").get("hints", [])]
+
+    assert not has_hint()
+    with connect(outsider) as client:
+        run_all(client, [("SETRANGE", "large", 7_200_000, "x"), ("CONFIG", "SET", "maxmemory", "10mb")])
+        harness.wait_until(has_hint, 60, "the hint")
+        harness.wait_until(lambda: "martlet cluster prefixes" in martlet(outsider, "cluster", "status").stdout, 60, "its text")
+        harness.wait_until(lambda: martlet(outsider, "health", "--cluster").returncode == 0 and has_hint(), 60, "health")
+        run_all(client, [("DEL", "large")])
+    harness.wait_until(lambda: not has_hint(), 60, "the hint is gone")
+
+
+def test_names_a_node_that_did_not_answer(nodes, outsider):
+    lost = get(outsider, "/topology")["node"]
+    other = next(node for node in nodes.nodes if node["number"] != outsider["number"])
+    nodes.kill(outsider["number"])
+    report = json.loads(martlet(other, "cluster", "prefixes", "--seconds", "1", "--json").stdout)
+    assert lost in report["incomplete"] and lost in report["notes"][0]
