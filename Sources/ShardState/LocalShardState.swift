@@ -109,15 +109,14 @@ package final class LocalShardState {
         storedAudience.send(kind, detail: topic.rawValue, channel: channel, text: text, work: &work)
     }
 
-    /// Executes an entry's `PUBLISH` or `SPUBLISH`.
+    /// Writes the reply to a `PUBLISH` or `SPUBLISH`, for which ``send(_:_:channel:text:work:)`` has returned `count`.
     @inline(always)
-    package func publish(
-        _ request: borrowing Request, _ topic: TopicKind, isForReceiptOnly: Bool, work: inout Int,
+    package func answer(
+        _ count: Int, _ topic: TopicKind, channel: Span<UInt8>, isForReceiptOnly: Bool,
         into reply: inout ReplyWriter
     ) {
-        let count = send(.message, topic, channel: request[1], text: request[2], work: &work)
         guard isForReceiptOnly, storedAudience.term == nil else { return reply.integer(count) }
-        UncountedReply.write(topic, channel: request[1], into: &reply)
+        UncountedReply.write(topic, channel: channel, into: &reply)
     }
 
     /// Publishes a write's keyspace events.

@@ -372,7 +372,9 @@ struct EntryApplier {
                 work: &services.executor.workInTurn)
             let reply = services.beginReplyInPlace(
                 hasClients ? operations[applying.operation].ticket : nil, tag: tag)
-            services.writer.integer(count)
+            local.answer(
+                count, kind, channel: request[1],
+                isForReceiptOnly: tag.isSet && reply.recipient == nil, into: &services.writer)
             if hasClients {
                 applying.operation &+= 1
                 services.countCall(

@@ -20,8 +20,10 @@ extension CommandExecutor {
         guard let local = machine.local else { preconditionFailure("a worker publishes") }
         switch command {
         case .publish, .publishSharded:
-            local.publish(
-                request, command.kind, isForReceiptOnly: isForReceiptOnly, work: &workInTurn,
+            let count = local.send(
+                .message, command.kind, channel: request[1], text: request[2], work: &workInTurn)
+            local.answer(
+                count, command.kind, channel: request[1], isForReceiptOnly: isForReceiptOnly,
                 into: &reply)
         case .doubt, .doubtSharded:
             reply.integer(
