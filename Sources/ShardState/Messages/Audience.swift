@@ -120,6 +120,8 @@ package struct Audience {
 
     /// Gives signs of life while the replica leads, and forgets the loops that give none.
     package mutating func tick(isLeader: Bool, now: Instant) {
+        // A leader that has stepped down may be elected again before it applies another entry.
+        if !isLeader { returning.endTerm() }
         returning.tick(now: now)
         guard term != nil, now.milliseconds(since: lastBeatAt) >= FeedTimes.beat else { return }
         lastBeatAt = now
