@@ -12,6 +12,7 @@ import Testing
         ("rq:job:deadbeef-1234", "rq:job:*"), ("sess:secret:data", "sess:*"),
         ("shop2_database_queues:default", "shop2_database_queues:*"),
         ("ab-Xk3+9Qz:item", "ab-Xk3+9Qz:*"), ("user12345", "user*"), ("celery", "celery"),
+        ("celery\u{6}\u{16}3", "celery"),
         ("\u{1}\u{2}:a", "(binary)"), ("<b>:1", "(other)"), ("", "(other)"),
     ]
 

@@ -127,7 +127,7 @@ def test_counts_each_request_once_wherever_it_arrives(nodes):
         def traffic():
             for client in clients:
                 run_all(client, [("GET", f"sess:{rest}") for rest in STORED["sess:"]])
-                run_all(client, [("EVAL", "return redis.call('DEL', KEYS[1])", 1, f"limit:{number}") for number in range(40)])
+                run_all(client, [("EVAL", "return redis.call('DEL', KEYS[1])", 1, f"limit:{rest}") for rest in uuids(40)])
                 run_all(client, [("SELECT", 1), ("GET", "elsewhere:1"), ("EVAL", "return 1", 1, "elsewhere:1"), ("SELECT", 0)])
 
         report, rows = observe(nodes.nodes[1], traffic)

@@ -53,7 +53,9 @@ struct KeyPrefix: Hashable, Sendable {
 
     /// The prefixes of a sampled name, shortest first.
     static func path(of sampled: [UInt8]) -> [KeyPrefix] {
-        let name = sampled.prefix(KeySamples.nameByteLimit)
+        var name = sampled.prefix(KeySamples.nameByteLimit)
+        // Celery appends these bytes and a digit to a queue's name for each priority.
+        if name.suffix(3).dropLast() == [0x06, 0x16] { name = name.dropLast(3) }
         let whole = KeyPrefix(name, .key)
         if whole.isOfJobLibrary || isWord(name) && name.allSatisfy(isLowercase) { return [whole] }
         var path: [KeyPrefix] = []

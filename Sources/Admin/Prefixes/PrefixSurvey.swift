@@ -171,8 +171,8 @@ struct PrefixSurvey {
         }
         if omitsGroups { notes.append("Only the most frequent combinations are listed.") }
         notes.append(
-            "Figures by prefix are estimates, from a scan of \(report.scannedKeys) of \(counted(report.keys, "key")) and a "
-                + "sample of \(report.sampledRequests) of \(counted(report.requests, "request")). A key counts under its "
+            "Figures by prefix are estimates, from samples of \(counted(report.scannedKeys, "scanned key")) and "
+                + "\(counted(report.requests, "request")), so a small prefix may show 0. A key counts under its "
                 + "longest listed prefix. Rare requests can be missed, so check the advice against the application."
         )
         let spread = report.prefixes.filter { $0.advice == PrefixAdvice.Verdict.spread.rawValue }

@@ -29,7 +29,10 @@ struct ClusterPrefixesCommand: ParsableCommand {
                 .usage,
                 "--seconds \(seconds): expected \(allowed.lowerBound) to \(allowed.upperBound)")
         }
-        let (client, request) = (try admin.client(), PrefixRequest(seconds: seconds))
+        var patient = try admin.client()
+        // The node may be overloaded, and one late answer would waste the observation.
+        patient.timeoutSeconds = 30
+        let (client, request) = (patient, PrefixRequest(seconds: seconds))
         try waitFor { try await client.request(request) }
         if !json { Console.error("Observing database 0 for \(seconds) s ...") }
         var progress = try waitFor { try await client.prefixes() }
