@@ -182,7 +182,9 @@ package struct Audience {
         canTrack: (Span<UInt8>) -> Bool
     ) {
         if chunk.isPresence { return returning.expect(address.origin, now: now) }
-        if chunk.offset == 0 {
+        // A former leader keeps its listeners until its term's last messages are applied and counted.
+        let keepsListeners = isResumable && !isLeader
+        if chunk.offset == 0, !keepsListeners {
             removeListeners { $0.address.origin == address.origin }
             if term != nil, isLeader {
                 let feed = FeedEnd(group: chunk.group, attempt: chunk.attempt)
@@ -203,7 +205,7 @@ package struct Audience {
         while let record = FeedRecord(bytes, at: offset) {
             let first = exchange(&offset, with: record.end)
             guard record.kind != .leave else {
-                removeListener(at: index)
+                if !keepsListeners { removeListener(at: index) }
                 return
             }
             let name = bytes.extracting(record.name)
