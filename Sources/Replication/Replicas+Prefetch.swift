@@ -193,7 +193,7 @@ extension CommandAhead {
     @inline(never)
     static func prefetch(
         of payload: Span<UInt8>, from offset: Int, count: Int, on machine: StateMachine,
-        into ahead: inout RequestsAhead<CommandAhead>, by executor: borrowing CommandExecutor
+        into ahead: inout RequestsAhead<CommandAhead>, by table: borrowing DispatchTable
     ) {
         var keys = KeysAhead()
         var recent = RecentCommands()
@@ -209,7 +209,7 @@ extension CommandAhead {
             if command.kind == .request, count == 1 {
                 parsed = ahead.parse(bytes, by: parser)
             } else if command.kind == .request {
-                parsed = recent.parse(bytes, into: &ahead, by: parser, executor.table)
+                parsed = recent.parse(bytes, into: &ahead, by: parser, table)
                 let key: Argument?
                 if parsed.isKept {
                     let request = ahead.request(parsed, in: bytes)
@@ -218,10 +218,10 @@ extension CommandAhead {
                     key =
                         facts.hasPlainKey
                         ? request.arguments[1]
-                        : executor.table.keyToPrefetch(
+                        : table.keyToPrefetch(
                             of: request, row: Int(facts.row), &hasStreams)
                 } else {
-                    key = executor.table.keyToPrefetch(of: bytes, &hasStreams)
+                    key = table.keyToPrefetch(of: bytes, &hasStreams)
                 }
                 if let key {
                     let name = bytes.extracting(

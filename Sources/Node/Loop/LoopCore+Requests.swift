@@ -121,15 +121,14 @@ extension LoopCore {
         guard bytes.count <= arrivalByteLimit,
             services.connections[index].partial.isEmpty
         else { return false }
+        let database = services.connections[index].database
         var frame = RequestFrame()
         guard
             case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
                 bytes, into: &frame), frame.count > 1,
-            byteCount == bytes.count
-                || followerReads.follower(for: index, replicas, services) != nil
+            byteCount == bytes.count || followerReads.follower(of: database, replicas) != nil
         else { return false }
         let request = Request(bytes: bytes.extracting(first: byteCount), frame: frame)
-        let database = services.connections[index].database
         let name = request[1]
         let slot = database.slot ?? SlotID(key: name)
         var hints = RequestHints(slot: database.isSharded ? slot : nil)

@@ -18,8 +18,8 @@ extension LoopCore {
         {
             return .wait(.leader(.directory))
         }
-        if let rights = services.connections[index].rights,
-            !services.connections[index].transaction.isExecuting,
+        let rights = services.connections[index].rights
+        if let rights, !services.connections[index].transaction.isExecuting,
             let error = Permissions.refusal(
                 of: request, row: found, by: rights, index, now: now, subscribers, &services)
         {

@@ -46,17 +46,16 @@ struct FollowerReads: ~Copyable {
         _ index: SessionIndex, before input: Span<UInt8>, now: Moment,
         _ replicas: borrowing Replicas, _ services: inout LoopServices
     ) -> Bool {
-        guard let shard = follower(for: index, replicas, services) else { return false }
+        let database = services.connections[index].database
+        guard let shard = follower(of: database, replicas) else { return false }
         return suspend(index, before: input, on: shard, now: now, &services)
     }
 
-    /// The follower of the session's database, unless its input is being executed at a read index.
+    /// The follower of a numbered database, unless input is being executed at a read index.
     @inline(always)
-    func follower(
-        for index: SessionIndex, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
-    ) -> ShardIndex? {
-        guard let slot = services.connections[index].database.slot,
-            let shard = replicas.shard(of: slot), !replicas.shards[shard].isLeader, grant == nil,
+    func follower(of database: DatabaseID, _ replicas: borrowing Replicas) -> ShardIndex? {
+        guard let slot = database.slot, let shard = replicas.shard(of: slot),
+            !replicas.shards[shard].isLeader, grant == nil,
             replicas.shards[shard].level >= ApplyLevel.followerReads
         else { return nil }
         return shard

@@ -212,10 +212,12 @@ struct EntryApplier {
                 applying.operation += 1
             } else if applying.number < applying.commandCount {
                 if ahead.isUsedUp {
-                    CommandAhead.prefetch(
-                        of: bytes, from: applying.offset,
-                        count: applying.commandCount - applying.number, on: machine, into: &ahead,
-                        by: services.executor)
+                    services.execute { executor, _ in
+                        CommandAhead.prefetch(
+                            of: bytes, from: applying.offset,
+                            count: applying.commandCount - applying.number, on: machine,
+                            into: &ahead, by: executor.table)
+                    }
                 }
                 if let row = ahead.peek()?.note.plainRow, row >= 0 {
                     let count = runEqualWrites(

@@ -114,7 +114,8 @@ extension ExecutionServices where Self: ~Copyable {
         _ context: inout ExecutionContext,
         for session: SessionIndex?
     ) -> Int? {
-        let found = row >= 0 ? row : executor.table.find(request) ?? -1
+        var found = row
+        if row < 0 { execute { executor, _ in found = executor.table.find(request) ?? -1 } }
         guard found >= 0, executor.table.rows[found].acceptsCount(request.count) else {
             writer.error(unreadableRequestText)
             return nil

@@ -19,7 +19,7 @@ protocol ExecutionServices: ~Copyable {
     /// Whether the request's client is on the event loop that has handed it to this worker.
     var worksForClient: Bool { get }
 
-    /// Lends both parts at once, which two properties of a protocol can't.
+    /// Lends both parts at once, which two properties of a protocol can't. Outside it, passing on `executor.table` may copy the table.
     mutating func execute(_ body: (inout CommandExecutor, inout ReplyWriter) -> Void)
     /// Runs `body` only on an event loop. It must not change replicated state.
     mutating func onLoop(_ body: (inout LoopServices) -> Void)

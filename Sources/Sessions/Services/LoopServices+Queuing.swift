@@ -32,7 +32,8 @@ extension LoopServices {
     package func refusal(
         of location: KeyLocation, for index: SessionIndex
     ) -> CommandError? {
-        guard let others = connections[index].transaction.destination, location != others
+        // The subscript of `connections` would allocate here.
+        guard let others = connections.sessions[index].transaction.destination, location != others
         else { return nil }
         guard location.database == others.database else {
             let keys =
