@@ -21,7 +21,9 @@ struct RedisTranslation: Sendable {
     /// The last directive of each name, which overrides earlier ones.
     private let last: [String: RedisDirective]
 
-    private static let cumulativeNames = ["user", "client-output-buffer-limit"]
+    private static let cumulativeNames = [
+        "user", "client-output-buffer-limit", "rename-command", "loadmodule",
+    ]
     /// These stay per node, so that nodes of different sizes can have different limits.
     private static let settingKeys = [
         "maxmemory": "limits.max-memory", "maxclients": "limits.max-clients",
