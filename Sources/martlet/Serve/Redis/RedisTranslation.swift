@@ -243,7 +243,9 @@ struct RedisTranslation: Sendable {
             try user.change(by: rules, allowsChannels: false, setting: nil)
         } catch {
             // The error quotes the rule, which may be a password.
-            let position = arguments.dropFirst().firstIndex { error.text.contains("'\($0)'") }
+            let position = arguments.dropFirst().firstIndex {
+                error.text.firstRange(of: "'\($0)'") != nil
+            }
             let reason = error.text.firstMatch(of: /': ([^:]+)$/).map { " (\($0.1))" } ?? ""
             throw directive.error(
                 found: "an error in \(position.map { "rule \($0)" } ?? "the rules")\(reason)",
