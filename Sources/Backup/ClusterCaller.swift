@@ -121,7 +121,9 @@ final class ClusterCaller: ShardSource {
     }
 
     /// Sends a `BACKUP.WRITE … NX` and waits for its result.
-    func writeIfAbsent(_ words: [[UInt8]], slot: SlotID) throws(BackupFailure) -> RestoreResult {
+    func writeIfAbsent(_ words: [[UInt8]], slot: SlotID, isCounted: Bool = true)
+        throws(BackupFailure) -> RestoreResult
+    {
         pace(words.reduce(0) { $0 + $1.count })
         var reply = try ask(words, slot: slot)
         for _ in 1..<Self.attemptLimit {
@@ -131,7 +133,7 @@ final class ClusterCaller: ShardSource {
         guard let result = reply.text.flatMap(RestoreResult.init) else {
             throw Self.unexpected(reply, to: "key \(quoted(key: words[2]))")
         }
-        skipped.count(reply)
+        if isCounted { skipped.count(reply) }
         return result
     }
 

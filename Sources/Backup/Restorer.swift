@@ -129,6 +129,8 @@ package enum Restorer {
             reportedByteCount = writer.progress.byteCount
             report(writer.progress)
         }
+        var claimed: [SnapshotPieces.Piece] = []
+        var replaced: [String] = []
         try explaining("The restore is not complete. \(consequence)") { () throws(BackupFailure) in
             for pass in Pass.all(
                 claimingStreams: caller.keepsExisting && selection.hasShardedStreams)
@@ -139,12 +141,27 @@ package enum Restorer {
                         return
                     }
                     guard pass == .streamNames else { return try write(piece, of: database) }
-                    if selection.contains(piece, in: database), try !writer.claim(stream: piece) {
+                    guard selection.contains(piece, in: database) else { return }
+                    if try writer.claim(stream: piece) {
+                        claimed.append(piece)
+                    } else {
                         selection.remove(stream: piece)
                     }
                 }
                 try caller.waitForAll()
+                for piece in claimed where pass == .partitions {
+                    if try !writer.isIntact(stream: piece) {
+                        replaced.append(quoted(key: piece.key))
+                    }
+                }
             }
+        }
+        guard replaced.isEmpty else {
+            throw .unavailable(
+                "clients deleted or recreated these sharded streams before their entries were restored: "
+                    + replaced.joined(separator: ", ")
+                    + ". All other keys are restored. Stop those clients, save and delete the streams, and run the command again"
+            )
         }
         let evicted = try caller.evictedKeyCounts().reduce(0) {
             $0 + $1.value - before[$1.key, default: $1.value]
