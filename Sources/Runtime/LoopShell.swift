@@ -100,6 +100,7 @@ final class LoopShell {
         self.core = core
         servingLoopCount = context.loopCount
         secrets = context.secrets
+        if !context.configuration.declared.users.isEmpty { self.core.noteDeclaredUsers() }
     }
 
     deinit { reference?.shell = nil }

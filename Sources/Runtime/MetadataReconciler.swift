@@ -20,6 +20,8 @@ struct MetadataReconciler {
         case parameters([(wanted: ParameterValue, fallback: String)])
         case user(UserWish.Kind)
         case password([UInt8])
+        /// The default user is no longer declared. It falls back to this node's password, if there is one.
+        case defaultUser(password: [UInt8]?)
     }
 
     private enum State: Equatable {
@@ -60,13 +62,15 @@ struct MetadataReconciler {
         steps = [Self.parameterStep(entries + removed, declared, settings)]
         for entry in removed where entry.hasPrefix(Self.userPrefix) {
             let name = UserName(Array(entry.utf8.dropFirst(Self.userPrefix.utf8.count)))
-            steps.append(.user(.remove([name])))
+            steps.append(
+                name == .standard
+                    ? .defaultUser(password: settings.passwordBytes) : .user(.remove([name])))
         }
         for (name, rules) in declared.users {
             steps.append(.user(.set(name, rules: [Array("reset".utf8)] + rules)))
         }
         if declared.users[.standard] == nil, (entries + removed).contains(Self.passwordEntry) {
-            steps.append(settings.passwordBytes.map(Step.password) ?? .user(.remove([.standard])))
+            steps.append(settings.passwordBytes.map(Step.password) ?? .defaultUser(password: nil))
         }
     }
 
@@ -141,6 +145,16 @@ struct MetadataReconciler {
             try? wanted.change(by: rules, allowsChannels: false, setting: nil)
             return wanted.words == present.words
                 ? nil : change(for: .user(.set(.standard, rules: rules)), in: metadata)
+        case .defaultUser where metadata.nodes.count == 1:
+            return change(for: .user(.remove([.standard])), in: metadata)
+        case .defaultUser(let password):
+            // Removing its record would open the nodes that have no password of their own.
+            guard let password else { return nil }
+            let rules =
+                ["reset", "on", "~*", "&*", "+@all"].map { Array($0.utf8) } + [
+                    [UInt8(ascii: ">")] + password
+                ]
+            return change(for: .user(.set(.standard, rules: rules)), in: metadata)
         case .user(let kind):
             let wish = UserWish(kind: kind, setting: nil)
             let edits = try? wish.edits(of: metadata)

@@ -32,7 +32,7 @@ extension NodeSettings {
                     found: "nopass for the default user, which would disable its password",
                     expected: "either nopass or a password"))
         }
-        if defaultUser != .protected { checkOpenAccess(refuse) }
+        if defaultUser != .protected || unlocksDefaultUser { checkOpenAccess(refuse) }
         checkTiming(refuse)
         checkTLS(refuse)
         return problems

@@ -1,5 +1,6 @@
 """A node starts with the command lines, configuration files and data directories of redis-server."""
 import contextlib
+import fcntl
 import os
 import re
 import shlex
@@ -63,6 +64,7 @@ def connect(port=0, **options):
     ("redis-server --save 60 1 --loglevel warning --protected-mode no", "--save: no RDB file"),
     ("valkey-server '--requirepass s3cret' --save '' --appendonly no", "--appendonly: has no effect"),
     ("--user default on >s3cret ~* +@all -flushall --slowlog-log-slower-than -1", "applied: slowlog-log-slower-than, user"),
+    ("--requirepass s3cret --user default on >s3cret2", "--requirepass: has no effect"),
     ("redis-server --bind 127.0.0.1", "applied: bind"),
 ])
 def test_compose_commands(command, expected):
@@ -72,6 +74,7 @@ def test_compose_commands(command, expected):
 
 @pytest.mark.parametrize("flags, expected", [
     ("--appendonly yes", "martlet serve --insecure"),
+    ("--user default on >s3cret --security.unlock true", "without a password"),
     ("--requirepass ''", "without a password"),
     ("--user default on nopass +@all", "without a password"),
     ("--requirepass s3cret --user default on nopass", "either nopass or a password"),
@@ -122,6 +125,22 @@ def test_clients_wait_for_the_declared_users(port):
         assert client.socket.recv(100).startswith(b"-NOAUTH")
         assert client.run("AUTH", "app", "s3cret") == b"+OK\r\n"
         assert client.run("GET", "other").startswith(b"-NOPERM")
+        assert b"edit the file" in client.run("ACL", "SAVE")
+
+
+def test_a_restart_of_one_node_does_not_open_the_others(port):
+    def line(number, access):
+        first = port + 3 * number
+        seeds = ",".join(f"127.0.0.1:{port + 10000 + 3 * peer}" for peer in range(3))
+        return (f"--dir={number} --port {first} --listen.cluster 127.0.0.1:{first + 1} --listen.admin 127.0.0.1:{first + 2} "
+                f"--listen.peer 127.0.0.1:{first + 10000} --cluster.seeds {seeds} --cluster.secret {'x' * 32} {access}")
+
+    user = "--user default on >s3cret ~* +@all"
+    with running(line(0, user), until=""), running(line(1, user), until=""), first_client(port) as other:
+        with running(line(2, user)), first_client(port + 3) as third:
+            assert other.run("AUTH", "s3cret") == third.run("AUTH", "s3cret") == b"+OK\r\n"
+        with running(line(2, "--requirepass s3cret2")):
+            wait_until(lambda: other.run("AUTH", "s3cret2") == b"+OK\r\n", 30, "the new password applies everywhere")
 
 
 def test_a_restart_applies_changed_and_removed_directives(port):
@@ -161,6 +180,10 @@ def test_redis_data_is_imported_once_or_refused(port):
     Path("appendonlydir/appendonly.aof.1.incr.aof").write_bytes(harness.request(["SET", "key", "newer"]))
     assert_refused("", "SHUTDOWN SAVE")
     shutil.rmtree("appendonlydir")
+    other_import = os.open(".", os.O_RDONLY)
+    fcntl.flock(other_import, fcntl.LOCK_EX)
+    assert run(line)[0] == 73 and not Path("import-incomplete").exists()
+    os.close(other_import)
     with running(line):
         client = connect(port, password="s3cret")
         assert client.ttl("key") > 0 and client.getset("key", "new") == "old"

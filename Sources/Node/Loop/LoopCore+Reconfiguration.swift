@@ -46,6 +46,8 @@ extension LoopCore {
         changes.answerApplied(&services)
     }
 
+    package mutating func noteDeclaredUsers() { access.hasDeclaredUsers = true }
+
     mutating func adoptUsers(now: Moment) {
         if access.followMetadata(&services) {
             for index in services.socketSessions { adoptUser(of: index, now: now) }

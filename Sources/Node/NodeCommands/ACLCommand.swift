@@ -86,6 +86,10 @@ enum ACLCommand {
             throw CommandError(
                 "ERR This Redis instance is not configured to use an ACL file. The cluster keeps its users: send "
                     + "each line of the file as ACL SETUSER")
+        case "save" where access.hasDeclaredUsers:
+            throw CommandError(
+                "ERR Martlet does not write the ACL file or redis.conf, and the next start resets the users that they declare: "
+                    + "edit the file. All other users are saved already")
         case "save": services.connections.writer.ok()
         case "whoami":
             services.connections.writer.bulk(

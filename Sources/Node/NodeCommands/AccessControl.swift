@@ -18,6 +18,8 @@ struct AccessControl {
 
     private let addressOnly = AddressOnly()
     private(set) var users: UserTable
+    /// Whether each start of this node resets some users to their Redis directives.
+    var hasDeclaredUsers = false
     private(set) var knowledge = UserKnowledge.none
     /// Without a leader, a restarted node can't tell which entries were committed, so its whole log counts.
     private var recovered: (epoch: UInt64, users: SortedMap<UserName, UserRecord>)?

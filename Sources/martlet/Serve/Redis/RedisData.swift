@@ -74,6 +74,15 @@ struct RedisData {
                         + "start the node, and run 'martlet import' on it")
             }
             try FileSystem.makeFolder(settings.dataDirectory)
+            // The node's own lock covers neither the marker's creation nor its removal.
+            let lock = unsafe open(settings.dataDirectory, O_RDONLY | O_CLOEXEC)
+            guard lock >= 0 else { throw SystemError.last("open \(settings.dataDirectory)") }
+            defer { close(lock) }
+            guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK,
+                Self.hasContents(markerPath) || Self.isNewNode(in: settings.dataDirectory)
+            else {
+                throw CommandFailure(.folder, "another process is using \(settings.dataDirectory)")
+            }
             try FileSystem.replace(markerPath, with: Self.marker(for: path))
             let outcome = try run(importer, log: log)
             if let refusal = outcome.refusedLibraries.first {

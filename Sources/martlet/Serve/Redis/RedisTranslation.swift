@@ -44,6 +44,13 @@ struct RedisTranslation: Sendable {
                 problems += error.problems
             }
         }
+        if declared.users[.standard] != nil, let password = last["requirepass"],
+            applied.remove(password.name) != nil
+        {
+            warnings.append(
+                "\(password.location): has no effect; the rules of \"user default\" set its passwords"
+            )
+        }
     }
 
     var summary: [String] {
