@@ -142,7 +142,8 @@ def sample(name, nodes):
     keys = [key for key in EXPECTED[name]["keys"] if key["type"] in TYPES]
     others = [key["key"] for key in EXPECTED[name]["keys"] if key["type"] not in TYPES]
     said = run(nodes, SAMPLES / name, status=BAD_DATA if others else 0)
-    assert f"\n{len(keys)} keys are imported, and equal" in said, said
+    count = "1 key is" if len(keys) == 1 else f"{len(keys)} keys are"
+    assert f"\n{count} imported, and equal" in said, said
     assert all(f"'{other}' in database 0" in said for other in others), said
     clients = {database: plain(nodes, database) for database in {key["db"] for key in keys}}
     assert sum(one.dbsize() for one in clients.values()) == len(keys)
