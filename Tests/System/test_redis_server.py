@@ -130,14 +130,14 @@ def test_clients_wait_for_the_declared_users(port):
 
 def test_a_restart_of_one_node_does_not_open_the_others(port):
     def line(number, access):
-        first = port + 3 * number
-        seeds = ",".join(f"127.0.0.1:{port + 10000 + 3 * peer}" for peer in range(3))
-        return (f"--dir={number} --port {first} --listen.cluster 127.0.0.1:{first + 1} --listen.admin 127.0.0.1:{first + 2} "
+        first = port + number
+        seeds = ",".join(f"127.0.0.1:{port + 10000 + peer}" for peer in range(3))
+        return (f"--dir={number} --port {first} --listen.cluster 127.0.0.1:{first + 40} --listen.admin 127.0.0.1:{first + 80} "
                 f"--listen.peer 127.0.0.1:{first + 10000} --cluster.seeds {seeds} --cluster.secret {'x' * 32} {access}")
 
     user = "--user default on >s3cret ~* +@all"
     with running(line(0, user), until=""), running(line(1, user), until=""), first_client(port) as other:
-        with running(line(2, user)), first_client(port + 3) as third:
+        with running(line(2, user)), first_client(port + 1) as third:
             assert other.run("AUTH", "s3cret") == third.run("AUTH", "s3cret") == b"+OK\r\n"
         with running(line(2, "--requirepass s3cret2")):
             wait_until(lambda: other.run("AUTH", "s3cret2") == b"+OK\r\n", 30, "the new password applies everywhere")
