@@ -138,6 +138,23 @@ def test_selection_and_sharded_streams(nodes, client, connect):
     assert "select no key" in martlet("restore", "-", connect, "--replace", "--db", 9, stdin=saved, status=64)
 
 
+def test_a_stream_that_a_client_replaces_fails_the_restore(nodes, client, connect):
+    creation = "STREAM.SET jobs PARTITIONS 4 BY user"
+    client.execute_command(creation)
+    client.xadd("jobs", {"user": 1})
+    saved = backup(connect)
+    client.flushall()
+
+    def recreate(words, _):
+        if words[2:3] == [b"jobs"]:
+            client.execute_command(creation)
+    with relay(nodes, recreate) as relayed:
+        assert "'jobs'" in martlet("restore", "-", relayed, "--keep-existing", stdin=saved, status=69)
+    client.delete("jobs")
+    martlet("restore", "-", connect, "--keep-existing", stdin=saved)
+    assert client.xlen("jobs") == 1
+
+
 def test_ttls_are_extended_on_request(client, connect):
     def deadlines():
         return [client.pexpiretime("small"), client.pexpiretime("large"), client.execute_command("HPEXPIRETIME", "hash", "FIELDS", 1, "f")[0]]
