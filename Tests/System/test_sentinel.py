@@ -310,10 +310,16 @@ def test_an_older_local_cluster_keeps_its_ports():
 
 
 @pytest.mark.parametrize("setting, complaint", [
-    ("listen.sentinel=127.0.0.1:6379", "another port than listen.plain"), ("listen.sentinel=0.0.0.0:26379", "advertise.sentinel"),
+    ("listen.sentinel=127.0.0.1:6379", "another port than listen.plain"),
     ("listen.replica=127.0.0.1:6379", "another port than listen.plain"), ("listen.replica=0.0.0.0:6380", "without a password"),
     ("advertise.replica=127.0.0.1:6379", "another address than the standalone port"),
     *((f"sentinel.master-name={names}", "different names") for names in ("a,a", "a,", "a b", "[]"))])
 def test_contradictory_settings_are_refused(setting, complaint):
     done = subprocess.run([MARTLET, "serve", "--check", f"--{setting}"], capture_output=True, text=True)
     assert done.returncode != 0 and complaint in done.stderr
+
+
+def test_a_wildcard_listener_needs_an_advertised_host_in_a_cluster():
+    done = subprocess.run([MARTLET, "serve", "--check", "--listen.sentinel=0.0.0.0:26379", f"--cluster.secret={'x' * 32}",
+                           "--cluster.seeds=127.0.0.1:17000,127.0.0.1:17001,127.0.0.1:17002"], capture_output=True, text=True)
+    assert done.returncode != 0 and "advertise.host" in done.stderr and "listen.sentinel" in done.stderr
