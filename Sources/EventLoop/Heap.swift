@@ -50,7 +50,7 @@ package struct HugePages: Sendable {
         let before = end
         end = UInt(martlet_heap_end())
         guard end > before else { return }
-        let page: UInt = 4096
+        let page = UInt(getpagesize())
         _ = martlet_advise_huge_pages(before & ~(page - 1), end & ~(page - 1))
     }
 }

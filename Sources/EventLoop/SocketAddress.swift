@@ -61,7 +61,7 @@ package struct SocketAddress: Sendable {
         unsafe withPointer { pointer in
             var text = [CChar](repeating: 0, count: 64)
             unsafe uv_ip_name(pointer, &text, text.count)
-            let bytes = text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
+            let bytes = text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }
             var host = String(decoding: bytes, as: UTF8.self)
             if host.hasPrefix("::ffff:"), host.contains(".") { host.removeFirst(7) }
             return Address(host: host, port: unsafe port(of: pointer))

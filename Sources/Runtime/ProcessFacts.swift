@@ -17,7 +17,7 @@ extension HostFacts {
         return HostFacts(
             processID: Int(getpid()), system: parts.joined(separator: " "),
             executable: String(
-                decoding: path.prefix(max(0, byteCount)).map { UInt8(bitPattern: $0) },
+                decoding: path.prefix(max(0, byteCount)).map { UInt8(truncatingIfNeeded: $0) },
                 as: UTF8.self),
             memoryByteCount: machineMemoryByteCount(),
             startupByteCount: ProcessUsage.current()?.residentByteCount ?? 0)

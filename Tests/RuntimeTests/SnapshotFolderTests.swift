@@ -96,7 +96,7 @@ import Testing
         try FileSystem.names(in: "/proc/self/fd").count { name in
             var target = [CChar](repeating: 0, count: 4096)
             let byteCount = unsafe readlink("/proc/self/fd/" + name, &target, target.count)
-            let bytes = target.prefix(max(0, byteCount)).map { UInt8(bitPattern: $0) }
+            let bytes = target.prefix(max(0, byteCount)).map { UInt8(truncatingIfNeeded: $0) }
             return String(decoding: bytes, as: UTF8.self).hasPrefix(path + "/")
         }
     }

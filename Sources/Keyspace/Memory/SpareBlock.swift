@@ -5,6 +5,7 @@
 @safe package struct SpareBlock: ~Copyable {
     /// A smaller block isn't worth the trouble.
     static let smallestByteCount = 256 << 10
+    /// The smallest page size of any platform, so this stride touches every page.
     private static let pageByteCount = 4096
 
     private var base: UnsafeMutableRawPointer?
