@@ -97,7 +97,7 @@ def prometheus(nodes):
     page = metrics(nodes)
     require("promtool")
     accepts("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
-    # It would rather have seconds than the days that the status and the alert count in.
+    # promtool objects to the unit of this released metric, which has a counterpart in seconds.
     accepts("promtool", "check", "metrics", input=page.replace("martlet_tls_certificate_days", "martlet_tls_certificate_left"))
 
 

@@ -148,6 +148,7 @@ def test_tls(nodes, tmp_path):
         assert client_of(secure, ssl=True, ssl_cert_reqs="none").set("secure", 1)
         assert "certificate expires within 3 days" in secure.log()
         assert metric(secure.admin, "martlet_proxy_tls_certificate_days") == 2
+        assert 2 < (metric(secure.admin, "martlet_proxy_tls_certificate_expiry_timestamp_seconds") - time.time()) / 86400 <= 3
         alerted = re.findall(r"martlet_proxy_\w+", (harness.ROOT / "deploy/prometheus/alerts.yml").read_text())
         assert alerted and all(metric(secure.admin, name) is not None for name in alerted)
 

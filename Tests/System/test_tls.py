@@ -223,6 +223,7 @@ def renewed(nodes, authority):
     warned("expires within 10 days")
     assert [subject(authority, port) for port in ports] == ["next"] * 3
     assert metric(nodes.nodes[1], "tls_certificate_days") == 9 and len(status(nodes.nodes[0])["warnings"]) == 3
+    assert 9 < (metric(nodes.nodes[1], "tls_certificate_expiry_timestamp_seconds") - time.time()) / 86400 <= 10
     wait_until(lambda: all(checker.done > 350 for checker in checkers), 30, "load")
     for checker in checkers:
         checker.finish()

@@ -10,6 +10,8 @@ package struct NodeMeasures: Sendable {
     package var folder: FolderMeasures?
     /// See ``Credentials/certificateDayCount(now:)``.
     package var certificateDayCount: Int?
+    /// See ``Credentials/certificateEnd``.
+    package var certificateEnd: Int64?
     /// `nil` unless the node is starting or catching up.
     package var progress: CatchUpProgress?
     /// `nil` unless the node accepts proxies.
@@ -67,6 +69,13 @@ package struct FolderMeasures: Equatable, Sendable {
 }
 
 extension MetricsText {
+    static func add(certificateEnd: Int64?, to page: inout MetricsPage) {
+        guard let certificateEnd else { return }
+        page.gauge(
+            "tls_certificate_expiry_timestamp_seconds", Int(certificateEnd),
+            "Unix time at which the TLS certificate expires.")
+    }
+
     static func add(_ node: NodeMeasures, to page: inout MetricsPage) {
         page.gauge(
             "ready", node.isReady ? 1 : 0,
@@ -92,6 +101,7 @@ extension MetricsText {
                 "tls_certificate_days", days,
                 "Whole days until the node's certificate expires; 0 from its last day on.")
         }
+        add(certificateEnd: node.certificateEnd, to: &page)
         if let byteCount = node.droppedHistoryByteCount {
             page.counter(
                 "retention_dropped_bytes_total", byteCount,

@@ -26,7 +26,7 @@ extension MetricsText {
     /// A proxy's metrics. Commands are counted by the nodes that execute them.
     package static func page(
         ofProxy status: ProxyStatus, _ report: LoopReport, _ process: ProcessMeasures,
-        name: String, version: String, certificateDayCount: Int?
+        name: String, version: String, certificateDayCount: Int?, certificateEnd: Int64?
     ) -> String {
         var page = MetricsPage(instance: name)
         // A prefix of their own keeps proxies out of the nodes' alerts and dashboards.
@@ -59,6 +59,7 @@ extension MetricsText {
                 "tls_certificate_days", certificateDayCount,
                 "Whole days until the proxy's certificate expires; 0 from its last day on.")
         }
+        add(certificateEnd: certificateEnd, to: &page)
         addClients(report, to: &page)
         add(process, to: &page)
         return page.text

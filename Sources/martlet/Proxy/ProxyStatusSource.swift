@@ -29,7 +29,8 @@ struct ProxyStatusSource: StatusSource {
         else { throw RuntimeStatusSource.NoAnswer() }
         return MetricsText.page(
             ofProxy: try await status(), report, process, name: name, version: Martlet.version,
-            certificateDayCount: credentials.current.certificateDayCount)
+            certificateDayCount: credentials.current.certificateDayCount,
+            certificateEnd: credentials.current.context?.expiry)
     }
 
     func report() throws -> StatusReport { throw noAdminAPI }

@@ -78,6 +78,7 @@ struct RuntimeStatusSource: StatusSource {
         node.proxies = proxies
         node.droppedHistoryByteCount = runtime.droppedHistoryByteCount
         node.certificateDayCount = credentials.current.certificateDayCount
+        node.certificateEnd = credentials.current.context?.expiry
         return MetricsText.page(reports, node, version: Martlet.version)
     }
 
