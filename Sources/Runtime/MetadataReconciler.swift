@@ -22,6 +22,8 @@ struct MetadataReconciler {
         case password([UInt8])
         /// The default user is no longer declared. It falls back to this node's password, if there is one.
         case defaultUser(password: [UInt8]?)
+        /// See ``DeclaredUsersMarker``.
+        case marker(isSet: Bool)
     }
 
     private enum State: Equatable {
@@ -72,6 +74,7 @@ struct MetadataReconciler {
         if declared.users[.standard] == nil, (entries + removed).contains(Self.passwordEntry) {
             steps.append(settings.passwordBytes.map(Step.password) ?? .defaultUser(password: nil))
         }
+        steps.append(.marker(isSet: !declared.users.isEmpty))
     }
 
     mutating func metadataCaughtUp() {
@@ -95,7 +98,7 @@ struct MetadataReconciler {
         if case .failed(let reason) = state { return .fail(reason) }
         guard state == .idle, metadata.isFormed, metadata.nodes[node] != nil else { return nil }
         while let step = steps.first {
-            if let wish = Self.change(for: step, in: metadata) {
+            if let wish = Self.change(for: step, in: metadata, as: node) {
                 let level = Self.level(for: wish)
                 guard metadata.level >= level else {
                     obstacle =
@@ -129,7 +132,9 @@ struct MetadataReconciler {
     }
 
     /// Returns `nil` if the metadata matches already, so that an unchanged node can restart on a full disk.
-    private static func change(for step: Step, in metadata: DirectoryState) -> DirectoryWish? {
+    private static func change(for step: Step, in metadata: DirectoryState, as node: NodeID)
+        -> DirectoryWish?
+    {
         switch step {
         case .parameters(let values):
             let changed = values.filter {
@@ -144,9 +149,9 @@ struct MetadataReconciler {
             var wanted = present
             try? wanted.change(by: rules, allowsChannels: false, setting: nil)
             return wanted.words == present.words
-                ? nil : change(for: .user(.set(.standard, rules: rules)), in: metadata)
+                ? nil : change(for: .user(.set(.standard, rules: rules)), in: metadata, as: node)
         case .defaultUser where metadata.nodes.count == 1:
-            return change(for: .user(.remove([.standard])), in: metadata)
+            return change(for: .user(.remove([.standard])), in: metadata, as: node)
         case .defaultUser(let password):
             // Removing its record would open the nodes that have no password of their own.
             guard let password else { return nil }
@@ -154,7 +159,11 @@ struct MetadataReconciler {
                 ["reset", "on", "~*", "&*", "+@all"].map { Array($0.utf8) } + [
                     [UInt8(ascii: ">")] + password
                 ]
-            return change(for: .user(.set(.standard, rules: rules)), in: metadata)
+            return change(for: .user(.set(.standard, rules: rules)), in: metadata, as: node)
+        case .marker(let isSet):
+            return DeclaredUsersMarker.change(to: isSet, for: node, in: metadata).map {
+                .parameters([$0])
+            }
         case .user(let kind):
             let wish = UserWish(kind: kind, setting: nil)
             let edits = try? wish.edits(of: metadata)

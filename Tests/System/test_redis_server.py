@@ -128,6 +128,27 @@ def test_clients_wait_for_the_declared_users(port):
         assert b"edit the file" in client.run("ACL", "SAVE")
 
 
+def test_a_proxy_refuses_acl_save_while_a_node_declares_users(port):
+    peer, secret = f"127.0.0.1:{port + 10000}", "--proxy.secret 0123456789abcdef"
+    node = f"serve --port {port} --listen.peer {peer} --listen.cluster 127.0.0.1:{port + 1} --listen.admin 127.0.0.1:{port + 2} {secret}"
+    proxy = f"proxy --cluster.seeds {peer} {secret} --listen.plain 127.0.0.1:{port + 3}"
+    for users, reply in ("--user app on >s3cret +@all", b"edit the file"), ("", b"+OK"):
+        with running(f"{node} {users}"), running(proxy, until="proxy is ready"), first_client(port + 3) as client:
+            assert reply in client.run("ACL", "SAVE")
+            backup = subprocess.check_output([harness.MARTLET, "backup", "--connect", f"127.0.0.1:{port + 1}", "--out", "-"], timeout=120)
+            assert b"declares-users" not in backup
+
+
+def test_a_waiting_service_can_be_renamed(port):
+    line = f"redis-server --port {port} --service"
+    with running(line, until=" started: "):
+        pass
+    with running(f"{line} --cluster.name prod --cluster.standalone true"):
+        assert connect(port).set("key", "value")
+    status, text = run(f"{line} --cluster.name other")
+    assert status == 65 and "prod" in text, text
+
+
 def test_a_restart_of_one_node_does_not_open_the_others(port):
     def line(number, access):
         first = port + number

@@ -1,4 +1,5 @@
 import Commands
+import NodeProtocol
 import Primitives
 import RESP
 import Sessions
@@ -86,7 +87,9 @@ enum ACLCommand {
             throw CommandError(
                 "ERR This Redis instance is not configured to use an ACL file. The cluster keeps its users: send "
                     + "each line of the file as ACL SETUSER")
-        case "save" where access.hasDeclaredUsers:
+        case "save"
+        where access.hasDeclaredUsers
+            || DeclaredUsersMarker.isSetForAnyNode(in: services.cluster.directory):
             throw CommandError(
                 "ERR Martlet does not write the ACL file or redis.conf, and the next start resets the users that they declare: "
                     + "edit the file. All other users are saved already")

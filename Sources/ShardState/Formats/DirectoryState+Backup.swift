@@ -1,4 +1,5 @@
 import Commands
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -6,7 +7,9 @@ extension DirectoryState {
     /// The parameters and users as a backup stores them: names and values in turn.
     package var backupParameters: [String] {
         var texts = [DatabaseID.kindSetting, plainDatabaseZero.kindName]
-        for (name, value) in parameters { texts += [name, value] }
+        for (name, value) in parameters where !DeclaredUsersMarker.isMarker(name) {
+            texts += [name, value]
+        }
         for (name, record) in users {
             let words = [name.bytes] + User(decoding: record.rules).words
             let digits = [UInt8](sizedWords: words).hexadecimalDigits
