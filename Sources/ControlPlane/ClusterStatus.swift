@@ -27,6 +27,7 @@ package struct ClusterStatus: Equatable, Sendable {
     package var isBalancing: Bool
     /// Whether `hold-level` is on.
     package var isLevelHeld: Bool
+    package var sentinelMaster: NodeID?
     /// What the data of each node may take in memory by `CONFIG SET maxmemory`; `nil` where the nodes go by their settings.
     package var maxMemory: Int?
     package var warnings: [ClusterWarning]

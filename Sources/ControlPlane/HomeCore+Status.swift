@@ -29,6 +29,7 @@ extension HomeCore {
                 ? directory.plainDatabaseZero : settings.cluster.plainDatabaseZero,
             isBalancing: growthSettings.isBalancing,
             isLevelHeld: directory.parameters["hold-level"] == "yes",
+            sentinelMaster: directory.sentinels.master,
             maxMemory: directory.number(ofParameter: "maxmemory"),
             warnings: warnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),

@@ -254,6 +254,9 @@ final class LoopShell {
             case .keySamples(let observer, let poll, let reply):
                 needsEndOfTurn = true
                 reply(core.collectKeySamples(for: observer, asking: poll, now: now))
+            case .inventory(let polls, let reply):
+                needsEndOfTurn = true
+                reply(core.exchange(polls, now: now))
             case .credentials(let credentials): use(credentials, now: now)
             case .tlsChanged(let ticket, let name, let failure):
                 core.tlsChanged(ticket: ticket, name, failure: failure, now: now)

@@ -223,6 +223,14 @@ package final class NodeRuntime: Sendable {
         mailboxes[0].post(.keySamples(observer: observer, poll, reply))
     }
 
+    /// Sends `polls`, if any. Calls `reply` on one of the node's threads with the answers to the latest ones, or with `nil` while
+    /// some are pending; never when the node has ended.
+    package func inventory(
+        _ polls: [InventoryPoll], _ reply: @escaping @Sendable (InventoryPoll.Answers?) -> Void
+    ) {
+        mailboxes[0].post(.inventory(polls, reply))
+    }
+
     /// Has the node go by other secrets and certificates.
     package func use(_ credentials: NodeCredentials) {
         for mailbox in mailboxes { mailbox.post(.credentials(credentials)) }

@@ -59,6 +59,8 @@ enum ShellMail: Sendable {
     /// To loop 0: call this with the answers to the observer's earlier polls.
     indirect case keySamples(
         observer: UInt64, KeySampleAnswers.Poll, @Sendable (KeySampleAnswers) -> Void)
+    /// To loop 0: send the polls, and call this with the answers if they are complete.
+    indirect case inventory([InventoryPoll], @Sendable (InventoryPoll.Answers?) -> Void)
     /// To loop 0: send the request on. Call this with the reason if it is refused, else with `nil`.
     case request(ClusterWish, @Sendable (String?) -> Void)
     case credentials(NodeCredentials)

@@ -27,6 +27,7 @@ package enum PeerQuery: Sendable {
     case resetDenials
     case tlsPolicy(TLSPolicy)
     case keySamples(observer: UInt64, isLast: Bool)
+    case inventory(InventoryQuery)
 
     /// What a client of the standalone port needs from peers; empty if its own node suffices. ``PeerCounters`` asks for counters.
     package static func parts(of query: NodeQuery, isProxy: Bool = false) -> [PeerQuery] {
@@ -58,7 +59,8 @@ package enum PeerQuery: Sendable {
     var isAboutStatistics: Bool {
         switch self {
         case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate, .pause,
-            .monitorLines, .denials, .resetDenials, .tlsPolicy, .resetStatistics, .keySamples:
+            .monitorLines, .denials, .resetDenials, .tlsPolicy, .resetStatistics, .keySamples,
+            .inventory:
             false
         case .executionCounts, .counterSamples, .nodeMemory, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
@@ -81,7 +83,7 @@ package enum PeerQuery: Sendable {
             .nodeMemory:
             ApplyLevel.clusterWideControls
         case .executionCounts, .resetStatistics: ApplyLevel.statisticsQueries
-        case .keySamples: ApplyLevel.keySamples
+        case .keySamples, .inventory: ApplyLevel.keySamples
         default: ApplyLevel.peerQueries
         }
     }
@@ -113,6 +115,7 @@ package enum PeerQuery: Sendable {
         case .resetDenials: .resetClusterAccessLog
         case .tlsPolicy(let policy): .tlsPolicy(policy)
         case .keySamples(let observer, let isLast): .keySamples(observer: observer, isLast: isLast)
+        case .inventory(let query): .inventory(query)
         }
     }
 
@@ -187,6 +190,9 @@ package enum PeerQuery: Sendable {
             bytes.append(64)
             bytes.append(littleEndian: observer)
             bytes.append(isLast ? 1 : 0)
+        case .inventory(let query):
+            bytes.append(65)
+            query.encode(into: &bytes)
         }
     }
 
@@ -219,6 +225,7 @@ package enum PeerQuery: Sendable {
             self = .keySamples(
                 observer: try reader.read(UInt64.self, "observer"),
                 isLast: try reader.read(UInt8.self, "last poll") != 0)
+        case 65: self = .inventory(try InventoryQuery(reading: &reader))
         default: throw DecodingFailure(what: "query", offset: reader.offset - 1)
         }
     }
@@ -252,7 +259,7 @@ package enum PeerQuery: Sendable {
         case .resetStatistics, .resetSlowLog, .resetScriptDenials, .resetDenials: return .done
         case .monitorLines:
             return .encoded(try reader.readBytes(reader.remainingByteCount, "lines"))
-        case .keySamples:
+        case .keySamples, .inventory:
             // The admin listener decodes them, off the event loop.
             return .encoded(try reader.readBytes(reader.remainingByteCount, "samples"))
         case .denials:

@@ -56,6 +56,7 @@ import Testing
             (.denials, .encoded(denials.encoded(firstID: 1, now: Self.now.boot))),
             (.invalidate(notice), .count(1)),
             (.keySamples(observer: 1, isLast: true), .encoded(KeySamples().encoded)),
+            (.inventory(.members([InventoryQuery.Key([1], in: .sharded)])), .encoded([1])),
             (.counterSamples(withCalls: true), .counterSamples([sample])),
             (.keyspace, .keyspace(keyspace)), (.logSyncs, .logSyncs([sync])),
             (.clientList(filter), .clients([ClientLine(id: 1, text: "id=1")])),

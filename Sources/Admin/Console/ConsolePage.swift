@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-KIOn9JdFfthKyyUr8M2o3y4nWozJlHTvs3X0o5GGEFQ='; style-src 'sha256-CKtPxkqDe/ApTQjMgSjgmZ+c5Rn1ifaTx5QvoAT4EmY='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-fA/obYFfiuo9ol8DK3lPelcO6t+mHU2UupJtRqW2E1E='; style-src 'sha256-Z87fzOhMGwWgK7PK4GWj+BmanwqHWCWVk7ikNTdIx6w='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -50,7 +50,7 @@ main { display: grid; gap: 12px; margin-top: 14px; grid-template-columns: repeat
 main[hidden] { display: none; }
 section { background: var(--card); border: 1px solid var(--line); border-radius: 6px; padding: 12px 14px; }
 .full { grid-column: 1 / -1; }
-.stack { display: grid; gap: 12px; align-content: start; }
+.stack { display: grid; grid-template-columns: minmax(0, 1fr); gap: 12px; align-content: start; }
 .problem { margin-top: 10px; padding: 10px 14px; border-left: 4px solid var(--line); background: var(--card); }
 .problem strong { font-size: 16px; }
 .problem.warning, .problem.critical { color: var(--text); }
@@ -73,17 +73,22 @@ button, select { font: inherit; padding: 4px 10px; }
 #prefix-report > * { margin-top: 10px; }
 #prefix-report p { overflow-wrap: anywhere; }
 #prefix-report .key { width: 34%; }
+#queues { max-height: 440px; overflow-y: auto; }
+#memory .columns { display: grid; gap: 8px 28px; grid-template-columns: repeat(2, minmax(0, 1fr)); align-items: start; margin: 4px 0 10px; }
+summary { cursor: pointer; padding: 2px 0; }
+#hosts .number, #queues .number { width: auto; }
 .narrow { display: none; }
 .axis { display: flex; justify-content: space-between; font-size: 12px; }
 @media (max-width: 800px) {
   body { padding: 12px; }
   h1 { font-size: 22px; }
-  main { grid-template-columns: minmax(0, 1fr); }
+  main, #memory .columns { grid-template-columns: minmax(0, 1fr); }
   .wide { display: none; }
   .narrow { display: block; }
   #prefix-report .key { width: auto; }
   th, td { padding-right: 8px; }
   th.number, #nodes .number { white-space: normal; }
+  section { overflow-x: auto; }
 }
 </style>
 </head>
@@ -97,11 +102,16 @@ button, select { font: inherit; padding: 4px 10px; }
   <section id="requests"></section>
   <section id="writes"></section>
   <section id="nodes" class="full"></section>
+  <section id="hosts" class="full"></section>
   <section id="proxies" class="full" hidden></section>
   <section id="progress" class="full" hidden></section>
   <section id="moves" class="full" hidden></section>
+  <section id="queues" class="full"></section>
+  <section id="memory" class="full"></section>
+  <section id="backups"></section>
+  <section id="flushes"></section>
   <section id="prefixes" class="full">
-    <h2>Database 0 by key prefix</h2>
+    <h2>Database 0: requests by key prefix</h2>
     <div class="controls">
       <button id="observe">Observe</button>
       <select id="observe-seconds" aria-label="Duration">
@@ -116,15 +126,17 @@ button, select { font: inherit; padding: 4px 10px; }
     <section id="past"></section>
     <section id="streams"></section>
     <section id="locks"></section>
-    <section id="slow"></section>
   </div>
+  <section id="slow" class="full"></section>
 </main>
 <script>
 "use strict";
-// Shows what GET /topology and GET /history answer. On request, it observes key prefixes. It changes nothing.
+// Shows what GET /topology, /history and /inventory answer. On request, it observes key prefixes. It changes nothing.
 
 let topology = null;
 let recent = null;
+// Null while there is no current measurement.
+let inventory = null;
 // When the node answered last, and since when it hasn't.
 let silentSince = null;
 
@@ -132,7 +144,14 @@ let silentSince = null;
 
 const count = (number, noun) => `${format(number)} ${noun}${number === 1 ? "" : "s"}`;
 const format = number => Math.round(number).toLocaleString("en");
-const clock = milliseconds => new Date(milliseconds).toLocaleTimeString("en-GB");
+const byName = new Intl.Collator("en", { numeric: true }).compare;
+
+// In the browser's time zone. It can wrap only after the date.
+function clock(milliseconds) {
+  const time = new Date(milliseconds);
+  const date = time.toLocaleDateString("en-GB", { day: "numeric", month: "short", year: "numeric" });
+  return [date, time.toLocaleTimeString("en-GB", { timeZoneName: "short" })].map(part => part.replaceAll(" ", "\u00a0")).join(" ");
+}
 
 function duration(microseconds) {
   if (microseconds < 1000) return `${microseconds} µs`;
@@ -145,14 +164,16 @@ function span(milliseconds) {
   const seconds = milliseconds / 1000;
   if (seconds < 9.95) return `${seconds.toFixed(1)} s`;
   if (seconds < 120) return `${format(seconds)} s`;
+  if (seconds >= 172800) return `${format(seconds / 86400)} days`;
   return seconds < 7200 ? `${format(seconds / 60)} min` : `${format(seconds / 3600)} h`;
 }
 
+// In powers of 1024, as in the settings and the log.
 function size(bytes) {
-  const steps = ["MB", "GB", "TB"];
-  let value = bytes / 1e6;
-  while (value >= 1000 && steps.length > 1) {
-    value /= 1000;
+  const steps = ["KB", "MB", "GB", "TB"];
+  let value = bytes / 1024;
+  while (value >= 1024 && steps.length > 1) {
+    value /= 1024;
     steps.shift();
   }
   return `${value < 10 ? value.toFixed(1) : format(value)} ${steps[0]}`;
@@ -188,6 +209,12 @@ function table(columns, rows) {
   const row = (tag, cells) => make("tr", "", ...cells.map((cell, index) => make(tag, columns[index][1], cell)));
   return make("table", "", make("thead", "", row("th", columns.map(column => column[0]))),
               make("tbody", "", ...rows.map(cells => row("td", cells))));
+}
+
+// The port never wraps.
+function address(text) {
+  const [, host, port] = text.match(/^(.*?)(:\d+)?$/s);
+  return make("span", "", make("span", "key", host), port ? make("span", "name", port) : null);
 }
 
 // Commands stand at the end of an advice, behind a colon.
@@ -273,7 +300,7 @@ function showNodes() {
     const { requests, long, free, hits, misses, evictions } = node.activity ?? {};
     return [
       make("span", "", node.id === topology.node ? nodeName(node.id) : consoleOf(node),
-           node.zone ? make("span", "faint", ` ${node.zone}`) : null),
+           node.id === topology.cluster.sentinelMaster ? make("div", "faint", "Sentinel master") : null),
       make("span", disk ? "critical" : color, disk ?? state),
       format(topology.shards.filter(shard => shard.leader === node.id).length), format(copies.length),
       requests === undefined ? "–" : format(requests), long ? duration(long) : "–",
@@ -291,18 +318,45 @@ function showNodes() {
   ]);
 }
 
+// The version, uptime, CPU usage and connections of a node or proxy.
+function processCells(id) {
+  const process = inventory?.processes.find(process => process.id === id);
+  return process ? [process.version, span(process.uptime * 1000), `${Math.max(...process.cpu)} %`, format(process.clients)]
+    : ["–", "–", "–", "–"];
+}
+
+function showHosts() {
+  const rows = topology.nodes.map(node => {
+    const [version, uptime, cpu, clients] = processCells(node.id);
+    const left = node.certificateUntil * 1000 - Date.now();
+    const certificate = node.certificateUntil === undefined ? ["", node.tls === "off" ? "no TLS" : "–"]
+      : left <= 0 ? ["critical", "expired"] : ["", `expires in ${span(left)}`];
+    return { name: nodeName(node.id), zone: node.zone, version: node.level < 15 ? "before 0.4.0" : version,
+             uptime, cpu, clients, certificate, hasCertificate: node.certificateUntil !== undefined };
+  });
+  show("hosts", rows, () => [
+    make("h2", "", "Processes"),
+    table([["Node", ""], ["Zone", "wide"], ["Version", ""], ["Certificate", "wide"], ["Uptime", "number"],
+           ["CPU, busiest event loop", "number"], ["Clients", "number"]],
+          rows.map(({ name, zone, version, uptime, cpu, clients, certificate: [color, text], hasCertificate }) => [
+            make("span", "", make("span", "name", name), zone ? make("div", "narrow faint", zone) : null,
+                 hasCertificate ? make("div", `narrow faint ${color}`, `certificate ${text}`) : null),
+            zone ?? "–", version, make("span", color, text), uptime, cpu, clients])),
+  ]);
+}
+
 // The ten busiest, and one row for the rest.
 function showProxies() {
   const proxies = topology.proxies ?? [], rest = proxies.slice(10);
   const row = (name, host, group) => [name, host, ...["clients", "requests", "failures"].map(
-    field => format(group.reduce((total, proxy) => total + proxy[field], 0)))];
+    field => format(group.reduce((total, proxy) => total + proxy[field], 0))), ...processCells(name).slice(0, 3)];
   const rows = proxies.slice(0, 10).map(proxy => row(proxy.id, proxy.host, [proxy]));
   if (rest.length) rows.push(row(`${format(rest.length)} more`, "–", rest));
   document.getElementById("proxies").hidden = !rows.length;
   show("proxies", rows, () => [
     make("h2", "", "Proxies"),
-    table([["Proxy", "name"], ["Host", ""], ["Clients", "number wide"], ["Requests/s", "number"],
-           ["Failures/s", "number wide"]], rows),
+    table([["Proxy", "name wide"], ["Host", "key"], ["Clients", "number"], ["Requests/s", "number"],
+           ["Failures/s", "number wide"], ["Version", "number"], ["Uptime", "number wide"], ["CPU", "number wide"]], rows),
   ]);
 }
 
@@ -338,7 +392,8 @@ function showMoves() {
 
 function showShards() {
   const rows = topology.shards.map(shard => {
-    const others = shard.replicas.filter(replica => replica.node !== shard.leader);
+    const others = shard.replicas.filter(replica => replica.node !== shard.leader)
+      .sort((left, right) => byName(nodeName(left.node), nodeName(right.node)));
     const here = others.filter(replica => isPresent(replica.node));
     const names = here.map(({ node, lag }) => nodeName(node) + (lag > 1000 ? ` (${format(lag)} entries behind)` : ""));
     const silent = others.filter(replica => !here.includes(replica)).map(replica => nodeName(replica.node));
@@ -371,11 +426,101 @@ function showBusyKeys() {
   show("locks", topology.locks ?? [], locks => [
     make("h2", "", "Held locks"),
     locks.length
-      ? table([["Lock", "key"], ["Holders", "number"], ["Waiters", "number"], ["Expires", "number"]],
+      ? table([["Lock", "key"], ["Holders", "number"], ["Waiters", "number"], ["Expires", ""]],
               locks.map(lock => [
                 keyName(lock), format(lock.holders),
                 lock.waiting ? make("span", "warning", format(lock.waiting)) : "0", clock(lock.until)]))
       : make("p", "faint", "None."),
+  ]);
+}
+
+// MARK: Job queues, memory and recovery
+
+const databaseName = database => database === undefined ? "sharded keyspace" : `database ${database}`;
+const note = text => make("p", "faint", text);
+const JOB_STATES = ["active", "scheduled", "retrying", "failed"];
+
+function queueRow({ library, name, database, jobs, trend, change, seconds }) {
+  const number = state => jobs?.[state] === undefined ? "–" : format(jobs[state]);
+  const others = JOB_STATES.filter(state => jobs?.[state]).map(state => `${number(state)} ${state}`);
+  const place = `${library}, ${databaseName(database)}`;
+  const movement = !jobs ? make("span", "warning", "no answer")
+    : jobs.waiting === undefined ? "–"
+    : !trend || trend === "steady" ? make("span", "faint", trend ?? "measuring")
+    : make("span", trend === "growing" ? "warning" : "good", `${trend} `,
+           make("span", "name", `${change > 0 ? "+" : ""}${format(change)} in ${seconds} s`));
+  return [
+    make("span", "", name === undefined ? make("span", "faint", "all queues") : make("code", "", name),
+         make("div", "narrow faint", place), make("div", "narrow faint", others.join(", "))),
+    place, number("waiting"), movement, ...JOB_STATES.map(number),
+  ];
+}
+
+function showQueues() {
+  const isScanning = inventory?.databases.some(database => database.percent < 100);
+  show("queues", [inventory?.queues, inventory?.moreQueues, isScanning], ([queues, hasMore]) => [
+    make("h2", "", "Job queues"),
+    hasMore && make("p", "warning", "There are too many queues to measure them all."),
+    queues?.length && table(
+      [["Queue", "key"], ["Library", "wide"], ["Waiting", "number"], ["Trend", ""], ["Active", "number wide"],
+       ["Scheduled", "number wide"], ["Retrying", "number wide"], ["Failed", "number wide"]], queues.map(queueRow)),
+    !queues ? note("Measuring …") : isScanning ? note("Still scanning for queues of Celery and BullMQ …")
+      : !queues.length && note("None found with the default key names of Sidekiq, Celery, RQ or BullMQ."),
+  ].filter(Boolean));
+}
+
+// Whether the user has expanded or collapsed a database.
+const isExpanded = new Map();
+
+function databaseMemory({ database, keys, bytes, percent, at, prefixes, largest }, rank) {
+  const sum = (rows, field) => rows.reduce((total, row) => total + row[field], 0);
+  const row = (name, group) => [name, format(sum(group, "keys")), size(sum(group, "bytes")),
+                                `${format(100 * sum(group, "bytes") / sum(prefixes, "bytes"))} %`];
+  const rows = prefixes.slice(0, 10).map(prefix => row(make("code", "", prefix.prefix), [prefix]));
+  if (prefixes.length > 10) rows.push(row(`${prefixes.length - 10} more`, prefixes.slice(10)));
+  const summary = make("summary", "", make("strong", "", databaseName(database)), `: ${count(keys, "key")}, ${size(bytes)}`);
+  const details = make(
+    "details", "", summary,
+    note(percent < 100 ? `Estimated from the ${percent} % scanned so far.` : `Estimated from the scan of ${clock(at)}.`),
+    make("div", "columns",
+         table([["Prefix", "key"], ["Keys", "number"], ["Memory", "number"], ["Share", "number wide"]], rows),
+         largest.length
+           ? table([["Largest keys", "key"], ["Type", "number"], ["Memory", "number"]],
+                   largest.map(({ key, type, bytes }) => [make("code", "", key), type, size(bytes)]))
+           : note("No key of 10 KB or more was found.")));
+  details.open = isExpanded.get(database) ?? rank === 0;
+  summary.addEventListener("click", () => isExpanded.set(database, !details.open));
+  return details;
+}
+
+function showMemory() {
+  show("memory", inventory?.databases ?? null, databases => [
+    make("h2", "", "Memory"),
+    ...(databases?.length ? [...databases].sort((left, right) => right.bytes - left.bytes).map(databaseMemory)
+      : [note(databases ? "No leader reports any keys." : "Measuring …")]),
+  ]);
+}
+
+function showRecovery() {
+  const { lastBackup, recovery } = topology.cluster;
+  const lines = [
+    ["Last backup", "", lastBackup ? `${span(Math.max(0, Date.now() - lastBackup))} ago, ${clock(lastBackup)}` : "none recorded"],
+    ["Recovery window", recovery?.shrunk ? "warning" : "", recovery
+      ? `${span(recovery.window * 1000)} of ${span(recovery.retention * 1000)}${recovery.shrunk ? ": history was dropped early" : ""}`
+      : "none (see journal.retention)"],
+  ];
+  show("backups", lines, () => [
+    make("h2", "", "Backups"),
+    ...lines.map(([title, color, text]) => make("p", color, make("span", "faint", `${title}: `), text)),
+  ]);
+  show("flushes", inventory?.flushes.slice(0, 5) ?? null, flushes => [
+    make("h2", "", "Recent flushes"),
+    flushes?.length
+      ? table([["Requested", ""], ["Flush and recovery point", ""]], flushes.map(({ at, what, client, point }) => [
+          clock(at),
+          make("div", "", what, ...(client ? [" from ", address(client)] : []),
+               make("div", "faint", make("code", "", `--before-flush ${point}`)))]))
+      : note(flushes ? "None since the running nodes and proxies started." : "Measuring …"),
   ]);
 }
 
@@ -529,14 +674,14 @@ function showHistory() {
   const past = recent.problems.filter(problem => problem.until).reverse().slice(0, 20);
   show("past", past, () => [
     make("h2", "", "Resolved problems"),
-    past.length ? table([["Started", "number"], ["Duration", "number"], ["Problem", "key"]],
+    past.length ? table([["Started", ""], ["Duration", "number"], ["Problem", "key"]],
                         past.map(({ from, until, what }) => [clock(from), span(until - from), what]))
       : make("p", "faint", "None since this node started."),
   ]);
   show("slow", recent.slow, () => [
     make("h2", "", "Slow commands (last 10 minutes)"),
     recent.slow.length
-      ? table([["Duration", "number"], ["Command", "key"], ["Time", "number"], ["Node", "name wide"], ["Client", "key wide"]],
+      ? table([["Duration", "number"], ["Command", "key"], ["Time", ""], ["Node", "name wide"], ["Client", "name wide"]],
               recent.slow.map(slow => [
                 duration(slow.microseconds),
                 make("code", "", slow.command + (slow.key === undefined ? "" : ` ${slow.key}`)),
@@ -553,9 +698,17 @@ async function ask(path) {
   return answer.json();
 }
 
+// The cluster scans its keys only while this asks, so a hidden page doesn't.
+async function followInventory() {
+  const answer = document.hidden ? null : await ask("inventory").catch(console.warn);
+  if (answer) inventory = answer.age <= 15 ? answer : null;
+  setTimeout(followInventory, 1000);
+}
+
 async function refresh() {
   try {
     topology = await ask("topology");
+    topology.nodes.sort((left, right) => byName(left.name ?? left.cluster, right.name ?? right.cluster));
     if (!recent || Date.now() - recent.at > 1900) recent = { ...await ask("history"), at: Date.now() };
     silentSince = null;
   } catch (error) {
@@ -567,6 +720,10 @@ async function refresh() {
     document.getElementById("main").hidden = true;
   } else if (topology && recent) {
     showNodes();
+    showHosts();
+    showQueues();
+    showMemory();
+    showRecovery();
     showProxies();
     showProgress();
     showMoves();
@@ -582,6 +739,7 @@ async function refresh() {
 }
 
 refresh();
+followInventory();
 followPrefixes();
 </script>
 </body>

@@ -76,6 +76,11 @@ struct KeyPrefix: Hashable, Sendable {
         return path
     }
 
+    /// Where the first of the names ends that libraries put before an identifier.
+    static func endOfLibraryName(in name: [UInt8]) -> Int? {
+        libraryNames.compactMap { name.firstRange(of: $0)?.upperBound }.min()
+    }
+
     private init(_ bytes: ArraySlice<UInt8>, _ kind: Kind) {
         text = String(decoding: bytes, as: UTF8.self)
         self.kind = kind

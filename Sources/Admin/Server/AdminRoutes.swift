@@ -20,6 +20,8 @@ package protocol StatusSource: Sendable {
     /// Starts observing key prefixes. Returns the reason if that is refused.
     func observePrefixes(seconds: Int) async throws -> String?
     var prefixes: PrefixProgress { get }
+    /// The latest inventory. It is only kept current while this is called.
+    func inventory() throws -> InventoryReport
 }
 
 extension StatusSource {
@@ -28,6 +30,7 @@ extension StatusSource {
         "the node is still starting"
     }
     package var prefixes: PrefixProgress { PrefixProgress() }
+    package func inventory() throws -> InventoryReport { InventoryReport() }
 }
 
 /// What `POST /departures` takes.
@@ -110,7 +113,7 @@ package struct AdminRoutes: Sendable {
         "departures": ["POST"], "removals": ["POST"], "recoveries": ["POST"], "history": reading,
         "bootstrap": ["POST"], "prefixes": reading + ["POST"],
         // The console.
-        "": reading,
+        "": reading, "inventory": reading,
     ]
     private static let metricsPaths = ["livez", "readyz", "metrics"]
 
@@ -150,6 +153,9 @@ package struct AdminRoutes: Sendable {
             case "history":
                 try names.check(request)
                 return Self.json(try await source.history(), .ok)
+            case "inventory":
+                try names.check(request)
+                return Self.json(try source.inventory(), .ok)
             case "":
                 try names.check(request)
                 return HTTPResponse(

@@ -13,7 +13,8 @@ extension StatusReport {
                 founders: status.founderCount, replicas: status.replicationFactor,
                 database0: status.plainDatabaseZero.kindName, maxmemory: status.maxMemory,
                 level: Int(status.level), balance: status.isBalancing ? nil : false,
-                held: status.isLevelHeld ? true : nil),
+                held: status.isLevelHeld ? true : nil,
+                sentinelMaster: status.sentinelMaster?.description),
             warnings: status.warnings.map(\.text),
             nodes: status.nodes.map { node in
                 Node(

@@ -30,6 +30,8 @@ package struct StatusReport: Codable, Equatable, Sendable {
         var balance: Bool?
         /// True while `hold-level` is on; else absent.
         package var held: Bool?
+        /// The node that Sentinel clients are sent to; absent without one.
+        var sentinelMaster: String?
     }
 
     package struct Node: Codable, Equatable, Sendable {

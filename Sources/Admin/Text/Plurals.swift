@@ -5,6 +5,7 @@ package func counted(_ count: Int, _ noun: String, plural: String? = nil) -> Str
     return "\(count) \(nouns)"
 }
 
+/// A megabyte is 2²⁰ bytes, as in the settings and the log.
 package func sizeText(_ byteCount: Int) -> String {
-    "\((Double(byteCount) / 1e5).rounded() / 10) MB"
+    "\((Double(byteCount) * 10 / 1_048_576).rounded() / 10) MB"
 }

@@ -9,7 +9,7 @@ import Sessions
 import ShardState
 package import Telemetry
 
-/// Connects ``KeySampler`` to requests and ticks, and ``KeySamplePolls`` to the shell.
+/// Connects ``KeySampler`` to requests and ticks, and ``KeySamplePolls`` and ``InventoryPolls`` to the shell.
 extension LoopCore {
     /// Returns the answers to an observer's earlier polls, and sends the next one.
     package mutating func collectKeySamples(
@@ -18,6 +18,14 @@ extension LoopCore {
         guard replicas.journal.isOpen else { return KeySampleAnswers() }
         return administration.keySamplePolls.collect(
             for: observer, asking: poll, through: &peerQueries, now: now.boot, using: &services)
+    }
+
+    /// See ``InventoryPolls/exchange(_:through:now:using:)``.
+    package mutating func exchange(_ polls: [InventoryPoll], now: Moment) -> InventoryPoll.Answers?
+    {
+        guard replicas.journal.isOpen else { return [] }
+        return administration.inventoryPolls.exchange(
+            polls, through: &peerQueries, now: now.boot, using: &services)
     }
 
     @inline(never)

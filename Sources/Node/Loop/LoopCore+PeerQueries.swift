@@ -94,6 +94,8 @@ extension LoopCore {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
         } else if case .keySamples = outcome.query {
             administration.keySamplePolls.receive(outcome)
+        } else if case .inventory = outcome.query, outcome.role == .direct {
+            administration.inventoryPolls.receive(outcome)
         } else if outcome.query.isAboutCounters {
             guard let counts = administration.peerCounters.receive(outcome) else { return }
             finishPart(outcome.gather, counts)

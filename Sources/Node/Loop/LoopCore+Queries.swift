@@ -135,6 +135,9 @@ extension LoopCore {
                 by: observer, isLast: isLast, now: now.boot)
             subscribers.noteListeners(using: &services)
             result = .encoded(samples.encoded)
+        case .inventory(let query):
+            result = .encoded(
+                InventoryAnswer(to: query, now: now, reporter, replicas, services).bytes)
         case .resetAccessLog, .resetClusterAccessLog:
             services.executor.accessLog.removeAll()
             result = .done

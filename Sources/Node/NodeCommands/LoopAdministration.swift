@@ -11,6 +11,7 @@ struct LoopAdministration: Sendable {
     var lastTime: Int64 = 0
     var peerCounters = PeerCounters()
     var keySamplePolls = KeySamplePolls()
+    var inventoryPolls = InventoryPolls()
     var fsyncBarrier = FsyncBarrier()
     var lastIdleCheckAt = Instant.zero
     var lastBrowserWarningAt: Instant?

@@ -68,6 +68,8 @@ package enum NodeQuery: Sendable {
     case monitorLines(poller: UInt64)
     /// For a node that observes key prefixes: the samples since its last poll.
     case keySamples(observer: UInt64, isLast: Bool)
+    /// For a node whose console is open.
+    case inventory(InventoryQuery)
 
     /// Whether its client counts as blocked.
     package var isWait: Bool {

@@ -30,6 +30,9 @@ package struct LoopServices: ~Copyable {
     package var suspended: SuspendedRequest?
     /// Whether replicas start amnesiac, because the data directory is a copy. That includes new ones: the original may have had them.
     package var mayBeStale: Bool
+    /// The last flushes that this loop has logged, for the console.
+    package private(set) var recentFlushes: [FlushNotice] = []
+    private static let recentFlushLimit = 20
 
     package init(_ settings: LoopSettings, seed: UInt64) {
         self.settings = settings
@@ -142,6 +145,8 @@ package struct LoopServices: ~Copyable {
             (notice.user, notice.address) = (user, connections.address(of: session))
         }
         outbox.log(.info, notice.text)
+        if recentFlushes.count == Self.recentFlushLimit { recentFlushes.removeFirst() }
+        recentFlushes.append(notice)
     }
 
     /// Ends a reply that was written into the connections' writer.

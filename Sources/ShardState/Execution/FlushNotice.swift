@@ -3,8 +3,9 @@ import Primitives
 
 /// The log line about a flush, with the option of `martlet recover` that goes back to before it.
 package struct FlushNotice: Sendable {
-    private let action: String
-    private let point: String
+    package let action: String
+    package let point: String
+    package let wallMilliseconds: Int64
     /// Unknown for a script of an unrestricted user that was forwarded.
     package var user: UserName?
     package var address: String?
@@ -14,12 +15,14 @@ package struct FlushNotice: Sendable {
         action = command == .flushall ? "FLUSHALL" : "FLUSHDB of \(database.prose)"
         let scope = command == .flushall ? "" : database.number.map { "/db\($0)" } ?? "/sharded"
         point = timestampText(now.wallMilliseconds) + scope
+        wallMilliseconds = now.wallMilliseconds
     }
 
     /// A script's call, on the shard's leader.
     package init(scriptIn database: DatabaseID, index: UInt64, stamp: Int64, user: UserName?) {
         action = "FLUSHDB of \(database.prose) in a script"
         point = "\(timestampText(stamp))/entry\(index)"
+        wallMilliseconds = stamp
         self.user = user
     }
 

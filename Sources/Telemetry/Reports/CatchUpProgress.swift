@@ -42,7 +42,7 @@ package struct CatchUpProgress: Equatable, Sendable {
     /// Completes the sentence "The node is …".
     package var text: String {
         func megabytes(_ byteCount: Int) -> String {
-            "\(byteCount / 1_000_000).\(byteCount / 100_000 % 10)"
+            "\(byteCount >> 20).\(((byteCount & 0xF_FFFF) * 10) >> 20)"
         }
         let bytes = "\(megabytes(done)) of \(megabytes(total)) MB"
         let estimate = seconds.map { "about \(Self.span($0)) left" } ?? "no estimate"

@@ -16,6 +16,7 @@ struct RuntimeStatusSource: StatusSource {
     let startedAt: Moment
     let problems = ProblemLog()
     private let observer = PrefixObserver()
+    private let inventoryObserver = InventoryObserver()
     /// When the event loops started: only since then can the node hear its peers.
     private let runningSince = SystemClock.now().boot
 
@@ -98,6 +99,8 @@ struct RuntimeStatusSource: StatusSource {
     }
 
     var prefixes: PrefixProgress { observer.progress }
+
+    func inventory() throws -> InventoryReport { try inventoryObserver.report(of: runtime) }
 
     private func answer<Value: Sendable>(
         _ ask: (@escaping @Sendable (Value) -> Void) -> Void
