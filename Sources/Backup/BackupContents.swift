@@ -2,6 +2,7 @@ import Commands
 import Keyspace
 package import Primitives
 import ShardState
+import Topology
 
 /// What a backup holds: the keys of each database by their types.
 package struct BackupSummary: Equatable, Sendable {
@@ -146,6 +147,7 @@ struct ShardReader {
     private var isBehindFirstBlock = false
     /// Those of the first block, until they are taken.
     var scripts: ScriptStore?
+    private(set) var spreadPrefixes: [String] = []
 
     init(_ shard: BackupShard, extending ttlExtension: TTLExtension? = nil) {
         self.ttlExtension = ttlExtension
@@ -174,8 +176,11 @@ struct ShardReader {
                     try visit(piece, database)
                 }
             } else {
-                scripts = try? ShardHead.scripts(in: blocks.pending, at: block, level: blocks.level)
-                if scripts == nil { throw damaged("first block") }
+                guard
+                    let head = try? ShardHead.summary(
+                        in: blocks.pending, at: block, level: blocks.level)
+                else { throw damaged("first block") }
+                (scripts, spreadPrefixes) = (head.scripts, head.spreadPrefixes)
             }
             isBehindFirstBlock = true
         }

@@ -4,6 +4,7 @@ import Glibc
 import Keyspace
 package import Primitives
 import RESP
+import Topology
 
 /// How to reach a cluster.
 package struct ClusterAccess: Sendable {
@@ -49,6 +50,8 @@ final class ClusterCaller: ShardSource {
     let keepsExisting: Bool
     /// The keys that were not written for that reason, or because they have expired.
     private(set) var skipped = SkippedKeys()
+    /// As of the last ``clusterFacts()``.
+    private(set) var spreadRules = SpreadRules()
 
     init(_ access: ClusterAccess, keepsExisting: Bool = false) throws(BackupFailure) {
         self.keepsExisting = keepsExisting
@@ -114,10 +117,15 @@ final class ClusterCaller: ShardSource {
     func write(_ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID)
         throws(BackupFailure)
     {
-        let slot = database.slot ?? SlotID(key: key)
+        let slot = slot(of: key, in: database)
         let pipeline = pipeline(to: client.leaders?[slot] ?? access.addresses[0])
         pipeline.append(record, of: key, in: database, slot: slot)
         if pipeline.payloadByteCount >= batchByteCount { try flushPipelines() }
+    }
+
+    func slot(of key: Span<UInt8>, in database: DatabaseID) -> SlotID {
+        if database == SpreadRules.database { return spreadRules.slot(of: key) }
+        return database.slot ?? SlotID(key: key)
     }
 
     /// Sends a `BACKUP.WRITE … NX` and waits for its result.
@@ -269,6 +277,7 @@ final class ClusterCaller: ShardSource {
         guard let parts = reply.elements, parts.count == 4, let name = parts[0].text,
             let id = parts[1].text, let limit = parts[2].number, let texts = parts[3].elements
         else { throw Self.unexpected(reply, to: "BACKUP.CLUSTER") }
+        spreadRules = SpreadRules(among: texts.compactMap(\.text))
         return ClusterFacts(
             name: name, id: id, writeByteLimit: Int(limit), parameters: texts.compactMap(\.text))
     }

@@ -100,7 +100,7 @@ final class KeyWriter {
             ]
         if isLast { words.append(Array("LAST".utf8)) }
         if caller.keepsExisting { words += Client.words("NX \(value.transfer)") }
-        let slot = database.slot ?? SlotID(key: key.span)
+        let slot = caller.slot(of: key.span, in: database)
         if caller.keepsExisting, isPart || !isLast {
             value.isSkipped = try caller.writeIfAbsent(words, slot: slot) != .written
         } else {

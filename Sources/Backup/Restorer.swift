@@ -4,6 +4,7 @@ import Glibc
 import Keyspace
 import Primitives
 import RESP
+import Topology
 
 /// Restores a backup: writes every key to a cluster, as clients write.
 package enum Restorer {
@@ -102,6 +103,17 @@ package enum Restorer {
             checked.header.parameters = []
         } else {
             try restoreScripts(of: checked, caller, replaces: options.existing == .replace)
+        }
+        let prefixes = SpreadRules(among: checked.header.parameters).prefixes
+        if !prefixes.isEmpty, prefixes != caller.spreadRules.prefixes, !options.isSharded {
+            if hadKeys || caller.spreadRules.isActive {
+                refused.append(
+                    "\(SpreadRules.parameter): a cluster with keys or rules keeps its own")
+            } else {
+                try explaining("No key was restored.") { () throws(BackupFailure) in
+                    try SpreadEditor(caller).change(adding: prefixes)
+                }
+            }
         }
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in
@@ -270,7 +282,8 @@ package enum Restorer {
     ) throws(BackupFailure) -> [String] {
         var refused: [String] = []
         for position in stride(from: 0, to: parameters.count - 1, by: 2)
-        where ![DatabaseID.kindSetting, BackupCommands.userParameter].contains(parameters[position])
+        where ![DatabaseID.kindSetting, BackupCommands.userParameter, SpreadRules.parameter]
+            .contains(parameters[position])
             && isWanted(parameters[position])
         {
             guard let name = ParameterTable.nameToRestore(parameters[position]) else { continue }

@@ -79,7 +79,7 @@ extension Keyspace {
         return cursor.slot == tables.count && cursor.place == cursor.deadlines.placeCount
     }
 
-    private mutating func count(_ entry: Entry, for heir: inout Keyspace) {
+    mutating func count(_ entry: Entry, for heir: inout Keyspace) {
         let (own, lease) = (Self.accountedByteCount(entry), entry.isLease ? 1 : 0)
         count(entry, by: -1)
         heir.count(entry, by: 1)

@@ -118,6 +118,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case childHeardLate
     /// Requests go on waiting in a shard whose child has their keys.
     case waitersStayWithParent
+    /// A split leaves the spread keys of database 0 in the parent.
+    case spreadKeysStayWithParent
     /// The wait of a closed connection ends with the next tick, behind later writes.
     case closedWaiterServed
     /// Writes are not held for a cancelled blocking request that isn't applied yet.

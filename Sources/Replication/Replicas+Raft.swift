@@ -374,6 +374,23 @@ extension Replicas {
         }
     }
 
+    /// Logs the metadata's spread rules in the shards that have older ones.
+    mutating func logSpreadRules(now: Moment, using services: inout LoopServices) {
+        let rules = services.cluster.spreadRules
+        guard rules.version > 0 else { return }
+        for index in shards.indices where shards[index].isLeader && shards[index].kind == .shard {
+            guard let machine = shards[index].machine, machine.spreadRules.version < rules.version,
+                machine.isReady, machine.level >= ApplyLevel.spreadRules,
+                shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
+                !shards[index].isHalted, !shards[index].isExpiring
+            else { continue }
+            let text = Array(rules.text.utf8)
+            appendCommand(text.span, at: .none, kind: .spreadRules, to: index, using: &services)
+            // Like an expiry step, only one is in flight.
+            shards[index].open.isExpiring = true
+        }
+    }
+
     // MARK: Effects of Raft
 
     /// Carries out what the group at `index` has asked for since the last call.

@@ -200,6 +200,7 @@ package struct Replicas: ~Copyable {
     /// Proposes what no client has asked for: the removal of expired keys, and comparisons of states.
     package mutating func proposeOwnEntries(now: Moment, using services: inout LoopServices) {
         refuseStuckBatches(using: &services)
+        logSpreadRules(now: now, using: &services)
         proposeExpiry(now: now, using: &services)
         proposeStateChecks(now: now, using: &services)
         raiseLevels(now: now, using: &services)

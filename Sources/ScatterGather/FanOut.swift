@@ -9,7 +9,7 @@ package struct FanOut {
     /// The client's request, where the command may have to be planned again.
     package enum Retry {
         /// The command must reach every shard, and was planned for so many.
-        case afterShardSplit([UInt8], shardCount: Int)
+        case afterShardSplit([UInt8], shardCount: Int, in: DatabaseID = .sharded)
         /// The key may turn out not to hold the sharded stream that the command was planned for.
         case asOrdinaryKey([UInt8], keyIndex: Int, at: KeyLocation)
     }
@@ -97,9 +97,11 @@ package struct FanOut {
         guard let bytes = requestThatMissedShards(services), !merger.mayBlock else { return nil }
         var frame = RequestFrame()
         guard let row = services.executor.parseKept(bytes.span, into: &frame),
-            case .session(let command) = services.executor.table.rows[row].kind
+            case .session(let command) = services.executor.table.rows[row].kind,
+            case .afterShardSplit(_, _, let database) = retry
         else { return nil }
-        return try? ScatterPlan(command, Request(bytes: bytes.span, frame: frame), using: &services)
+        return try? ScatterPlan(
+            command, Request(bytes: bytes.span, frame: frame), in: database, using: &services)
     }
 
     /// The remaining work of `SCRIPT`, `FUNCTION` or `PUBSUB`, if a shard has split since the last plan.
@@ -129,9 +131,11 @@ package struct FanOut {
     }
 
     private mutating func requestThatMissedShards(_ services: borrowing LoopServices) -> [UInt8]? {
-        guard case .afterShardSplit(let request, let plannedCount) = retry else { return nil }
+        guard case .afterShardSplit(let request, let plannedCount, let database) = retry else {
+            return nil
+        }
         let count = services.cluster.directory.shards.count
-        retry = .afterShardSplit(request, shardCount: count)
+        retry = .afterShardSplit(request, shardCount: count, in: database)
         return count == plannedCount ? nil : request
     }
 }

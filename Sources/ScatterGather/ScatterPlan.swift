@@ -4,6 +4,7 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
+import Topology
 
 /// One round of subrequests, and how their replies are merged.
 package struct ScatterPlan {
@@ -27,11 +28,12 @@ package struct ScatterPlan {
 
     /// A multi-key command as one request for each slot.
     ///
-    /// `keys` are the positions of the keys in `request`; each begins `wordCount` words that belong together.
+    /// `keys` are the positions of the keys in `request`; each begins `wordCount` words that belong together. With `rules`, they
+    /// are keys of database 0, not of the sharded keyspace.
     package init(
         _ request: borrowing Request, keys: [Int], wordCount: Int,
         _ splitting: Splitting,
-        isWrite: Bool
+        isWrite: Bool, rules: SpreadRules? = nil
     ) {
         // The position in the command of each key of the pipeline.
         var order: [Int] = []
@@ -40,15 +42,18 @@ package struct ScatterPlan {
         requests.reserveCapacity(request.bytes.count + 20 * keys.count)
         // Until its request is written, a key has its slot in the upper bits.
         for number in keys.indices {
-            order.append(Int(SlotID(key: request[keys[number]]).rawValue) << 32 | number)
+            let key = request[keys[number]]
+            let slot = if let rules { rules.slot(of: key) } else { SlotID(key: key) }
+            order.append(Int(slot.rawValue) << 32 | number)
         }
+        let database: DatabaseID = if case .some = rules { .whole(0) } else { .sharded }
         order.sort()
         var start = 0
         while start < order.count {
             let slot = order[start] >> 32
             var end = start + 1
             while end < order.count, order[end] >> 32 == slot { end += 1 }
-            locations.append(KeyLocation(sharded: SlotID(UInt16(slot))))
+            locations.append(KeyLocation(slot: SlotID(UInt16(slot)), database: database))
             requests.append(header: "*", Int64(1 + (end - start) * wordCount))
             requests.append(bulk: request[0])
             for place in start..<end {
@@ -67,20 +72,32 @@ package struct ScatterPlan {
         }
     }
 
-    /// A command without keys on the sharded database, or `FLUSHALL`.
+    /// A command without keys on the sharded keyspace or a spread database 0, or `FLUSHALL`.
     package init(
-        _ command: SessionCommand, _ request: borrowing Request, using services: inout LoopServices
+        _ command: SessionCommand, _ request: borrowing Request, in database: DatabaseID,
+        using services: inout LoopServices
     ) throws(CommandError) {
         let words = (0..<request.count).map { request.copy($0) }
-        let shards = command == .scan ? [] : services.cluster.shardSlots.map(KeyLocation.init)
+        let zero = command == .flushall ? services.cluster.plainDatabaseZero : database
+        let shards =
+            command == .scan
+            ? [] : services.cluster.shardSlots.map { KeyLocation(slot: $0, database: zero) }
         switch command {
         case .flushall:
             try DatabaseCommands.checkFlushMode(request)
-            let all = Self.databases + (services.cluster.plainDatabaseZero.isSharded ? shards : [])
+            let all =
+                zero.isSharded || services.cluster.hasSpreadKeys
+                ? Self.databases.filter { $0.database != zero } + shards : Self.databases
             self.init([Array("FLUSHDB".utf8)] + words[1...], at: all, .allOK)
         case .flushdb:
             try DatabaseCommands.checkFlushMode(request)
             self.init(words, at: shards, .allOK)
+        case .scan where !zero.isSharded:
+            let cursor = SpreadCursor(rawValue: try ScanRequest(parsing: request).cursor.rawValue)
+            let slots = services.cluster.range(of: cursor.slot)
+            self.init(
+                [words[0], Array(String(cursor.position).utf8)] + words[2...],
+                at: [KeyLocation(slot: slots.upperBound, database: zero)], .spreadPage(slots))
         case .scan:
             let slots = services.cluster.range(of: try ScanRequest(parsing: request).cursor.slot)
             self.init(words, at: [KeyLocation(sharded: slots.upperBound)], .page(slots))

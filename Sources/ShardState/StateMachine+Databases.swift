@@ -192,8 +192,13 @@ extension StateMachine {
             }
             let parts = missesParts ? RequestInParts() : requestInParts
             let hasCounts = !subscriberCounts.isEmpty
-            if !parts.isEmpty || !scripts.isEmpty || hasCounts { parts.encode(into: &bytes) }
-            if !scripts.isEmpty || hasCounts { scripts.encode(into: &bytes, isFollowed: hasCounts) }
+            let hasMore = hasCounts || checksOwnership
+            if !parts.isEmpty || !scripts.isEmpty || hasMore { parts.encode(into: &bytes) }
+            if !scripts.isEmpty || hasMore { scripts.encode(into: &bytes, isFollowed: hasMore) }
+            if checksOwnership {
+                bytes.append(ShardHead.spreadRulesMark)
+                bytes.append(sized: spreadRules.text)
+            }
             if hasCounts { subscriberCounts.encode(into: &bytes) }
             return bytes
         }
@@ -256,7 +261,7 @@ extension StateMachine {
     }
 }
 
-/// One of the databases 0 to 15. One shard holds all of its keys; on every other shard it is empty.
+/// One of the databases 0 to 15. One shard holds all of its keys, except those that ``SpreadRules`` match.
 ///
 /// A class so that a replica can hold many in an array though a ``Keyspace`` can't be copied.
 package final class NumberedDatabase {

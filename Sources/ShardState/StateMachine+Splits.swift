@@ -1,10 +1,13 @@
 import Keyspace
 import Primitives
+import Topology
 
 /// The state of a child, while it is taken from its parent's.
 package struct Heir {
     package let machine: StateMachine
     package var cursor: Keyspace.SplitCursor
+    /// Set until the child has its spread keys of database 0.
+    package var spreadKeys: WholeSplit?
 }
 
 /// Dividing a shard's state (docs/decisions/0053).
@@ -23,6 +26,8 @@ extension StateMachine {
         // Nothing is evicted or sampled until the counts are right again.
         local?.memory.databases.removeAll()
         heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
+        if spreadRules.isActive { heir?.spreadKeys = WholeSplit() }
+        child.spreadRules = spreadRules
     }
 
     /// Goes on for about so many keys.
@@ -31,6 +36,15 @@ extension StateMachine {
     package func continueSplit(keyCount: Int) -> Bool {
         guard var heir else { return true }
         defer { self.heir = heir }
+        if let split = heir.spreadKeys {
+            let (rules, upper) = (spreadRules, heir.machine.slots)
+            let isDone = split.advance(
+                from: &numberedDatabases[0].keyspace,
+                into: &heir.machine.numberedDatabases[0].keyspace, limit: keyCount
+            ) { upper.serves(rules.slot(of: $0)) }
+            if isDone { heir.spreadKeys = nil }
+            return false
+        }
         return keyspace.continueSplit(&heir.cursor, into: &heir.machine.keyspace, limit: keyCount)
     }
 
@@ -42,7 +56,7 @@ extension StateMachine {
             swap(&own.keyspace, &given.keyspace)
         }
         child.compactLimits = compactLimits
-        child.slots = heir.slots
+        (child.slots, child.spreadRules) = (heir.slots, spreadRules)
         child.waiters = waiters.heir()
         (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
@@ -73,6 +87,10 @@ extension StateMachine {
             }
             for database in DatabaseID.all where database.slot.map(half.serves) == true {
                 sum += memoryByteCount(of: database)
+            }
+            // Away from the home shard, all keys of database 0 are spread.
+            if checksOwnership, !slots.serves(SpreadRules.homeSlot) {
+                sum += memoryByteCount(of: SpreadRules.database) / 2
             }
             return sum
         }

@@ -21,16 +21,28 @@ package final class StateMachine {
     /// The databases 0 to 15, by number; those that other shards hold are empty.
     package let numberedDatabases: [NumberedDatabase]
     /// The slots that this shard serves, with their epochs; part of the replicated state.
-    package var slots = ServedSlots() {
+    package var slots = ServedSlots() { didSet { findHeldDatabases() } }
+    /// Part of the replicated state.
+    package internal(set) var spreadRules = SpreadRules() {
         didSet {
-            // A replica that is given up serves none, and still has their memory to free.
-            guard !slots.ranges.isEmpty else { return }
-            heldDatabases = numberedDatabases.indices.filter {
-                DatabaseID.whole($0).slot.map(slots.serves) == true
-            }
-            .map { numberedDatabases[$0] }
+            checksOwnership = spreadRules.version > 0
+            findHeldDatabases()
         }
     }
+    /// It stays on after the last rule is removed, because some node may still route by that rule.
+    package private(set) var checksOwnership = false
+    /// Why ``KeyOwnership`` last ended a script. It is kept here because the script may finish on a worker thread.
+    var scriptRefusal: CommandError?
+
+    private func findHeldDatabases() {
+        // A replica that is given up serves none, and still has their memory to free.
+        guard !slots.ranges.isEmpty else { return }
+        heldDatabases = numberedDatabases.indices.filter {
+            DatabaseID.whole($0).slot.map(slots.serves) == true || $0 == 0 && checksOwnership
+        }
+        .map { numberedDatabases[$0] }
+    }
+
     /// Those of ``numberedDatabases`` that can have anything: memory is counted in each tick.
     private(set) var heldDatabases: [NumberedDatabase]
     /// The highest ``ApplyLevel`` that an entry had; part of the replicated state.
@@ -172,6 +184,7 @@ package final class StateMachine {
         dropHeir()
         directory = DirectoryState()
         slots = ServedSlots()
+        spreadRules = SpreadRules()
         waiters = WaiterQueue()
         lastToken = 0
         level = ApplyLevel.first
@@ -204,6 +217,7 @@ package final class StateMachine {
             slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
             ^ subscriberCounts.stateHash
         hash ^= outbox.stateHash ^ relayMarks.stateHash
+        if checksOwnership { hash ^= SplitMix64.mix(spreadRules.version << 16) }
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
         if scriptClock.lastLogged != 0 {
             hash ^= SplitMix64.mix(~UInt64(bitPattern: scriptClock.lastLogged))

@@ -85,6 +85,10 @@ package enum Simulation {
             return drills.run()
         }
         var begun = formedAt
+        if world.plan.hasSpreadKeys {
+            world.spreadKeys()
+            begun = world.now
+        }
         if let cache = world.cache, let memory = world.plan.memory {
             world.fill(cache, memory)
             begun = world.now

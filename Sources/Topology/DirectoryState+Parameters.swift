@@ -19,6 +19,11 @@ extension DirectoryState {
                 value.value.utf8.count <= Self.parameterValueLimit,
                 (value.name + value.value).utf8.allSatisfy({ 0x20...0x7E ~= $0 })
             else { return .refused("a parameter's name or value is too long or no plain text") }
+            if value.name == SpreadRules.parameter,
+                let reason = objection(toSpreadRules: value.value)
+            {
+                return .refused(reason)
+            }
             values[value.name] = value.value
         }
         guard values.count <= Self.parameterLimit else {

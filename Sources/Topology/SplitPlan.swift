@@ -68,7 +68,8 @@ package struct SplitPlan: Equatable, Sendable {
         var ranked: [(plan: SplitPlan, rank: (Int, Int, Int))] = []
         for range in ranges {
             guard let known = facts.shards[range.shard],
-                let middle = ShardSplit.middle(of: range.slots)
+                // The parts of a command on a spread database need a slot besides the home slot.
+                let middle = ShardSplit.middle(of: range.slots), middle.rawValue > 1
             else { continue }
             // A report may be from before the last split.
             let halves = known.halves?.middle == middle ? known.halves : nil

@@ -20,6 +20,7 @@ struct Martlet: ParsableCommand {
             ProxyCommand.self,
             LocalCommand.self,
             ClusterCommand.self,
+            SpreadCommand.self,
             BackupCommand.self,
             RestoreCommand.self,
             PointInTimeCommand.self,

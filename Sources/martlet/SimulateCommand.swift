@@ -19,7 +19,8 @@ struct SimulateCommand: ParsableCommand {
             those from \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \
             \(SimulationPlan.firstSplitSeed) on shards split, from \(SimulationPlan.firstDrillSeed) on \
             blocked clients disconnect and nodes with different settings hang, and from \
-            \(SimulationPlan.firstScriptSeed) on scripts store the reply of every command.
+            \(SimulationPlan.firstScriptSeed) on scripts store the reply of every command. From \
+            \(SimulationPlan.firstSpreadSeed) on, shards with spread keys split.
             """)
 
     @Option(

@@ -213,7 +213,7 @@ enum CommandPages {
             switch session {
             case .cluster, .readonly, .readwrite, .asking:
                 return command.subcommands.isEmpty ? "cluster only" : ""
-            case .backupShard, .backupRead, .backupWrite: return "cluster only"
+            case .backupShard, .backupRead, .backupWrite, .spreadCheck: return "cluster only"
             default: break
             }
         }

@@ -30,6 +30,8 @@ package final class Exporter {
     private static let bufferByteCount = 256 << 10
 
     private let output: any ExportOutput
+    /// Those of the shards that have been read.
+    private var spreadPrefixes: [String]?
     private var converter: SnapshotConverter
     private let report: (ExportSummary) -> Void
 
@@ -162,6 +164,12 @@ package final class Exporter {
             }
             try flush()
         }
+        guard spreadPrefixes == nil || spreadPrefixes == reader?.spreadPrefixes else {
+            throw .unavailable(
+                "the spread rules changed during the export, which could duplicate a key: run it again"
+            )
+        }
+        spreadPrefixes = reader?.spreadPrefixes
         if let scripts = reader?.scripts { contents.add(scripts) }
         try commit()
         return facts

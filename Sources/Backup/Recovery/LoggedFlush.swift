@@ -67,11 +67,12 @@ package struct LoggedFlush: Equatable, Sendable {
         return (flushes + lanes.joined()).sorted { $0.time < $1.time }
     }
 
-    /// Groups the ascending parts of one database. A flush of the sharded keyspace has one in each shard.
+    /// Groups the ascending parts of one database. A flush of the sharded keyspace, or of spread keys, has one in each shard.
     private static func commands(of parts: [Part]) -> [LoggedFlush] {
         var flushes: [LoggedFlush] = []
         for part in parts {
-            if part.database.isSharded, let last = flushes.last, last.index(in: part.group) == nil,
+            if part.database.isSharded || part.database == .whole(0), let last = flushes.last,
+                last.index(in: part.group) == nil,
                 part.time - last.time <= spreadMilliseconds
             {
                 flushes[flushes.count - 1].parts.append(part)

@@ -47,6 +47,8 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case backupShard
     case backupRead
     case backupWrite
+    case spreadCheck
+    case spreadSet
     /// `SYNC`, `PSYNC` and `REPLCONF`.
     case replication
     case subscribe

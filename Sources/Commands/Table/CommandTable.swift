@@ -7,6 +7,7 @@ package struct CommandTable: Sendable {
             StringCommands.rows, KeyCommands.rows, ObjectCommands.rows, HashCommands.rows,
             StreamCommands.rows, LockCommands.rows, RateCommands.rows, CacheCommands.rows,
             SessionCommands.rows, TransactionCommands.rows, AdminCommands.rows, BackupCommands.rows,
+            SpreadCommands.rows,
             SyncCommands.rows,
             SaveCommands.rows,
             ListCommands.rows, SetCommands.rows, SortedSetCommands.rows, BitmapCommands.rows,

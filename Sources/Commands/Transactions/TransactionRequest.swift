@@ -46,7 +46,7 @@ package enum TransactionRequest {
         }
     }
 
-    private static let watchedHeaderByteCount = 9
+    package static let watchedHeaderByteCount = 9
     package static let deniedHeaderByteCount = 9
 
     /// The slot of the keys; `nil` if there is none.

@@ -317,7 +317,7 @@ extension LoopCore {
     ) -> Disposition {
         let command = services.executor.table.rows[row]
         guard let splitting = command.splitting, let keys = command.keys.indices(in: request) else {
-            return services.refuse(Requester(index), .crossSlotInShardedDatabase)
+            return services.refuse(Requester(index), services.crossSlot(for: index))
         }
         guard (request.count - 1) % command.keys.step == 0 else {
             return services.refuse(Requester(index), services.wrongArgumentCount(of: row))
@@ -327,7 +327,9 @@ extension LoopCore {
         }
         let plan = ScatterPlan(
             request, keys: keys, wordCount: command.keys.step, splitting,
-            isWrite: command.kind.isWrite)
+            isWrite: command.kind.isWrite,
+            rules: services.connections[index].database.isSharded
+                ? nil : services.cluster.spreadRules)
         return scatter(plan, row: row, for: index, now: now)
     }
 
@@ -355,9 +357,12 @@ extension LoopCore {
     }
 
     /// Keeps a request that must reach all shards.
-    func retryAfterShardSplit(_ request: borrowing Request) -> FanOut.Retry {
+    func retryAfterShardSplit(_ request: borrowing Request, in database: DatabaseID = .sharded)
+        -> FanOut.Retry
+    {
         .afterShardSplit(
-            [UInt8](copying: request.bytes), shardCount: services.cluster.directory.shards.count)
+            [UInt8](copying: request.bytes), shardCount: services.cluster.directory.shards.count,
+            in: database)
     }
 
     /// Does a command on a sharded stream for whoever asks, by asking its partitions.

@@ -435,7 +435,10 @@ extension LoopCore {
                 index, level: services.executor.table.rows[row].level, &services)
         else { return nil }
         let database = services.connections[index].database
-        let slot = if let slot = database.slot ?? hint { slot } else { SlotID(key: request[1]) }
+        let slot =
+            if let slot = database.slot {
+                services.connections[index].shardSlot ?? slot
+            } else if let hint { hint } else { SlotID(key: request[1]) }
         let location = KeyLocation(slot: slot, database: database)
         let mayForward = services.connections[index].forwardsToPeers
         guard let shard = replicas.shard(of: slot),

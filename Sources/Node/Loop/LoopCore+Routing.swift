@@ -5,6 +5,7 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
+import Topology
 
 /// Where a request is done: here, on another loop of this node, or on another node.
 extension LoopCore {
@@ -62,7 +63,9 @@ extension LoopCore {
         row = found
         let database = services.connections[index].database
         let shardSlot = services.connections[index].shardSlot
-        let kind = command.kind(onOneShard: !database.isSharded || shardSlot != nil)
+        let kind = command.kind(
+            onOneShard: !database.isSharded && !services.cluster.spreads(database)
+                || shardSlot != nil)
         if command.isBlocking, services.connections[index].isOrdinary,
             services.executor.table.mayWait(request, found)
         {
@@ -105,9 +108,14 @@ extension LoopCore {
             if case .refused = disposition { return .executed }
             return disposition
         }
-        switch services.executor.table.rows[found].slot(
-            of: request, in: database, else: shardSlot, hint: hint)
-        {
+        // The client's node chooses the slot, and the shard checks it.
+        let verdict =
+            services.cluster.spreads(database) && shardSlot == nil
+            ? services.executor.table.rows[found].slot(
+                of: request, by: services.cluster.spreadRules, else: nil)
+            : services.executor.table.rows[found].slot(
+                of: request, in: database, else: shardSlot, hint: hint)
+        switch verdict {
         case .one(let slot) where services.executor.table.rows[found].isScriptOrFlush:
             let location = KeyLocation(slot: slot, database: database)
             guard services.executor.table.rows[found].mayRunScript else {
@@ -342,6 +350,12 @@ extension LoopCore {
         // For reads too: a request must fit into a frame, wherever its leader is or will be.
         if let error = services.sizeError(request, row: row) {
             return services.refuse(requester, error)
+        }
+        if services.cluster.spreads(location.database), requester.sequence == nil,
+            !services.connections[requester.session].beginRequest(
+                isSpread: location.slot != SpreadRules.homeSlot)
+        {
+            return .wait(.replies)
         }
         // Only the leader tracks keys for client-side caching.
         if !isWrite, !subscribers.listens(requester.session),

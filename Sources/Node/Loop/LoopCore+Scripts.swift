@@ -60,7 +60,8 @@ extension LoopCore {
             }
             let slots = services.cluster.shardSlots
             guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
-            let own = services.connections[index].database.slot
+            let database = services.connections[index].database
+            let own = services.cluster.spreads(database) ? nil : database.slot
             if command.storeOperation == .findScripts {
                 let uses = (2..<request.count).map {
                     ScriptCache.Use(key: ScriptCache.key(of: request[$0]))

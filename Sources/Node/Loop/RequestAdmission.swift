@@ -62,10 +62,11 @@ extension RequestAdmission {
         guard services.settings.takesShortWay,
             case .admitted = RequestAdmission(session, &services).verdict(level: level)
         else { return false }
-        // Only general routing looks for the keys of known sharded streams.
-        return !services.connections[session].forwardsToPeers
-            || !services.connections[session].database.isSharded
-            || services.cluster.shardedStreams.isEmpty
+        // Only general routing looks for the keys of known sharded streams, and for spread keys.
+        guard services.connections[session].forwardsToPeers else { return true }
+        let database = services.connections[session].database
+        return database.isSharded
+            ? services.cluster.shardedStreams.isEmpty : !services.cluster.spreads(database)
     }
 
     /// The same for a whole run, whatever its commands.

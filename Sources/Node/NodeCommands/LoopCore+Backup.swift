@@ -3,8 +3,9 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
+import Topology
 
-/// `BACKUP.…`, which backup tools send to the cluster port.
+/// `BACKUP.…` and `SPREAD.CHECK`, which command-line tools send to the cluster port.
 extension LoopCore {
     /// Answers what holds for the whole cluster and is in no shard.
     mutating func describeForBackup() {
@@ -72,6 +73,17 @@ extension LoopCore {
         guard replicas.isReadable(shard, since: arrival, now: now, using: &services) else {
             return waitForLeader(group, for: requester, now: now)
         }
+        if command == .spreadCheck {
+            guard let cursor = request.integer(2).flatMap(UInt64.init(exactly:)),
+                let rules = SpreadRules(text: request.text(3))
+            else { return services.refuse(requester, .syntax) }
+            let machine = replicas.shards[shard].ownedMachine
+            services.executor.workInTurn += 1 << 20
+            return services.answer(requester) {
+                machine.search(
+                    for: rules, at: location.slot, from: cursor, into: &$0.connections.writer)
+            }
+        }
         let reply = services.connections.beginReply(to: requester)
         services.connections.writer.array(5)
         services.connections.writer.integer(Int(group.rawValue))
@@ -96,7 +108,7 @@ extension LoopCore {
         if command == .backupWrite {
             let database = try BackupCommands.database(request[1])
             return KeyLocation(
-                slot: database.slot ?? SlotID(key: request[2]), database: database)
+                slot: services.cluster.slot(of: request[2], in: database), database: database)
         }
         guard let number = request.integer(1).flatMap(UInt16.init(exactly:)),
             number < SlotID.count

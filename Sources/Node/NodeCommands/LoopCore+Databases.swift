@@ -75,7 +75,7 @@ extension LoopCore {
         }
         // Scattered commands leave no record of the shards that they wrote.
         let remote =
-            services.cluster.plainDatabaseZero.isSharded
+            services.cluster.plainDatabaseZero.isSharded || services.cluster.hasSpreadKeys
             ? shards.keys : forwarding.groupsWrittenElsewhere(by: index)
         if remote.isEmpty, !local.isEmpty, local.allSatisfy({ replicas.shards[$0].isLeader }) {
             return run(.replicas(wish), for: index, now: now)
@@ -259,13 +259,16 @@ extension LoopCore {
             return .wait(.replies)
         }
         do throws(CommandError) {
-            let plan = try ScatterPlan(command, request, using: &services)
+            let database = services.connections[index].database
+            let plan = try ScatterPlan(command, request, in: database, using: &services)
             // Until the shards are known there is none to ask.
             guard !plan.locations.isEmpty else {
                 return waitForLeader(.directory, for: Requester(index), now: now)
             }
             let isSharded = plan.locations.contains(where: \.database.isSharded)
-            let retry = isSharded ? retryAfterShardSplit(request) : nil
+            let retry =
+                isSharded || services.cluster.hasSpreadKeys
+                ? retryAfterShardSplit(request, in: database) : nil
             if command == .flushall || command == .flushdb {
                 services.logFlush(command, by: index, now: now)
             }

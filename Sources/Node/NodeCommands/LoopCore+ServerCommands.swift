@@ -34,10 +34,10 @@ extension LoopCore {
         case .pubsub: return takeCensus(request, row: row, for: requester, now: now)
         case .monitor: return run(.monitor(loop: services.settings.loopIndex), for: index, now: now)
         case .scripts: return scripts(request, row: row, for: requester, now: now)
-        case .client, .config, .acl, .slowlog, .latency, .memory, .cluster:
+        case .client, .config, .acl, .slowlog, .latency, .memory, .cluster, .spreadSet:
             if let done = act(on: command, request, row: row, from: index, now: now) { return done }
         case .watch: return watch(request, row: row, from: index, now: now)
-        case .backupShard, .backupRead, .backupWrite:
+        case .backupShard, .backupRead, .backupWrite, .spreadCheck:
             return backUp(command, request, row: row, for: requester, now: now)
         case .replication: return replication(request, for: requester)
         case .reset where !services.connections[index].touchesKeys:
@@ -77,6 +77,8 @@ extension LoopCore {
                 case .config:
                     try ConfigCommand(from: index, parameters, services).run(
                         request, access, &services)
+                case .spreadSet:
+                    try SpreadCommand.set(request, from: index, replicas.memory.rules, services)
                 case .acl:
                     try ACLCommand.run(request, row: row, from: index, now: now, access, &services)
                 case .slowlog:
@@ -167,6 +169,7 @@ extension LoopCore {
         case .module: services.connections.writer.array(0)
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
+            .spreadCheck, .spreadSet,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
             .pubsub, .monitor, .memory, .acl, .save, .bgsave, .lastsave, .replication:
             preconditionFailure("\(command) is not answered by one loop alone")

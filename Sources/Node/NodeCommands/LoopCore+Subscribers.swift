@@ -354,7 +354,7 @@ extension LoopCore {
             }
         }
         for key in keys {
-            let slot = services.connections[index].database.slot ?? SlotID(key: key.span)
+            let slot = services.cluster.slot(of: key.span, in: services.connections[index].database)
             guard let group = services.cluster.directory.shard(of: slot) else { continue }
             guard let target = target(of: group, now: now) else {
                 return waitForLeader(group, for: requester, now: now)

@@ -69,9 +69,9 @@ extension LoopCore {
         let otherwise = isKeyless ? services.connections[index].transaction.location?.slot : nil
         let verdict =
             isMessage
-            ? .one(database.slot ?? otherwise ?? SlotID(key: request[1]))
-            : services.executor.table.rows[row].slot(
-                of: request, in: database, else: otherwise, hint: hint)
+            ? .one(otherwise ?? database.slot ?? SlotID(key: request[1]))
+            : services.slot(
+                of: request, row: row, in: database, else: otherwise, hint: hint)
         switch verdict {
         case .one(let slot):
             let location = KeyLocation(slot: slot, database: database)
@@ -152,7 +152,8 @@ extension LoopCore {
             services.connections[index].isStandaloneClient
             && !services.cluster.plainDatabaseZero.isSharded
         if let error, !ServerCommands.include(queued),
-            !hasDatabases || command != .select && command != .flushall
+            !hasDatabases
+                || command != .select && (command != .flushall || services.cluster.hasSpreadKeys)
         {
             throw error
         }
@@ -539,8 +540,8 @@ extension LoopCore {
         }
         let database = services.connections[index].database
         guard
-            case .one(let slot) = services.executor.table.rows[row].slot(
-                of: request, in: database, else: nil, hint: nil)
+            case .one(let slot) = services.slot(
+                of: request, row: row, in: database, else: nil, hint: nil)
         else { return services.refuse(requester, services.crossSlot(for: index)) }
         let location = KeyLocation(slot: slot, database: database)
         if let error = services.refusal(of: location, for: index) {

@@ -69,6 +69,8 @@ struct FollowerReads: ~Copyable {
         guard services.settings.raft.servesFollowerReads, services.connections[index].isOrdinary,
             services.connections[index].isStandaloneClient,
             services.connections[index].hasNoPendingReplies,
+            // A read index could be older than what the same pipeline has read from another shard.
+            !services.cluster.spreads(services.connections[index].database),
             !services.connections[index].hasInputEnded,
             !services.connections[index].transaction.isExecuting,
             services.connections.replyWaitReason(of: index) == nil,

@@ -157,6 +157,9 @@ struct EntryApplier {
         // Two leaders may have proposed it.
         if machine.slots.serves(split.firstSlot) {
             machine.beginSplit(at: split.firstSlot, hashSecret: hashSecret)
+            if services.settings.fault == .spreadKeysStayWithParent {
+                machine.heir?.spreadKeys = nil
+            }
             services.onLoop { host.handle(.slotsChanged, on: shard, now: now, using: &$0) }
         }
         guard machine.continueSplit(keyCount: keyCount) else { return false }
@@ -435,6 +438,15 @@ struct EntryApplier {
                 return applying.stopBeforeUnreadable()
             }
         case .scriptGrant: break
+        case .spreadRules:
+            guard
+                let rules = SpreadRules(
+                    text: String(decoding: [UInt8](copying: bytes), as: UTF8.self))
+            else { return applying.stopBeforeUnreadable() }
+            guard machine.adopt(rules) else { break }
+            // A client that is blocked on a relocated key gets an error, because no write will reach it here.
+            blocked.serve(
+                for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)
         case .eventClasses:
             guard bytes.count == 2 else { return applying.stopBeforeUnreadable() }
             local.adopt(

@@ -165,6 +165,10 @@ extension ExecutionServices where Self: ~Copyable {
                 throw .unreadableTransaction
             }
             if executor.continuation.transaction == nil {
+                if machine.checksOwnership {
+                    try executor.checkOwnership(
+                        executor.table.row(of: .write), request, on: machine, &context)
+                }
                 let peek =
                     settings.fault == .onceLookedUpEarly
                     ? TransactionRequest.checkWatched : TransactionRequest.peek

@@ -141,10 +141,14 @@ extension StateMachine {
         return (state.allowance.limit, max(0, free), max(0, free + state.evictableByteCount))
     }
 
-    /// How much of a database's quota this shard has: of the sharded keyspace, as much as it has of the slots.
+    /// How much of a database's quota this shard has: of the sharded keyspace, as much as it has of the slots. With spread
+    /// keys, half is divided in that way, and the home shard has the rest.
     fileprivate func part(ofQuota quota: Int, of database: DatabaseID) -> Int {
         guard quota > 0 else { return 0 }
-        if let slot = database.slot { return slots.serves(slot) ? quota : 0 }
+        if let slot = database.slot {
+            let spread = database == .whole(0) && !spreadRules.prefixes.isEmpty ? quota / 2 : 0
+            return part(ofQuota: spread, of: .sharded) + (slots.serves(slot) ? quota - spread : 0)
+        }
         let count = slots.ranges.reduce(0) { $0 + Int($1.last.rawValue - $1.first.rawValue) + 1 }
         return count > 0 ? max(1, quota * count / SlotID.count) : 0
     }

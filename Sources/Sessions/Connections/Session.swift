@@ -142,6 +142,8 @@ package struct Session: ~Copyable, Sendable {
     /// Whether requests were refused by the shards' leaders and not sent again yet: nothing new is taken meanwhile.
     package var hasRefusedRequests = false
 
+    /// Whether its last request in database 0 was for spread keys.
+    private var usesSpreadKeys = false
     /// The number of the reply behind that to its last `PUBLISH`.
     package var publishedEnd: UInt64 = 0
     /// Whether a `PUBLISH` is unanswered, which the messages of a script or transaction could overtake.
@@ -245,6 +247,14 @@ package struct Session: ~Copyable, Sendable {
         guard var changed = client.take() else { return }
         change(&changed)
         client = changed
+    }
+
+    /// Whether a client's next request in database 0 may start. Between the home shard and spread keys it waits for the earlier replies, so
+    /// that a job is never visible before the cache entry that was written for it.
+    package mutating func beginRequest(isSpread: Bool) -> Bool {
+        guard isSpread == usesSpreadKeys || hasNoPendingReplies || !hasSocket else { return false }
+        usesSpreadKeys = isSpread
+        return true
     }
 
     package mutating func beginForwardingToPeers() {

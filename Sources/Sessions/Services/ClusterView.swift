@@ -30,6 +30,9 @@ package struct ClusterView: Sendable {
     package var loopPorts = SortedMap<NodeID, [UInt16]>()
     /// What database 0 of standalone clients is: by the settings until the directory says it.
     package private(set) var plainDatabaseZero: DatabaseID
+    /// Those of ``directory``, parsed.
+    package private(set) var spreadRules = SpreadRules()
+    package private(set) var hasSpreadKeys = false
 
     package init(_ settings: LoopSettings) {
         plainDatabaseZero = settings.plainDatabaseZero
@@ -77,6 +80,8 @@ package struct ClusterView: Sendable {
         guard state.replaces(directory, on: nodeID) else { return false }
         directory = state
         id = state.clusterID
+        spreadRules = state.spreadRules
+        hasSpreadKeys = spreadRules.isActive
         if state.isCreated { plainDatabaseZero = state.plainDatabaseZero }
         _ = finishSplits()
         return true
@@ -128,6 +133,15 @@ package struct ClusterView: Sendable {
     package func loop(ofDatabase database: DatabaseID) -> Int? {
         guard let slot = database.slot, let group = directory.shard(of: slot) else { return nil }
         return loop(of: group)
+    }
+
+    /// Whether ``spreadRules`` decide where the database's keys are.
+    @inline(always)
+    package func spreads(_ database: DatabaseID) -> Bool { hasSpreadKeys && database == .whole(0) }
+
+    package func slot(of key: Span<UInt8>, in database: DatabaseID) -> SlotID {
+        if spreads(database) { return spreadRules.slot(of: key) }
+        return database.slot ?? SlotID(key: key)
     }
 
     /// The error that sends a client to a node.

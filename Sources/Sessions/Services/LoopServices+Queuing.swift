@@ -1,4 +1,5 @@
 import Commands
+import Primitives
 import RESP
 import ShardState
 
@@ -46,8 +47,20 @@ extension LoopServices {
     }
 
     package func crossSlot(for index: SessionIndex) -> CommandError {
-        connections[index].isStandaloneClient
-            ? .crossSlotInShardedDatabase : .crossSlot
+        guard connections[index].isStandaloneClient else { return .crossSlot }
+        return connections[index].database.isSharded
+            ? .crossSlotInShardedDatabase : .crossSlotOfSpreadKeys
+    }
+
+    /// The slot of a client's queued or watched keys. A request without keys runs at `otherwise`.
+    @inline(always)
+    package func slot(
+        of request: borrowing Request, row: Int, in database: DatabaseID, else otherwise: SlotID?,
+        hint: SlotID?
+    ) -> SlotVerdict {
+        cluster.spreads(database)
+            ? executor.table.rows[row].slot(of: request, by: cluster.spreadRules, else: otherwise)
+            : executor.table.rows[row].slot(of: request, in: database, else: otherwise, hint: hint)
     }
 
     /// Why a transaction can't grow to that size, which is above `limits.max-write-size`.

@@ -123,6 +123,12 @@ extension CommandExecutor {
             if isOptional { throw abandon(script, on: machine, &context) }
             return suspend(script, transcript, on: machine, &context)
         }
+        if ending != .answered, context.isScriptRefused, let refusal = machine.scriptRefusal {
+            end(script, isAborted: true, on: machine, &context)
+            context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+            lua.messages.removeAll()
+            throw refusal
+        }
         let needsGrant =
             ending == .outOfMemory && context.scriptMemoryLeft < 0 && script.withheldByteCount > 0
         end(script, isAborted: ending != .answered, on: machine, &context)
@@ -485,6 +491,9 @@ extension CommandExecutor {
             }
         case .read:
             if let walk = table.bodies[row].scriptWalk {
+                if machine.checksOwnership {
+                    try checkOwnership(row, request, on: machine, &context)
+                }
                 try machine.read(walk, request, &context, &reply)
             } else {
                 let workBefore = workInTurn

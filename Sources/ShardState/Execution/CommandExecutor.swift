@@ -139,6 +139,7 @@ package struct CommandExecutor: ~Copyable {
         machine.lastSlot = context.slot
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
+            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             if let body = table.bodies[row].read {
                 try context.willWork(request.count &* workOfWord)
                 try machine.read(body, request, &context, &reply)
@@ -178,6 +179,7 @@ package struct CommandExecutor: ~Copyable {
         context.begin(in: location.database, slot: location.slot, seed: seeds.next())
         context.level = machine.level
         do throws(CommandError) {
+            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             try context.willWork(request.count &* workOfWord)
             try machine.read(body, request, &context, &reply)
         } catch {
@@ -206,6 +208,7 @@ package struct CommandExecutor: ~Copyable {
         }
         defer { reply.byteLimit = byteLimit }
         do throws(CommandError) {
+            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             guard let body = table.bodies[row].write else {
                 if let message = table.heard[row].message {
                     return try write(message, request, on: machine, &context, into: &reply)
@@ -240,6 +243,7 @@ package struct CommandExecutor: ~Copyable {
         let byteLimit = reply.byteLimit
         if handsOut { reply.byteLimit = reply.buffer.count + handedOutByteLimit }
         do throws(CommandError) {
+            if machine.checksOwnership { try checkOwnership(of: request[1], on: machine, context) }
             try machine.write(body, request, isHeard: false, &context, &reply)
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
@@ -318,6 +322,7 @@ package struct CommandExecutor: ~Copyable {
         if machine.level >= ApplyLevel.streamNodeSize { context.streamNodeSize = streamNodeSize }
         var isFinal: Bool
         do throws(CommandError) {
+            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             // A repeated `ONCE` must be recognized here, also while memory is full.
             if !table.isTransaction(row) { try context.willWork(request.count &* workOfWord) }
             isFinal = try machine.dryRun(body, request, &context, &reply)

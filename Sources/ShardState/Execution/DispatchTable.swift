@@ -1,6 +1,7 @@
 import Commands
 import Primitives
 import RESP
+import Topology
 
 /// What dispatch needs of each row of the command table, without the rest of it. Subcommands have
 /// rows too, behind those of all commands.
@@ -94,7 +95,9 @@ package struct DispatchTable: Sendable {
         /// Whether a shard's leader, or another replica, does it.
         package var isDoneByShard: Bool {
             switch kind(onOneShard: true) {
-            case .session(.debug), .session(.backupShard), .session(.backupRead): true
+            case .session(.debug), .session(.backupShard), .session(.backupRead),
+                .session(.spreadCheck):
+                true
             case .session: false
             case .read, .write: true
             }
@@ -128,7 +131,22 @@ package struct DispatchTable: Sendable {
                 return keys.slot(of: request)
             }
             return shardKind != nil || script != nil || keys.first > 0 && keys.first < request.count
-                ? .one(slot) : .none
+                ? .one(shardSlot ?? slot) : .none
+        }
+
+        /// The same in database 0 while it has rules. A request without keys runs at `otherwise`.
+        @inline(never)
+        package func slot(
+            of request: borrowing Request, by rules: SpreadRules, else otherwise: SlotID?
+        ) -> SlotVerdict {
+            if keys.isFirstArgument, request.count > 1 { return .one(rules.slot(of: request[1])) }
+            var found: SlotID?
+            for index in keys.indices(in: request) ?? [] {
+                let slot = rules.slot(of: request[index])
+                guard found == nil || found == slot else { return .crossSlot }
+                found = slot
+            }
+            return slot(of: request, in: SpreadRules.database, else: found ?? otherwise, hint: nil)
         }
     }
 

@@ -50,6 +50,8 @@ package enum EntryCommandKind: UInt8, Sendable {
     case eventClasses = 156
     /// Remove messages from the ``MessageOutbox``, up to the number that takes the place of the request, a `UInt64`.
     case relayed = 158
+    /// Adopt the ``SpreadRules`` whose text takes the place of the request.
+    case spreadRules = 160
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

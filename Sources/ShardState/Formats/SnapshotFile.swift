@@ -19,6 +19,7 @@ import Topology
 /// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 15 on the ``ScriptClock`` (Int64),
 /// the ``MessageOutbox`` and the ``RelayMarks``,
 /// from level 2 on what has come of a long request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
+/// From level 15 on, a byte 2 and the text of the ``SpreadRules`` may precede the counts, which begin with a 1.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
 /// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
@@ -41,14 +42,19 @@ package struct ShardHead: ~Copyable {
     fileprivate var relayMarks = RelayMarks()
     fileprivate var requestInParts = RequestInParts()
     fileprivate var scripts = ScriptStore()
+    fileprivate var spreadRules = SpreadRules()
     fileprivate var subscriberCounts = SubscriberCounts()
 
     fileprivate init() {}
 
-    package static func scripts(
+    static let spreadRulesMark: UInt8 = 2
+
+    package static func summary(
         in bytes: [UInt8], at block: Range<Int>, level: UInt16
-    ) throws(DecodingFailure) -> ScriptStore {
-        try ShardHead(bytes, in: block, level: level).scripts
+    ) throws(DecodingFailure) -> (scripts: ScriptStore, spreadPrefixes: [String]) {
+        let head = try ShardHead(bytes, in: block, level: level)
+        let prefixes = head.spreadRules.prefixes
+        return (head.scripts, prefixes)
     }
 
     fileprivate init(_ bytes: [UInt8], in block: Range<Int>, level: UInt16) throws(DecodingFailure)
@@ -67,6 +73,13 @@ package struct ShardHead: ~Copyable {
         }
         if !reader.isAtEnd { requestInParts = try RequestInParts(reading: &reader) }
         if !reader.isAtEnd { scripts = try ScriptStore(reading: &reader) }
+        var rest = reader
+        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.spreadRulesMark {
+            guard let rules = SpreadRules(text: try rest.readText("spread rules")) else {
+                throw DecodingFailure(what: "spread rules", offset: reader.offset)
+            }
+            (spreadRules, reader) = (rules, rest)
+        }
         if !reader.isAtEnd { try subscriberCounts.update(reading: &reader) }
     }
 }
@@ -224,7 +237,7 @@ package final class SnapshotFileReader {
         precondition(isComplete, "half a snapshot is used")
         if let directory = state.directory { machine.directory = directory }
         if let slots = state.head.slots {
-            machine.slots = slots
+            (machine.slots, machine.spreadRules) = (slots, state.head.spreadRules)
             swap(&machine.waiters, &state.head.waiters)
             machine.lastToken = state.head.lastToken
             machine.scriptClock = state.head.scriptClock

@@ -72,6 +72,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case childFromDirectory = "child-from-directory"
     case parentSnapshotEarly = "parent-snapshot-early"
     case waitersStayWithParent = "waiters-stay-with-parent"
+    case spreadKeysStayWithParent = "spread-keys-stay-with-parent"
     case childHeardLate = "child-heard-late"
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
@@ -134,6 +135,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         if ofDrills.contains(self) || ofFailovers.contains(self) {
             return SimulationPlan.firstDrillSeed
         }
+        if self == .spreadKeysStayWithParent { return SimulationPlan.firstSpreadSeed }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
         if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
@@ -222,6 +224,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .zoneIgnored: "copies are placed as if no node had a zone"
         case .childFromDirectory: "a shard's old log is applied to the slots that it has today"
         case .parentSnapshotEarly: "a shard drops its log before its child has a snapshot"
+        case .spreadKeysStayWithParent: "a split leaves the spread keys in the parent"
         case .waitersStayWithParent: "requests go on waiting in a shard whose child has their keys"
         case .childHeardLate: "subscribers miss the first messages of a child"
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
@@ -335,6 +338,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .zoneIgnored: .node(.zoneIgnored)
         case .childFromDirectory: .node(.childFromDirectory)
         case .parentSnapshotEarly: .node(.parentSnapshotEarly)
+        case .spreadKeysStayWithParent: .node(.spreadKeysStayWithParent)
         case .waitersStayWithParent: .node(.waitersStayWithParent)
         case .childHeardLate: .node(.childHeardLate)
         case .closedWaiterServed: .node(.closedWaiterServed)

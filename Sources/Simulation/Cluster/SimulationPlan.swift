@@ -101,10 +101,13 @@ package struct SimulationPlan: Sendable {
     package static let firstDrillSeed: UInt64 = 5_000_001
     /// From this seed on, the drill is ``ScriptDrill``.
     package static let firstScriptSeed: UInt64 = 6_000_001
+    /// From this seed on, shards split while database 0 has spread keys.
+    package static let firstSpreadSeed: UInt64 = 7_000_001
 
     package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
-    package var isDrill: Bool { seed >= Self.firstDrillSeed }
-    package var isAboutScripts: Bool { seed >= Self.firstScriptSeed }
+    package var isDrill: Bool { seed >= Self.firstDrillSeed && !hasSpreadKeys }
+    package var hasSpreadKeys: Bool { seed >= Self.firstSpreadSeed }
+    package var isAboutScripts: Bool { seed >= Self.firstScriptSeed && isDrill }
 
     /// See ``LoopSettings/compactsRuns``. Only the general path's frames let a run be compared with one without fast paths.
     package var compactsRuns: Bool { ![2, 10, 11, 13].contains(seed % 16) }
@@ -234,7 +237,11 @@ package struct SimulationPlan: Sendable {
     /// Of eight runs four are usual ones, two are about messages, one is about eviction, and in one the planner splits shards.
     private mutating func adaptToSplits(_ generator: inout SeededGenerator) {
         shardCount = generator.number(in: 1...3)
+        if hasSpreadKeys {
+            (plainDatabaseZero, upgrades, troublesFounding) = (.whole(0), [], false)
+        }
         switch seed % 8 {
+        case 1... where hasSpreadKeys: break
         case 2, 6: adaptToMessages(&generator)
         case 4: adaptToEviction(&generator)
         case 0:
@@ -360,6 +367,7 @@ package struct SimulationPlan: Sendable {
 
 extension SimulationPlan: CustomStringConvertible {
     package var description: String {
+        let splitting = hasSpreadKeys ? ", shards with spread keys split" : ", shards split"
         let drills = isAboutScripts ? "script drill" : "drills"
         let names = isDrill ? drills : kinds.map { "\($0)" }.joined(separator: ", ")
         let timeouts =
@@ -374,7 +382,7 @@ extension SimulationPlan: CustomStringConvertible {
             + (plainDatabaseZero.isSharded ? ", plain database 0 is sharded" : "")
             + (partitionKinds.contains(.stream) ? ", streams" : "")
             + (partitionKinds == PartitionKind.collections ? ", collections" : "")
-            + (isAboutMessages ? ", messages" : "") + (isAboutSplits ? ", shards split" : "")
+            + (isAboutMessages ? ", messages" : "") + (isAboutSplits ? splitting : "")
             + (memory.map { ", \($0)" } ?? "")
             + (growth.map { ", \($0)" } ?? "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")

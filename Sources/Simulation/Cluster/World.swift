@@ -143,7 +143,8 @@ final class World {
         workload = Workload(
             clientCount: baseClientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
-            seed: random.next(), memory: plan.memory)
+            seed: random.next(), memory: plan.memory,
+            databaseCount: plan.hasSpreadKeys ? 1 : DatabaseID.wholeCount)
         if let memory = plan.memory {
             memoryBound = MemoryBound(memory)
             cache = CacheWorkload(

@@ -70,6 +70,8 @@ package struct Workload: Sendable {
     /// Where keys may be evicted, which those of partitions must not be.
     private let memory: MemoryPlan?
     private let keyPrefix: String
+    /// Standalone clients use the databases below this number.
+    private let databaseCount: Int
     /// What database 0 of plain clients is; `nil` if all clients use the cluster listener.
     private let plainDatabaseZero: DatabaseID?
     /// Whether ``endings`` are kept.
@@ -80,10 +82,11 @@ package struct Workload: Sendable {
     package init(
         clientCount: Int, nodes: [Address], activeCount: Int, kinds: [PartitionKind],
         plainDatabaseZero: DatabaseID?, seed: UInt64, keyPrefix: String = "p",
-        keepsEndings: Bool = false, memory: MemoryPlan? = nil
+        keepsEndings: Bool = false, memory: MemoryPlan? = nil,
+        databaseCount: Int = DatabaseID.wholeCount
     ) {
         self.kinds = kinds
-        self.memory = memory
+        (self.memory, self.databaseCount) = (memory, databaseCount)
         self.keyPrefix = keyPrefix
         self.keepsEndings = keepsEndings
         self.plainDatabaseZero = plainDatabaseZero
@@ -215,7 +218,7 @@ package struct Workload: Sendable {
         // Each order of pushes is another state, which makes a long history hard to judge.
         let operationCount = generator.number(in: kind == .list ? 15...25 : 30...60)
         var database =
-            isPlain(place) ? database(generator.below(DatabaseID.wholeCount)) : DatabaseID.sharded
+            isPlain(place) ? database(generator.below(databaseCount)) : DatabaseID.sharded
         // Only where keys are sharded can streams be.
         if kind == .sharded, plainDatabaseZero?.isSharded ?? true { database = .sharded }
         if kind == .sharded, !database.isSharded { kind = .queue }
