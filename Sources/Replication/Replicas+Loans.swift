@@ -19,7 +19,7 @@ extension Replicas {
         shards[index].local.pacing.noteLent(now: now.boot)
         let loan = Loan(
             number: loanCount, kind: request.kind, database: request.context.database,
-            summary: shards[index].summary, since: now.boot)
+            summary: shards[index].detailedSummary, since: now.boot)
         let entry = CrashMark(
             group: shards[index].group, replica: shards[index].replica,
             index: shards[index].appliedIndex.next)

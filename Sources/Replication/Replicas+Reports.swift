@@ -110,7 +110,7 @@ extension Replicas {
     /// Adds what `INFO` and the metrics tell of the replicas and their disk.
     package func add(to report: inout LoopReport) {
         for shard in shards.indices where !shards[shard].isRetired {
-            let state = shards[shard].summary
+            let state = shards[shard].detailedSummary
             report.hostedGroupCount += 1
             report.keyspaceByteCount += state.keyspaceByteCount
             report.memoryByteCount += state.memoryByteCount
@@ -154,7 +154,7 @@ extension Replicas {
         var counts = KeyspaceCounts()
         for shard in shards.indices
         where shards[shard].kind == .shard && !shards[shard].isRetired && shards[shard].isReady {
-            let state = shards[shard].summary
+            let state = shards[shard].detailedSummary
             let replica = KeyspaceCounts.Replica(
                 appliedIndex: shards[shard].appliedIndex, isLeader: shards[shard].isLeader,
                 databases: [state.sharded] + state.numberedDatabases)

@@ -328,6 +328,10 @@ package struct Shard: ~Copyable {
 
     /// The sizes of the state; while it is lent, as they were at the hand-over.
     package var summary: StateSummary { loan?.summary ?? StateSummary(of: ownedMachine) }
+    /// The same with the figures that are too costly to compute on every tick.
+    var detailedSummary: StateSummary {
+        loan?.summary ?? StateSummary(of: ownedMachine, countsTimedHashes: true)
+    }
 
     /// ``machine``, for code that applies an entry or serves an admitted request: neither happens while it is lent.
     package var ownedMachine: StateMachine {

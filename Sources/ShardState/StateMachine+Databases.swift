@@ -55,6 +55,7 @@ extension StateMachine {
         package var doneCount = 0
         /// Keys and fields that were removed.
         package var removedCount = 0
+        package var removedFieldCount = 0
         /// How often it came to a key whose deadline had moved later; see ``Keyspace/postponedCount``.
         package var postponedCount = 0
         package var changed = ChangedKeys()
@@ -78,10 +79,12 @@ extension StateMachine {
             keyspace.version = version
             keyspace.changes.areHeard = isHeard
             let (postponedCount, expiredCount) = (keyspace.postponedCount, keyspace.expiredCount)
+            let fieldCount = keyspace.expiredFieldCount
             step.doneCount += keyspace.expireStep(
                 now: now, limit: limit - step.doneCount, isMemoryFull: full.contains(database))
             step.postponedCount += keyspace.postponedCount - postponedCount
             step.removedCount += keyspace.expiredCount - expiredCount
+            step.removedFieldCount += keyspace.expiredFieldCount - fieldCount
             guard keyspace.changes.areHeard else { return }
             step.changed.append(tellOwnChanges(of: &keyspace, in: database, work: &step.work))
         }

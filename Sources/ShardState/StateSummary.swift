@@ -20,7 +20,7 @@ package struct StateSummary {
     package let sharded: DatabaseCounts
     package let numberedDatabases: [DatabaseCounts]
 
-    package init(of machine: StateMachine) {
+    package init(of machine: StateMachine, countsTimedHashes: Bool = false) {
         (level, slots, scripts) = (machine.applyLevel, machine.slots, machine.scripts)
         (keyCount, keyspaceByteCount) = (machine.keyCount, machine.keyspaceByteCount)
         memoryByteCount = machine.memoryByteCount
@@ -29,7 +29,9 @@ package struct StateSummary {
         hasShardedStreams = machine.keyspace.shardedStreamCount > 0
         databaseByteCounts =
             machine.kind == .shard ? DatabaseID.all.map(machine.memoryByteCount(of:)) : []
-        sharded = DatabaseCounts(machine.keyspace)
-        numberedDatabases = machine.numberedDatabases.map { DatabaseCounts($0.keyspace) }
+        sharded = DatabaseCounts(machine.keyspace, countsTimedHashes: countsTimedHashes)
+        numberedDatabases = machine.numberedDatabases.map {
+            DatabaseCounts($0.keyspace, countsTimedHashes: countsTimedHashes)
+        }
     }
 }

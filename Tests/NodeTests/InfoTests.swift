@@ -23,9 +23,9 @@ import Testing
         #expect(rig.run([["SET", "{b}2", "v", "PX", "100000"]], on: other) == "+OK\r\n")
         let found = fields(rig, client)
         #expect(found["connected_clients"] == "2")
-        let keyspace = try #require(found["db0"]?.split(separator: "="))
-        #expect(keyspace.dropLast() == ["keys", "3,expires", "1,avg_ttl"])
-        #expect((99_000...100_000).contains(try #require(Int(keyspace[3]))))
+        let keyspace = try #require(found["db0"]).split { "=,".contains($0) }
+        #expect(keyspace.prefix(5) == ["keys", "3", "expires", "1", "avg_ttl"])
+        #expect((99_000...100_000).contains(try #require(Int(keyspace[5]))))
         #expect(found["martlet_groups_led"] == "2")
         #expect(found["martlet_groups_hosted"] == "3")
         #expect(found["total_connections_received"] == "2")

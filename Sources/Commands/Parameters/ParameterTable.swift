@@ -256,10 +256,11 @@ package enum ParameterTable {
     ]
 
     package static let redisVersion = Parameter(
-        "redis-version", .version, "7.0.15", .works,
+        "redis-version", .version, "7.4.0", .works,
         note:
             "The Redis version in `INFO` and `HELLO`, for applications that check it. Commands and Lua's "
-            + "`redis.REDIS_VERSION` do not change. Martlet only.")
+            + "`redis.REDIS_VERSION` do not change. Setting it also selects the RDB format. Martlet only."
+    )
 
     package static let minReplicas = Parameter(
         "min-replicas-to-write", alias: "min-slaves-to-write", .integer(count), "0", .works,

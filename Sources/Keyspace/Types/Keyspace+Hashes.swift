@@ -150,6 +150,19 @@ extension Keyspace {
 
     // MARK: Deadlines of fields
 
+    /// How many hashes have a field with a TTL. It is estimated from a sample once more than 1,000 keys have any TTL, because a
+    /// counter would cost every write.
+    package func estimateTimedHashCount() -> Int {
+        let total = expiries.evictable.placeCount
+        let sampleCount = min(total, 1000)
+        let found = (0..<sampleCount).count { number in
+            let entry = expiries.evictable[number * total / sampleCount]
+            return entry.type == .hash && !entry.isCompactHash
+                && entry.fields.earliestDeadline != Self.noDeadline
+        }
+        return found * total / max(1, sampleCount)
+    }
+
     /// When a field of a hash that is present ends, ``noDeadline`` when it doesn't; `nil` when there
     /// is no such field.
     package func fieldDeadline(_ name: Span<UInt8>, at place: borrowing Place) -> Int64? {

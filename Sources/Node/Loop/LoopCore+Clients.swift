@@ -225,7 +225,7 @@ extension LoopCore {
         services.connections[index].muting.turnOn(next: services.connections[index].replies.next)
         return RDBRequest(
             isFunctionsOnly: client.syncOptions.isFunctionsOnly,
-            redisVersion: services.redisVersion,
+            redisVersion: services.configuredRedisVersion,
             client: "user \(client.login.user) at \(services.connections.address(of: index))")
     }
 

@@ -186,7 +186,8 @@ struct InfoReply {
         section.add("instantaneous_input_kbps", Self.kilobytes(report.inputBytesPerSecond))
         section.add("instantaneous_output_kbps", Self.kilobytes(report.outputBytesPerSecond))
         section.add("rejected_connections", statistics.refusedConnections)
-        section.add("expired_keys", statistics.expiredKeys)
+        section.add("expired_keys", max(0, statistics.expiredKeys - statistics.expiredFields))
+        section.add("expired_subkeys", statistics.expiredFields)
         section.add("evicted_keys", statistics.evictedKeys)
         section.add("keyspace_hits", statistics.keyspaceHits)
         section.add("keyspace_misses", statistics.keyspaceMisses)
@@ -306,7 +307,9 @@ struct InfoReply {
         for (number, counts) in databases.enumerated() where counts.keys > 0 {
             let time = counts.meanMilliseconds(now: wish.askedAt.wallMilliseconds)
             section.add(
-                "db\(number)", "keys=\(counts.keys),expires=\(counts.deadlines),avg_ttl=\(time)")
+                "db\(number)",
+                "keys=\(counts.keys),expires=\(counts.deadlines),avg_ttl=\(time),subexpiry=\(counts.timedHashes)"
+            )
         }
         return section
     }

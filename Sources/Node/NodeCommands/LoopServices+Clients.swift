@@ -88,9 +88,10 @@ extension LoopServices {
     }
 
     /// The Redis version whose behaviour clients may expect.
-    var redisVersion: String {
-        let parameter = ParameterTable.redisVersion
-        return cluster.directory.parameters[parameter.name] ?? parameter.standard
+    var redisVersion: String { configuredRedisVersion ?? ParameterTable.redisVersion.standard }
+
+    var configuredRedisVersion: String? {
+        cluster.directory.parameters[ParameterTable.redisVersion.name]
     }
 
     var counters: LoopStatistics {

@@ -595,7 +595,10 @@ struct EntryApplier {
         services.onLoop {
             let event = ApplyEvent.expired(reachedLimit: step.doneCount >= expiryStepCount)
             host.handle(event, on: shard, now: now, using: &$0)
-            if applying.batch != nil { $0.statistics.expiredKeys += step.removedCount }
+            if applying.batch != nil {
+                $0.statistics.expiredKeys += step.removedCount
+                $0.statistics.expiredFields += step.removedFieldCount
+            }
         }
         blocked.serve(for: step.changed, &applying.context, &host, &services)
     }

@@ -45,6 +45,8 @@ package struct LoopStatistics: Equatable, Sendable {
     /// Keys that reads looked up: found, and not found.
     package var keyspaceHits = 0
     package var keyspaceMisses = 0
+    /// The hash fields among ``expiredKeys``.
+    package var expiredFields = 0
     /// Keys that expired in shards that this node led at that time.
     package var expiredKeys = 0
     /// The same for keys that were evicted, and what they took.
@@ -125,6 +127,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.receivedMessages -= baseline.receivedMessages
         rest.gapDisconnections -= baseline.gapDisconnections
         rest.expiredKeys -= baseline.expiredKeys
+        rest.expiredFields -= baseline.expiredFields
         rest.evictedKeys -= baseline.evictedKeys
         return rest
     }

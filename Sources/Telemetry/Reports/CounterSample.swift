@@ -5,7 +5,7 @@ package struct CounterSample: Sendable {
     package let loop: UInt16
     /// Changes whenever the counts restart from 0. `nil` below feature version 15, where one sample covers a whole node.
     package let run: UInt64?
-    package let counts: ExecutionCounts
+    package private(set) var counts: ExecutionCounts
 
     package init(loop: Int, run: UInt64?, counts: ExecutionCounts) {
         self.loop = UInt16(loop)
@@ -18,6 +18,7 @@ package struct CounterSample: Sendable {
         run = try reader.read(UInt64.self, "run")
         var body = ByteReader(try reader.readSized("counts"))
         counts = try ExecutionCounts(reading: &body)
+        counts.expiredFields = try reader.readQuantity("expired fields")
     }
 
     package func encode(into bytes: inout [UInt8]) {
@@ -26,5 +27,6 @@ package struct CounterSample: Sendable {
         bytes.append(littleEndian: loop)
         bytes.append(littleEndian: run ?? 0)
         bytes.append(sized: body)
+        bytes.append(littleEndian: UInt64(clamping: counts.expiredFields))
     }
 }

@@ -11,6 +11,8 @@ package struct ExecutionCounts: Sendable {
 
     /// In the order of ``fields``.
     private var totals: [Int] = []
+    /// Encoded by ``CounterSample``, because the format before feature version 15 lacks it.
+    var expiredFields = 0
     private var errors = SortedMap<String, Int>()
     /// By name, because releases number their commands differently.
     private var calls = SortedMap<String, CommandCalls.Row>()
@@ -19,6 +21,7 @@ package struct ExecutionCounts: Sendable {
 
     package init(_ report: LoopReport) {
         totals = Self.fields.map { report[keyPath: $0] }
+        expiredFields = report.statistics.expiredFields
         errors = report.errors
         for row in report.calls?.rows ?? [] {
             calls[row.name, default: CommandCalls.Row(name: row.name)].add(row)
@@ -27,6 +30,7 @@ package struct ExecutionCounts: Sendable {
 
     package func add(to report: inout LoopReport) {
         for (field, total) in zip(Self.fields, totals) { report[keyPath: field] += total }
+        report.statistics.expiredFields += expiredFields
         for (code, count) in errors { report.errors[code, default: 0] += count }
         for row in calls.values { report.calls?.add(row) }
     }
@@ -51,6 +55,7 @@ package struct ExecutionCounts: Sendable {
         for index in totals.indices {
             raise(&totals[index], newer.totals[index], &sum.totals[index])
         }
+        raise(&expiredFields, newer.expiredFields, &sum.expiredFields)
         for (code, count) in newer.errors {
             raise(&errors[code, default: 0], count, &sum.errors[code, default: 0])
         }

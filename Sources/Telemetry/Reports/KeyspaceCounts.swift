@@ -14,6 +14,24 @@ package struct KeyspaceCounts: Sendable {
             self.isLeader = isLeader
             self.databases = databases
         }
+
+        /// On the wire, the numbers of hashes with field TTLs follow as the key counts of further databases, which older releases ignore.
+        fileprivate var wireRows: [DatabaseCounts] {
+            guard databases.contains(where: { $0.timedHashes > 0 }) else { return databases }
+            var rows = databases + repeatElement(DatabaseCounts(), count: DatabaseID.all.count)
+            for (position, counts) in databases.enumerated() {
+                rows[DatabaseID.all.count + position].keys = counts.timedHashes
+            }
+            return rows
+        }
+
+        fileprivate mutating func foldWireRows() {
+            let extra = databases.dropFirst(DatabaseID.all.count)
+            databases.removeLast(extra.count)
+            for (position, row) in zip(databases.indices, extra) {
+                databases[position].timedHashes = row.keys
+            }
+        }
     }
 
     private var shards = SortedMap<GroupID, Replica>()
@@ -48,8 +66,9 @@ package struct KeyspaceCounts: Sendable {
             bytes.append(littleEndian: group.rawValue)
             bytes.append(littleEndian: replica.appliedIndex.rawValue)
             bytes.append(replica.isLeader ? 1 : 0)
-            bytes.append(UInt8(replica.databases.count))
-            for counts in replica.databases {
+            let rows = replica.wireRows
+            bytes.append(UInt8(rows.count))
+            for counts in rows {
                 bytes.append(littleEndian: UInt64(clamping: counts.keys))
                 guard counts.keys > 0 else { continue }
                 bytes.append(littleEndian: UInt64(clamping: counts.deadlines))
@@ -75,6 +94,7 @@ package struct KeyspaceCounts: Sendable {
                 }
                 replica.databases.append(counts)
             }
+            replica.foldWireRows()
             add(replica, of: group)
         }
     }

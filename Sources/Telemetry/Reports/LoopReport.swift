@@ -176,6 +176,7 @@ package struct LoopReport: Sendable {
         statistics.gapDisconnections += other.statistics.gapDisconnections
         listeners.add(other.listeners)
         statistics.expiredKeys += other.statistics.expiredKeys
+        statistics.expiredFields += other.statistics.expiredFields
         statistics.evictedKeys += other.statistics.evictedKeys
         statistics.evictedByteCount += other.statistics.evictedByteCount
         statistics.memoryWaits += other.statistics.memoryWaits
@@ -227,10 +228,13 @@ package struct DatabaseCounts: Sendable {
     package var deadlines = 0
     /// About the mean of these, in milliseconds since 1970.
     var meanDeadline = 0.0
+    /// Hashes with field TTLs.
+    package var timedHashes = 0
 
     package init() {}
 
-    package init(_ keyspace: borrowing Keyspace) {
+    package init(_ keyspace: borrowing Keyspace, countsTimedHashes: Bool) {
+        if countsTimedHashes { timedHashes = keyspace.estimateTimedHashCount() }
         keys = keyspace.shownKeyCount
         deadlines = keyspace.expiringKeyCount
         meanDeadline = keyspace.meanDeadline ?? 0
@@ -243,6 +247,7 @@ package struct DatabaseCounts: Sendable {
 
     package mutating func add(_ other: Self) {
         keys += other.keys
+        timedHashes += other.timedHashes
         if other.deadlines > 0 {
             let share = Double(other.deadlines) / Double(deadlines + other.deadlines)
             meanDeadline += (other.meanDeadline - meanDeadline) * share

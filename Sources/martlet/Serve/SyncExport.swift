@@ -30,8 +30,10 @@ enum SyncExport {
         }
     }
 
-    /// The newest format that a Redis of this version loads.
-    private static func format(for version: String) -> RDBFormat {
+    /// The newest format that a Redis of this version loads. The default is older than the reported version, because Valkey and
+    /// Redis 7.0 refuse the format of 7.4.
+    static func format(for version: String?) -> RDBFormat {
+        guard let version else { return .redis70 }
         let numbers = version.split(separator: ".").compactMap { Int($0) }
         if numbers.lexicographicallyPrecedes([7, 4]) { return .redis70 }
         return numbers.lexicographicallyPrecedes([8, 8]) ? .redis74 : .redis88
