@@ -82,6 +82,8 @@ package struct LoopSettings: Sendable {
     package var serverCommit = "unknown"
     /// What `INFO` says of the process and its machine; `nil`: nothing.
     package var host: HostFacts?
+    /// `nil`: `SAVE` only takes snapshots.
+    package var rdbLocation: RDBLocation?
     /// How long a request waits for a leader to be known.
     package var parkMilliseconds = 1000
     /// The same on the standalone port, once the shard has had a leader.

@@ -116,6 +116,7 @@ extension LoopShell {
     func flush(_ id: ConnectionID) {
         guard let client = client(id) else {
             rdbTransfers[id]?.collectReply()
+            if rdbSave?.session == id { rdbSave?.collectReply() }
             return
         }
         let connection = client.connection
@@ -167,6 +168,18 @@ extension LoopShell {
 
     private func abortRDBTransfer(_ id: ConnectionID) {
         rdbTransfers[id]?.close(failure: "the node has closed the connection")
+        if rdbSave?.session == id { rdbSave?.finish(.failed("the node has closed its session")) }
+    }
+
+    /// The output of an exporter's session.
+    func takeOutput(of id: ConnectionID) -> [UInt8] {
+        var bytes: [UInt8] = []
+        guard core.hasOutput(id) else { return bytes }
+        core.sendOutput(of: id) {
+            bytes.append(copying: $0)
+            return $0.count
+        }
+        return bytes
     }
 
     /// A client stays listed, and counts for `maxclients`, until the core has run its last requests.

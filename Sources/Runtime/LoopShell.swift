@@ -36,6 +36,7 @@ final class LoopShell {
     var clients: [Client?] = []
     /// Their connections are no longer in ``clients``.
     var rdbTransfers: [ConnectionID: RDBTransfer] = [:]
+    var rdbSave: RDBSave?
     var cluster: ClusterID?
     var links: [OutgoingLink] = []
     var incoming: [IncomingLink] = []
@@ -260,6 +261,8 @@ final class LoopShell {
             case .credentials(let credentials): use(credentials, now: now)
             case .tlsChanged(let ticket, let name, let failure):
                 core.tlsChanged(ticket: ticket, name, failure: failure, now: now)
+            case .rdbSaveStarted: core.rdbSaveStarted()
+            case .rdbSaveEnded(let outcome): core.rdbSaveEnded(outcome, now: now)
             case .jobFinished(let job):
                 tasks.removeAll { $0.job === job }
                 core.jobFinished(job, now: now)
@@ -364,6 +367,7 @@ final class LoopShell {
         case .closeClient(let id): closeWhenFlushed(id)
         case .dropClient(let id): dropClient(id)
         case .exportRDB(let id): beginRDBTransfer(id)
+        case .saveRDB(let delay): rdbSave = RDBSave(on: self, delayMilliseconds: delay)
         case .pauseClient(let id): client(id)?.connection.pause()
         case .resumeClient(let id): resume(id)
         case .migrateClients: migrateClients(now: now)
@@ -480,6 +484,7 @@ final class LoopShell {
         guard disconnectingSince == nil else { return }
         disconnectingSince = now.boot
         for transfer in rdbTransfers.values { transfer.close(failure: "the node is stopping") }
+        rdbSave?.finish(.failed("the node is stopping"))
         for case let client? in clients {
             client.connection.pause()
             core.stopReading(from: client.id, now: now)

@@ -168,6 +168,7 @@ struct LoopThread: Sendable {
         settings.serverVersion = configuration.serverVersion
         settings.serverCommit = configuration.serverCommit
         settings.host = context.host
+        settings.rdbLocation = configuration.rdbLocation
         settings.preparesScripts = true
         // Much address space is mapped and never used.
         settings.processByteLimit = min(

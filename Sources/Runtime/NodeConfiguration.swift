@@ -24,6 +24,12 @@ package struct NodeConfiguration: Sendable {
     package var exportRDB: @Sendable (RDBRequest, RDBChannel) -> String? = { _, _ in
         "this node has no exporter"
     }
+    package var rdbLocation: RDBLocation?
+    /// Writes the file at ``rdbLocation``, on a thread of its own. The version is the parameter `redis-version`, if it has been set.
+    package var saveRDB: @Sendable (NodeID, _ redisVersion: String?, RDBChannel) -> RDBSaveOutcome =
+        { _, _, _ in
+            .failed("this node has no exporter")
+        }
     /// Stored in the cluster metadata before the first client is served.
     package var declared = DeclaredMetadata()
     /// Whether a new node without seeds becomes a cluster of its own.

@@ -1,13 +1,14 @@
 import EventLoop
+import Sessions
 
-/// An exporter thread's link to the event loop of a `SYNC` client. Each call blocks until the loop has done its part.
+/// An exporter thread's link to the event loop of a `SYNC` client or a save. Each call blocks until the loop has done its part.
 ///
 /// Sendable: `answer` and `isClosed` are only touched under the lock.
 package final class RDBChannel: @unchecked Sendable {
     enum Step: Sendable {
         case ask([UInt8])
         case send([UInt8])
-        case end(failure: String?)
+        case end(failure: String?, lossCount: Int = 0)
     }
 
     private let mailbox: Mailbox<Step>
@@ -24,6 +25,13 @@ package final class RDBChannel: @unchecked Sendable {
     package func send(_ bytes: [UInt8]) -> Bool { call(.send(bytes)) != nil }
 
     func end(failure: String?) { mailbox.post(.end(failure: failure)) }
+
+    func end(_ outcome: RDBSaveOutcome) {
+        switch outcome {
+        case .saved(let lossCount): mailbox.post(.end(failure: nil, lossCount: lossCount))
+        case .failed(let reason): end(failure: reason)
+        }
+    }
 
     /// On the loop: completes the pending call.
     func resume(with bytes: [UInt8]) {

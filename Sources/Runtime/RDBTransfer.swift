@@ -44,7 +44,7 @@ final class RDBTransfer {
 
     func start() {
         // Replies to the requests before `SYNC`.
-        output = takeSessionOutput()
+        output = shell.takeOutput(of: client.id)
         client.connection.onReceive = nil
         client.connection.onEndOfInput = nil
         client.connection.onWritable = { [self] _ in flush() }
@@ -71,7 +71,7 @@ final class RDBTransfer {
 
     /// The session has output for the exporter.
     func collectReply() {
-        reply += takeSessionOutput()
+        reply += shell.takeOutput(of: client.id)
         guard case .reply = state, !reply.isEmpty, shell.core.owesNothing(client.id) else { return }
         state = .exporter
         channel?.resume(with: exchange(&reply, with: []))
@@ -106,7 +106,7 @@ final class RDBTransfer {
             }
             fileByteCount += bytes.count
             output += bytes
-        case .end(let failure):
+        case .end(let failure, _):
             state = .end(failure: failure)
             // Within the file, only the missing marker can signal a failure.
             if let failure, fileByteCount == 0 {
@@ -147,15 +147,5 @@ final class RDBTransfer {
             guard stalledSeconds >= Self.stallSeconds else { return }
             close(failure: "the client has read nothing for \(Self.stallSeconds) s")
         }
-    }
-
-    private func takeSessionOutput() -> [UInt8] {
-        var bytes: [UInt8] = []
-        guard shell.core.hasOutput(client.id) else { return bytes }
-        shell.core.sendOutput(of: client.id) {
-            bytes.append(copying: $0)
-            return $0.count
-        }
-        return bytes
     }
 }

@@ -66,6 +66,9 @@ enum ShellMail: Sendable {
     case credentials(NodeCredentials)
     /// The answer to a ``LoopEffect/changeTLS(ticket:_:)`` whose first parameter has this name.
     case tlsChanged(ticket: UInt64, String, failure: String?)
+    /// From the first event loop's ``RDBSave``.
+    case rdbSaveStarted
+    case rdbSaveEnded(RDBSaveOutcome)
     case jobFinished(WorkerJob)
     /// Take another turn.
     case wake

@@ -19,6 +19,7 @@ package final class Exporter {
         let temporaryDirectory: String
         /// Whether a shard is staged there on its way to standard output.
         package var stagesShards = true
+        var isSave = false
 
         package init(format: RDBFormat, shardedDatabase: Int, temporaryDirectory: String) {
             self.format = format
@@ -85,7 +86,30 @@ package final class Exporter {
     package static func run(_ relay: ExportRelay, isFunctionsOnly: Bool, options: Options)
         throws(BackupFailure) -> ExportSummary
     {
-        let exporter = Exporter(RelayedExportOutput(relay), options) { _ in }
+        try run(
+            relay, to: RelayedExportOutput(relay), isFunctionsOnly: isFunctionsOnly,
+            options: options)
+    }
+
+    /// Exports from inside a node to a durable file, which the caller renames or removes. For `ask`, see ``ExportRelay``.
+    package static func save(
+        asking ask: @escaping ([UInt8]) -> [UInt8]?, to path: String, options: Options
+    )
+        throws(BackupFailure) -> ExportSummary
+    {
+        var options = options
+        options.isSave = true
+        return try run(
+            ExportRelay(ask: ask) { _ in false }, to: SavedRDBFile(creating: path),
+            isFunctionsOnly: false, options: options)
+    }
+
+    private static func run(
+        _ relay: ExportRelay, to output: any ExportOutput, isFunctionsOnly: Bool, options: Options
+    )
+        throws(BackupFailure) -> ExportSummary
+    {
+        let exporter = Exporter(output, options) { _ in }
         var contents = BackupSummary(
             header: BackupHeader(
                 version: "", clusterName: "", clusterID: "", time: 0, parameters: []))

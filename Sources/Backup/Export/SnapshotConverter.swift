@@ -25,6 +25,7 @@ struct SnapshotConverter {
     init(_ options: Exporter.Options) {
         self.options = options
         encoder = RDBEncoder(format: options.format)
+        if options.isSave { encoder.markAsSaved() }
         partitions = PartitionSpool(directory: options.temporaryDirectory)
     }
 

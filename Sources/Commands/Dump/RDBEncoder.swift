@@ -16,6 +16,18 @@ package struct RDBEncoder {
         for byte in format.header.utf8 { writer.byte(byte) }
     }
 
+    /// The name of the auxiliary field that starts a file of `SAVE`. Loaders ignore it.
+    package static let savedMark = "martlet-save"
+
+    /// Call it before the first key.
+    package mutating func markAsSaved() {
+        append(.information)
+        for text in [Self.savedMark, "yes"] {
+            writer.byte(UInt8(text.utf8.count))
+            for byte in text.utf8 { writer.byte(byte) }
+        }
+    }
+
     package var bufferedByteCount: Int { writer.bytes.count }
 
     /// Appends a key, unless Redis lacks its type. Databases may alternate.

@@ -251,7 +251,9 @@ package enum ParameterTable {
             note: "Writes are refused when no quorum can log them."),
         Parameter(
             "dir", .text, "", Parameter.protected,
-            note: "Always empty; `node.data-dir` is not disclosed."),
+            note:
+                "The directory in which `SAVE` writes `dbfilename`. Both are empty if it writes no file."
+        ),
         Parameter("dbfilename", .text, "", Parameter.protected),
     ]
 

@@ -1,19 +1,19 @@
 import Primitives
 
-/// Snapshots on request.
+/// RDB files and snapshots on request.
 enum SaveCommands {
     static let rows: [Command] = [
         Command(
-            "SAVE", "Takes a snapshot of every replica on this node.",
+            "SAVE", "Writes this node's RDB file, or takes a snapshot of its replicas.",
             since: "1.0.0", group: .server, complexity: "O(N) for N keys.",
             flags: [.admin, .noScript, .noAsyncLoading, .noMulti], level: ApplyLevel.saves,
             differs: """
-                Blocks only its own connection, and writes no RDB file: use `martlet backup` or \
-                `martlet export`. An unchanged replica keeps its snapshot. A proxy refuses it.
+                Blocks only its own connection. Writes no RDB file if `CONFIG GET dbfilename` is \
+                empty, and only takes snapshots then. A proxy refuses it.
                 """,
             does: .server(.long), body: .session(.save)),
         Command(
-            "BGSAVE [SCHEDULE@3.2.2]", "Starts a snapshot of every replica on this node.",
+            "BGSAVE [SCHEDULE@3.2.2]", "Starts a save in the background.",
             since: "1.0.0", group: .server, complexity: "O(1)",
             flags: [.admin, .noScript, .noAsyncLoading], level: ApplyLevel.saves,
             differs: "See `SAVE`. `SCHEDULE` queues it behind a save in progress.",
@@ -24,7 +24,7 @@ enum SaveCommands {
             tips: "nondeterministic_output", categories: [.admin, .dangerous],
             level: ApplyLevel.saves,
             differs: """
-                The time at which that save began, or else the node started. Every successful \
+                Without an RDB file, the time at which that save began. Every successful \
                 `BGSAVE` raises it; automatic snapshots don't. Not available in scripts.
                 """,
             does: .server(.brief), body: .session(.lastsave)),

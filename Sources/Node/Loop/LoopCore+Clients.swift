@@ -229,6 +229,28 @@ extension LoopCore {
             client: "user \(client.login.user) at \(services.connections.address(of: index))")
     }
 
+    /// Opens the session through which the exporter reads for ``LoopEffect/saveRDB(delayMilliseconds:)``.
+    package mutating func openSaveSession(now: Moment) -> (id: ConnectionID, redisVersion: String?)
+    {
+        let index = open(.client(.plain, remote: Address(host: "rdb-save", port: 0)), now: now)
+        services.connections[index].database = services.cluster.plainDatabaseZero
+        services.connections[index].isAuthenticated = true
+        services.connections[index].changeClient { ($0.isExporting, $0.isInternal) = (true, true) }
+        return (services.connections.id(of: index), services.configuredRedisVersion)
+    }
+
+    package mutating func rdbSaveStarted() { administration.rdbSaves.noteStart(replicas) }
+
+    package mutating func rdbSaveEnded(_ outcome: RDBSaveOutcome, now: Moment) {
+        for number in administration.rdbSaves.finish(outcome, now: now, into: &services.outbox) {
+            switch outcome {
+            case .saved: finishPart(number)
+            case .failed(let reason):
+                finishPart(number, failure: "ERR the RDB file was not saved: \(reason)")
+            }
+        }
+    }
+
     // MARK: Browsers
 
     /// Closes a connection that speaks HTTP, without an answer, as Redis does.

@@ -69,6 +69,11 @@ extension LoopCore {
         case .backgroundSave(let second, _):
             replicas.saves.request(second: second, gather: nil)
             result = .done
+        case .saveRDB(let mode): return requestRDBSave(mode, number, now: now)
+        case .lastSave where services.settings.rdbLocation != nil:
+            result =
+                services.settings.loopIndex == 0
+                ? .least(administration.rdbSaves.status.lastSecond) : .done
         case .lastSave: result = .least(replicas.saves.status.lastSecond)
         case .fsyncs: preconditionFailure("WAITAOF has no part for each loop")
         case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
@@ -76,6 +81,10 @@ extension LoopCore {
         case .report(let wish):
             var own = reporter.report(withCalls: wish.takesCalls, replicas, subscribers, services)
             own.add(services.executor.calls.caughtErrors)
+            if services.settings.rdbLocation != nil {
+                administration.rdbSaves.amend(
+                    &own, isFirstLoop: services.settings.loopIndex == 0, replicas)
+            }
             if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
             result = .report(own)
         case .executionCounts(let withCalls):
@@ -165,6 +174,17 @@ extension LoopCore {
         let counts = administration.peerCounters.begin(
             query, for: number, through: &peerQueries, now: now.boot, using: &services)
         if let counts { finishPart(number, counts) }
+    }
+
+    private mutating func requestRDBSave(_ mode: RDBSaveMode, _ number: UInt64, now: Moment) {
+        guard services.settings.loopIndex == 0 else { return finishPart(number) }
+        let isRunning = administration.rdbSaves.status.isRunning
+        if isRunning, mode == .background {
+            return finishPart(number, failure: "ERR Background save already in progress")
+        }
+        administration.rdbSaves.request(
+            query: mode == .foreground ? number : nil, now: now, into: &services.outbox)
+        if mode != .foreground { finishPart(number, .count(isRunning ? 1 : 0)) }
     }
 
     /// Records a part's result, and answers the client if that completes its query.

@@ -45,7 +45,7 @@ package struct LoopCore: ~Copyable {
     var access: AccessControl
     var changes = PendingChanges()
     var reporter: LoopReporter
-    var administration = LoopAdministration()
+    var administration: LoopAdministration
 
     /// Restores the loop's state from its journal.
     ///
@@ -65,6 +65,7 @@ package struct LoopCore: ~Copyable {
     ) throws(LoopStartFailure) {
         reporter = LoopReporter(now: now.boot)
         migrator = ClientMigrator(loopCount: settings.loopCount)
+        administration = LoopAdministration(rdbSaves: RDBSaves(now: now))
         access = AccessControl(settings)
         var services = LoopServices(settings, seed: seed)
         do throws(LuaEngine.Refusal) {

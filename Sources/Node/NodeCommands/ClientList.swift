@@ -12,7 +12,7 @@ enum ClientList {
     ) -> [SessionIndex] {
         services.connections.indices.filter { index in
             guard services.connections[index].isOpen,
-                let client = services.connections[index].client,
+                let client = services.connections[index].client, !client.isInternal,
                 filter.kind.map({ $0 == (subscribers.isSubscribed(index) ? .subscriber : .normal) })
                     ?? true,
                 !filter.isStandaloneOnly || services.connections[index].isStandaloneClient,

@@ -42,6 +42,8 @@ struct EffectiveParameters {
         switch parameter.name {
         case "appendfsync": return settings.durability == .sync ? "always" : "everysec"
         case "requirepass": return needsPassword ? Self.hiddenPassword : ""
+        case "dir": return settings.rdbLocation?.directory ?? ""
+        case "dbfilename": return settings.rdbLocation?.name ?? ""
         case "io-threads": return "\(settings.loopCount)"
         case "enable-debug-command": return settings.allowsDebug ? "yes" : "no"
         case "port":

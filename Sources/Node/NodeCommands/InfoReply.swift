@@ -145,16 +145,19 @@ struct InfoReply {
 
     private func persistenceSection() -> InfoSection {
         var section = InfoSection(name: "Persistence")
+        let hasFile = settings.rdbLocation != nil
         section.add("loading", report.isLoading ? 1 : 0)
         section.add("rdb_changes_since_last_save", report.changeCount)
         section.add(
             "rdb_bgsave_in_progress",
-            report.saves.isRunning ? 1 : min(report.takingSnapshotCount, 1))
+            report.saves.isRunning || !hasFile && report.takingSnapshotCount > 0 ? 1 : 0)
         section.add("rdb_last_save_time", report.saves.lastSecond)
         section.add(
             "rdb_last_bgsave_status",
-            report.isSnapshotRefused || report.saves.hasFailed ? "err" : "ok")
+            report.saves.hasFailed || !hasFile && report.isSnapshotRefused ? "err" : "ok")
         section.add("rdb_saves", report.saves.count)
+        section.add("martlet_rdb_enabled", hasFile ? 1 : 0)
+        section.add("martlet_rdb_last_losses", report.saves.lossCount)
         // The WAL can't be turned off.
         section.add("aof_enabled", 1)
         section.add("aof_last_write_status", report.hindrance.diskState == "ok" ? "ok" : "err")

@@ -14,6 +14,8 @@ struct LoopAdministration: Sendable {
     var inventoryPolls = InventoryPolls()
     var fsyncBarrier = FsyncBarrier()
     var lastIdleCheckAt = Instant.zero
+    var rdbSaves: RDBSaves
+    var lastSaveWarningAt: Instant?
     var lastBrowserWarningAt: Instant?
     /// See ``LoopCore/noteClientLimit()``.
     var clientLimit = 0

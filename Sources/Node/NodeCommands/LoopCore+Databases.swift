@@ -90,7 +90,7 @@ extension LoopCore {
             FsyncWish(wish, certainFollowerCount: certainCount), of: groups, for: index, now: now)
     }
 
-    private func saveQuery(
+    private mutating func saveQuery(
         _ command: SessionCommand, _ request: borrowing Request, _ index: SessionIndex, now: Moment
     ) throws(CommandError) -> NodeQuery {
         let maySchedule = request.count == 2 && request[1].equalsIgnoringCase(text: "schedule")
@@ -98,10 +98,23 @@ extension LoopCore {
         guard services.settings.proxyListener == nil else {
             throw CommandError("ERR a proxy holds no data to save: send the command to a node")
         }
+        // A cluster client sends it to the port of each event loop.
+        let mayQueue = maySchedule || services.connections[index].seesOneLoop
+        if services.settings.rdbLocation != nil {
+            return .saveRDB(command == .save ? .foreground : mayQueue ? .scheduled : .background)
+        }
+        if administration.lastSaveWarningAt.map({ now.boot.milliseconds(since: $0) >= 60_000 })
+            ?? true
+        {
+            administration.lastSaveWarningAt = now.boot
+            services.outbox.log(
+                .warning,
+                "SAVE and BGSAVE write no RDB file on this node. To copy one, start it with --dbfilename dump.rdb"
+            )
+        }
         let (second, status) = (now.wallMilliseconds / 1000, replicas.saves.status)
         if command == .save { return .save(second: second) }
-        // A cluster client sends it to the port of each event loop.
-        guard !status.isRunning || maySchedule || services.connections[index].seesOneLoop else {
+        guard !status.isRunning || mayQueue else {
             throw CommandError("ERR Background save already in progress")
         }
         return .backgroundSave(

@@ -77,6 +77,7 @@ extension LoopServices {
     var socketSessions: [SessionIndex] {
         connections.indices.filter {
             connections[$0].takesRequests && connections[$0].hasSocket
+                && connections[$0].client?.isInternal != true
         }
     }
 

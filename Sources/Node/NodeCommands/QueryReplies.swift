@@ -25,9 +25,10 @@ enum QueryReplies {
             )
         case (.slowLogCount, .count(let count)):
             services.connections.writer.integer(min(count, parameters.slowLogCount))
-        case (.backgroundSave(_, isQueued: false), _):
+        case (.backgroundSave(_, isQueued: false), _), (.saveRDB, .count(0)):
             services.connections.writer.simple("Background saving started")
-        case (.backgroundSave, _): services.connections.writer.simple("Background saving scheduled")
+        case (.backgroundSave, _), (.saveRDB, .count):
+            services.connections.writer.simple("Background saving scheduled")
         case (.fsyncs(let wish), .count(let count)):
             wish.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):

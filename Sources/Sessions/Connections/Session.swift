@@ -372,6 +372,8 @@ package struct ClientState: Sendable {
     package var syncOptions = SyncOptions()
     /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.
     package var isExporting = false
+    /// Whether it is the node's own session for a save, which no change of users affects.
+    package var isInternal = false
     package let connectedAt: Instant
     package var lastActiveAt: Instant
     /// The row of its last command in the ``DispatchTable``; -1: none yet.

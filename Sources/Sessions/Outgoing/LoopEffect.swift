@@ -32,6 +32,8 @@ package enum LoopEffect: Sendable {
     case changeTLS(ticket: UInt64, [ParameterValue])
     /// The client has sent `SYNC`: call ``LoopCore/beginExport(_:)``, and send it an RDB file.
     case exportRDB(ConnectionID)
+    /// Write the node's RDB file, between ``LoopCore/rdbSaveStarted()`` and ``LoopCore/rdbSaveEnded(_:now:)`` on every event loop.
+    case saveRDB(delayMilliseconds: Int)
     /// Give the memory that the process has freed back to the system.
     case releaseFreeMemory
     /// Have a ``JobRunner`` run it on another thread, then call ``LoopCore/jobFinished(_:now:)``.

@@ -148,6 +148,11 @@ private struct NodeServer {
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.declared = redis.declared
+            if let location = redisData.savedLocation {
+                let saver = RDBSaver(path: location.path, log: log)
+                configuration.rdbLocation = location
+                configuration.saveRDB = { saver.run(node: $0, redisVersion: $1, over: $2) }
+            }
             configuration.foundsAlone = foundsAlone
             runtime = try NodeRuntime.start(configuration) { publish($0, to: admin, &progressLog) }
         } catch {

@@ -1,3 +1,5 @@
+import FoundationEssentials
+import NodeProtocol
 import Primitives
 import Settings
 
@@ -7,6 +9,8 @@ struct ServeConfiguration: Sendable {
     let redis: RedisTranslation
     /// Where a Redis with the same command line could have left its data.
     let redisDirectories: [String]
+    /// Where that Redis would save; `nil` for a node with only Martlet's own settings.
+    let rdbLocation: RDBLocation?
 
     init(
         file: String?, environment: [(key: String, value: String)], flags: [String],
@@ -42,5 +46,10 @@ struct ServeConfiguration: Sendable {
         let former = redis.directory ?? (replacesRedis && isDefault ? "." : settings.dataDirectory)
         redisDirectories =
             [settings.dataDirectory] + (former == settings.dataDirectory ? [] : [former])
+        let base = former.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath
+        let parts = "\(base)/\(former)".split(separator: "/").filter { $0 != "." }
+        rdbLocation =
+            replacesRedis
+            ? RDBLocation(directory: "/" + parts.joined(separator: "/"), name: redis.rdbName) : nil
     }
 }

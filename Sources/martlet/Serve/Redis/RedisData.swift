@@ -9,11 +9,12 @@ import Runtime
 import Settings
 import Topology
 
-/// The files that Redis has left in a node's directory. A new node imports them or refuses to start; it never changes them.
+/// The files that Redis has left in a node's directory. A new node imports them or refuses to start. Only a save changes one.
 ///
 /// The import runs in a first start of the node, on private ports. A marker file exists from before that start until all keys are verified,
 /// so that clients never see a partial import.
 struct RedisData {
+    let savedLocation: RDBLocation?
     private let settings: NodeSettings
     private var rdbToImport: String?
     private var ignored: [String] = []
@@ -23,6 +24,7 @@ struct RedisData {
     /// Only reads. Throws if the node would start without data that Redis had.
     init(_ configuration: ServeConfiguration, foundsAlone: Bool) throws(CommandFailure) {
         settings = configuration.settings
+        savedLocation = configuration.rdbLocation
         func find(_ names: [String]) -> [String] {
             configuration.redisDirectories.flatMap { directory in names.map { directory + "/" + $0 }
             }.filter(Self.hasContents)
@@ -30,7 +32,8 @@ struct RedisData {
         let (rdbs, aofs) = (find([configuration.redis.rdbName]), find(configuration.redis.aofNames))
         let isIncomplete = Self.hasContents(markerPath)
         guard isIncomplete || Self.isNewNode(in: settings.dataDirectory) else {
-            ignored = rdbs + aofs
+            ignored =
+                rdbs.filter { configuration.rdbLocation == nil || !RDBSaver.hasSaved($0) } + aofs
             return
         }
         if let aof = aofs.first {
@@ -49,6 +52,11 @@ struct RedisData {
         guard foundsAlone, settings.cluster.seeds.isEmpty,
             settings.literals["cluster.bootstrap"] == nil
         else {
+            // A replacement node finds its predecessor's file, and gets newer data from the cluster.
+            if !isIncomplete, rdbs.allSatisfy(RDBSaver.hasSaved) {
+                ignored = rdbs
+                return
+            }
             throw CommandFailure(
                 .badData,
                 "\(rdb) holds Redis data, which only a standalone node imports at startup. Move it elsewhere, start the cluster, "
@@ -60,7 +68,9 @@ struct RedisData {
     func load(log: @escaping CredentialWatch.Log) throws(CommandFailure) {
         for path in ignored {
             log(
-                .warning, "\(path) is neither loaded nor updated, because the node has its own data"
+                .warning,
+                "\(path) is not loaded, because the node or its cluster has its own data"
+                    + (savedLocation == nil ? ". SAVE and BGSAVE don't update it" : "")
             )
         }
         guard let path = rdbToImport else { return }

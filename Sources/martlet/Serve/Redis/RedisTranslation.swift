@@ -149,7 +149,16 @@ struct RedisTranslation: Sendable {
             return wantsLog ? .unnecessary : alwaysOn
         case "save":
             return .warning(
-                "no RDB file is written; every write is logged, and martlet backup takes backups")
+                "no RDB file is written on a schedule, only by SAVE and BGSAVE; every write is logged"
+            )
+        case "dbfilename":
+            let name = try directive.value()
+            guard !name.utf8.contains(UInt8(ascii: "/")), !["", ".", ".."].contains(name) else {
+                throw directive.error(
+                    found: name.debugDescription,
+                    expected: "a file name without a directory, which dir sets")
+            }
+            return .applied
         default:
             _ = try directive.value()
             return .unnecessary

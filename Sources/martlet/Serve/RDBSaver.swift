@@ -1,0 +1,70 @@
+import Admin
+import Backup
+import Commands
+import EventLoop
+import Glibc
+import NodeProtocol
+import Primitives
+import Runtime
+import Sessions
+
+/// Runs the exporter for `SAVE` and `BGSAVE`, and replaces the node's RDB file atomically.
+struct RDBSaver {
+    let path: String
+    let log: CredentialWatch.Log
+
+    /// Whether a node has written the file with `SAVE` or `BGSAVE`.
+    static func hasSaved(_ path: String) -> Bool {
+        (try? head(of: path))?.firstRange(of: RDBEncoder.savedMark.utf8) != nil
+    }
+
+    /// See ``NodeConfiguration/saveRDB``.
+    func run(node: NodeID, redisVersion: String?, over channel: RDBChannel) -> RDBSaveOutcome {
+        // Nodes may share a directory. Each replaces what its own interrupted save has left.
+        let partial = "\(path).\(node).partial"
+        func export(_ format: RDBFormat) throws -> ExportSummary {
+            try Exporter.save(
+                asking: channel.ask, to: partial,
+                options: .init(
+                    format: format, shardedDatabase: 0, temporaryDirectory: spoolDirectory))
+        }
+        do {
+            guard try isReplaceable() else {
+                return .failed("\(path) exists and is not an RDB file")
+            }
+            var format = SyncExport.format(for: redisVersion)
+            var summary = try export(format)
+            if redisVersion == nil, summary.losses[.fieldTTLs] != nil {
+                format = .redis74
+                summary = try export(format)
+            }
+            try FileSystem.renameDurably(partial, to: path)
+            log(
+                .info,
+                "saved \(path): \(format.rawValue), \(counted(summary.keyCount, "key")), \(sizeText(summary.byteCount))"
+            )
+            for (loss, keys) in summary.losses {
+                log(
+                    .warning,
+                    "\(path): \(counted(keys.count, "key")): \(ExportCommand.text(of: loss))")
+            }
+            return .saved(lossCount: summary.losses.values.reduce(0) { $0 + $1.count })
+        } catch {
+            try? FileSystem.remove(partial)
+            return .failed("\(error)")
+        }
+    }
+
+    /// A mistaken `dbfilename` must not destroy another file of the data directory.
+    private func isReplaceable() throws -> Bool {
+        guard try FileSystem.exists(path), !path.hasSuffix(".rdb") else { return true }
+        let head = try Self.head(of: path)
+        return head.starts(with: "REDIS".utf8) || head.starts(with: "VALKEY".utf8)
+    }
+
+    /// The header, and the name of the first auxiliary field.
+    private static func head(of path: String) throws -> [UInt8] {
+        let file = try File(path, O_RDONLY | O_NONBLOCK)
+        return try file.read(min(file.byteCount(), 11 + RDBEncoder.savedMark.utf8.count), at: 0)
+    }
+}
