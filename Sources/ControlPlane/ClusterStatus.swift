@@ -30,6 +30,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var sentinelMaster: NodeID?
     /// What the data of each node may take in memory by `CONFIG SET maxmemory`; `nil` where the nodes go by their settings.
     package var maxMemory: Int?
+    /// When the last recorded backup began, in milliseconds since the epoch.
+    package var lastBackupTime: Int64?
     package var warnings: [ClusterWarning]
     /// Registered nodes, and others that gossip knows; sorted by id.
     package var nodes: [NodeStatus]

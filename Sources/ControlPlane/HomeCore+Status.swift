@@ -31,6 +31,7 @@ extension HomeCore {
             isLevelHeld: directory.parameters["hold-level"] == "yes",
             sentinelMaster: directory.sentinels.master,
             maxMemory: directory.number(ofParameter: "maxmemory"),
+            lastBackupTime: BackupRecord.time(in: directory.parameters),
             warnings: warnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
             directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,

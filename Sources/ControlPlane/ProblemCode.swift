@@ -48,6 +48,7 @@ package enum ProblemCode: String, Sendable {
     case diskStalled = "disk-stalled"
     case memoryLow = "memory-low"
     case memoryFull = "memory-full"
+    case recoveryWindowShrunk = "recovery-window-shrunk"
 
     // Security
     case certificateExpiring = "certificate-expiring"

@@ -2,6 +2,7 @@ import EventLoop
 import Glibc
 import Journal
 import Primitives
+import Telemetry
 
 /// Retention for point-in-time recovery: stores the commit marks, and deletes the files that ``JournalFolder`` has archived once
 /// they expire or the disk runs low.
@@ -9,7 +10,7 @@ import Primitives
 /// A file's age counts from its archiving. The files that were live at any instant suffice to rebuild that instant's state, so
 /// expiry needs no knowledge of their contents.
 ///
-/// Sendable: `reported`, `cutByteCount`, `isEnded` and `thread` are guarded by the lock, and only the archive's thread uses the other variables.
+/// Sendable: `reported`, `cutByteCount`, `historyStart`, `isEnded` and `thread` are guarded by the lock, and only the archive's thread uses the other variables.
 final class Archive: @unchecked Sendable {
     private struct Item {
         let path: String
@@ -23,12 +24,15 @@ final class Archive: @unchecked Sendable {
     private let configuration: NodeConfiguration
     private let folders: [String]
     private let marksPath: String
+    private let startPath: String
     private let lock = Lock()
     private var reported = SortedMap<GroupID, CommitMark>()
     private var cutByteCount = 0
+    private var historyStart: HistoryStart?
     private var isEnded = false
     private var thread: WorkerThread?
     private var marks = CommitMarks()
+    private var storedStart: HistoryStart?
     private var nextExpiry = Int64.min
     private var nextWarningAt: [String: Instant] = [:]
 
@@ -39,6 +43,8 @@ final class Archive: @unchecked Sendable {
             folder.journalPath($0) + "/" + JournalFile.archiveName
         }
         marksPath = folder.path + "/" + CommitMarks.fileName
+        startPath = folder.path + "/" + HistoryStart.fileName
+        loadStart()
         guard configuration.settings.retentionMilliseconds == 0 else { return }
         guard (try? items().isEmpty) == false else { return nil }
         configuration.log(
@@ -78,6 +84,13 @@ final class Archive: @unchecked Sendable {
     /// How much history was deleted before it expired.
     var droppedByteCount: Int { lock.withLock { cutByteCount } }
 
+    var window: RecoveryWindow? {
+        lock.withLock { historyStart?.window(now: SystemClock.now().wallMilliseconds) }
+    }
+
+    /// Records that a file which was live until `time` is missing from the archive.
+    func noteLoss(through time: Int64) { lock.withLock { historyStart?.noteLoss(through: time) } }
+
     /// Stores the last marks, and waits for the thread.
     func finish() {
         let running = lock.withLock {
@@ -99,7 +112,32 @@ final class Archive: @unchecked Sendable {
             do { try store(news) } catch {
                 warn("point-in-time recovery can't reach the latest writes", "\(error)")
             }
+            storeStart()
             if isLast { return }
+        }
+    }
+
+    private func loadStart() {
+        let now = SystemClock.now().wallMilliseconds
+        let retention = Int64(configuration.settings.retentionMilliseconds)
+        storedStart = HistoryStart(path: startPath)
+        historyStart = storedStart
+        historyStart?.adopt(retention: retention, now: now)
+        // Without retention, the thread may never run.
+        guard retention > 0 else { return storeStart() }
+        guard historyStart == nil else { return }
+        // Releases before 0.4.0 kept an archive without this file.
+        historyStart = HistoryStart(
+            time: (try? items())?.first?.archivedAt ?? now, retention: retention)
+    }
+
+    private func storeStart() {
+        guard let start = lock.withLock({ historyStart }), start != storedStart else { return }
+        do {
+            try start.store(at: startPath)
+            storedStart = start
+        } catch {
+            warn("the recovery window may be overstated after a restart", "\(error)")
         }
     }
 
@@ -131,11 +169,14 @@ final class Archive: @unchecked Sendable {
                         + "\(room.availableByteCount >> 20) MB of disk space are free and "
                         + "journal.retention-min-free requires \(wanted >> 20) MB")
                 lock.withLock { cutByteCount += item.byteCount }
+                noteLoss(through: item.archivedAt)
             }
             try FileSystem.remove(item.path)
             shortfall -= item.byteCount
         }
         nextExpiry = next
+        // Without space for a new segment, the WAL recycles old ones instead of archiving them.
+        if shortfall > wanted - configuration.settings.segmentByteCount { noteLoss(through: now) }
     }
 
     private func leastFreeByteCount(ofDisk size: Int) -> Int {

@@ -13,6 +13,7 @@ import Primitives
 /// copy-marker      see ``CopyMarker``
 /// declared         see ``MetadataReconciler``
 /// commit-marks     see ``Archive``
+/// history-start    see ``HistoryStart``
 /// crashes          what processes were applying when they died; see ``CrashRecorder``
 /// journal-0/       one for each loop
 /// journal-0.head   which segment that journal had reached

@@ -93,8 +93,10 @@ struct LoopThread: Sendable {
             listeners = opened
         }
         guard let nodeID else { preconditionFailure("loop \(index) has no node id") }
-        let warn: @Sendable (String) -> Void = { [log = context.configuration.log] in
+        let warn: @Sendable (String) -> Void = {
+            [log = context.configuration.log, archive = context.archive] in
             log(.warning, $0)
+            archive?.noteLoss(through: SystemClock.now().wallMilliseconds)
         }
         let journal = JournalFolder(
             path: context.folder.journalPath(index),

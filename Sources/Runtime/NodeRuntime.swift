@@ -187,6 +187,9 @@ package final class NodeRuntime: Sendable {
     /// How much retained history has given way to a filling disk; `nil` without retention.
     package var droppedHistoryByteCount: Int? { archive?.droppedByteCount }
 
+    /// `nil` without retention.
+    package var recoveryWindow: RecoveryWindow? { archive?.window }
+
     /// Waits until the node has ended. Call it once.
     package func run() -> ExitReason {
         for thread in threads { thread.join() }
@@ -237,7 +240,11 @@ package final class NodeRuntime: Sendable {
     }
 
     /// The data folder was measured: the node tells the others how much room it has.
-    package func measured(_ folder: FolderMeasures) { mailboxes[0].post(.folder(folder)) }
+    package func measured(_ folder: FolderMeasures) {
+        var folder = folder
+        folder.recoveryWindow = recoveryWindow
+        mailboxes[0].post(.folder(folder))
+    }
 
     /// Calls `reply` on one of the node's threads with what each of its loops counts; never when the node
     /// has ended.

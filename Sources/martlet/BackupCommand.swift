@@ -106,9 +106,34 @@ struct BackupCommand: ParsableCommand {
         help: ArgumentHelp(
             "Output file, which must not exist, or - for standard output.", valueName: "file"),
         completion: .file())
-    var out: String
+    var out: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Instead of taking a backup, verify this one (- for standard input) and record it as the cluster's last good backup.",
+            valueName: "file"), completion: .file())
+    var record: String?
 
     func run() throws {
+        switch (out, record) {
+        case (let out?, nil): try take(to: out)
+        case (nil, let file?): try verifyAndRecord(file)
+        case (nil, nil), (_?, _?):
+            throw CommandFailure(.usage, "expected either --out <file> or --record <file>")
+        }
+    }
+
+    private func verifyAndRecord(_ file: String) throws {
+        guard file != "-" || isatty(STDIN_FILENO) == 0 else {
+            throw CommandFailure(.usage, "standard input is a terminal; give it a file or a pipe")
+        }
+        try refuseURL(
+            file, advice: "Use a pipe: rclone cat REMOTE:BUCKET/NAME | martlet backup --record -")
+        let time = try BackupRecorder.run(BackupInput(file), options.access())
+        Console.print("recorded the backup of \(timestampText(time))")
+    }
+
+    private func take(to out: String) throws {
         try refuseRemoteOutput(
             out, advice: "martlet backup --out - | rclone rcat REMOTE:BUCKET/NAME")
         let access = try options.access()

@@ -135,11 +135,12 @@ import Topology
             try HomeMessage(decoding: message.encode(for: ApplyLevel.users)) == .activity(plain))
     }
 
-    @Test("carry the load of database 0 only to peers that can read it") func load() throws {
+    @Test("carry their optional sections only to peers that can read them") func load() throws {
         var plain = Self.activity
         plain.credentials = Credentials()
         var loaded = plain
         loaded.databaseLoad = DatabaseLoad(byteCount: 5 << 30, processorPercent: 93)
+        loaded.recoveryWindow = RecoveryWindow(seconds: 13, retentionSeconds: 60, hasShrunk: true)
         let message = HomeMessage.activity(loaded)
         #expect(try HomeMessage(decoding: message.encode()) == message)
         #expect(

@@ -50,9 +50,13 @@ package struct ClusterCheck {
 
     /// The first non-empty class of reasons, because the later ones mostly repeat it.
     private static func obstacles(in report: StatusReport) -> [String] {
-        // Clusters of one or two nodes always have that warning, and must be upgraded too.
+        // Clusters of one or two nodes always have the first warning, and the second outlasts its cause by up to
+        // `journal.retention`. Neither may block an upgrade.
+        let tolerated: [String?] = [
+            ProblemCode.noFaultTolerance.rawValue, ProblemCode.recoveryWindowShrunk.rawValue,
+        ]
         let problems = (report.problems ?? []).filter {
-            $0.severity != .note && $0.code != ProblemCode.noFaultTolerance.rawValue
+            $0.severity != .note && !tolerated.contains($0.code)
         }.map(\.what)
         let emptyNodes = (report.problems ?? []).filter {
             $0.severity == .note && $0.code == ProblemCode.nodeDown.rawValue

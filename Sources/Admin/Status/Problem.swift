@@ -74,7 +74,7 @@ extension StatusReport {
             haltProblems,
             isStarting ? [] : silenceProblems(blockedByCopy: blocked), releaseProblems,
             warningProblems, copyProblems,
-            departureProblems, moveProblems,
+            departureProblems, moveProblems, recoveryProblems,
         ]
         return groups.flatMap { $0 }.enumerated().sorted {
             ($0.element.severity, $0.offset) < ($1.element.severity, $1.offset)
@@ -410,7 +410,7 @@ extension StatusReport {
 }
 
 extension StatusReport.Shard {
-    fileprivate func hasVoter(_ node: String) -> Bool {
+    func hasVoter(_ node: String) -> Bool {
         replicas.contains { $0.node == node && $0.role == "voter" }
     }
 

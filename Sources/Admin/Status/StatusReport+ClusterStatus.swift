@@ -14,7 +14,8 @@ extension StatusReport {
                 database0: status.plainDatabaseZero.kindName, maxmemory: status.maxMemory,
                 level: Int(status.level), balance: status.isBalancing ? nil : false,
                 held: status.isLevelHeld ? true : nil,
-                sentinelMaster: status.sentinelMaster?.description),
+                sentinelMaster: status.sentinelMaster?.description,
+                lastBackup: status.lastBackupTime),
             warnings: status.warnings.map(\.text),
             nodes: status.nodes.map { node in
                 Node(
@@ -30,7 +31,8 @@ extension StatusReport {
                             used: use.usedByteCount,
                             limit: use.limitByteCount > 0 ? use.limitByteCount : nil,
                             obtainable: use.limitByteCount > 0 ? use.obtainableByteCount : nil)
-                    }, level: node.level.map { Int($0) },
+                    }, recovery: node.activity?.recoveryWindow.map(Recovery.init),
+                    level: node.level.map { Int($0) },
                     zone: node.labels.zone.isEmpty ? nil : node.labels.zone,
                     weight: node.labels.weight == 1 ? nil : node.labels.weight,
                     lostIn: node.secondsUntilLost, obstacle: node.obstacle,
@@ -78,6 +80,7 @@ extension StatusReport {
         if !status.proxies.isEmpty {
             proxies = status.proxies.map(Proxy.init).sorted { $0.requests > $1.requests }
         }
+        cluster.recovery = commonRecovery
         let found = findProblems(warnings: status.warnings)
         problems = found.isEmpty ? nil : found
         hints = capacityHints(status)

@@ -32,6 +32,20 @@ package struct StatusReport: Codable, Equatable, Sendable {
         package var held: Bool?
         /// The node that Sentinel clients are sent to; absent without one.
         var sentinelMaster: String?
+        /// When the last recorded backup began, in milliseconds since 1970; absent if there is none.
+        package var lastBackup: Int64?
+        /// The window that every shard has on some reachable replica; absent without `journal.retention`.
+        package var recovery: Recovery?
+    }
+
+    /// How far back point-in-time recovery reaches.
+    package struct Recovery: Codable, Equatable, Sendable {
+        /// Seconds of history, at most ``retention``.
+        package var window: Int
+        /// `journal.retention` in seconds.
+        package var retention: Int
+        /// Whether history was lost early. A window is also short while it grows after retention was enabled.
+        package var shrunk: Bool
     }
 
     package struct Node: Codable, Equatable, Sendable {
@@ -51,6 +65,8 @@ package struct StatusReport: Codable, Equatable, Sendable {
         var activity: Activity?
         /// Absent likewise, and of a node of an earlier version.
         package var memory: Memory?
+        /// Absent likewise, and without `journal.retention`.
+        package var recovery: Recovery?
         /// The highest level that its release and that of the answering node know; absent while that is unknown.
         package var level: Int?
         /// `node.zone` and `node.weight`; absent where they aren't set.

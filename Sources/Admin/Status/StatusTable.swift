@@ -19,8 +19,9 @@ package struct StatusTable {
             return (report.problems ?? []).flatMap(lines).map(\.escapedForTerminal)
                 .joined(separator: "\n")
         }
+        let heading: [String] = [header, report.backupLine(now: now)].compactMap { $0 }
         let summary: [String] =
-            [header] + (report.problems ?? []).flatMap(lines) + passed
+            heading + (report.problems ?? []).flatMap(lines) + passed
             + report.missing.map { "NOT READY: \($0)" }
         let tables: [String] = [["", nodes], proxies, catchUp, moves, ["", shards], busyKeys]
             .flatMap { $0 }

@@ -20,6 +20,12 @@ package enum BackupCommands {
             since: "0.1.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
             does: .server(.brief), rights: .readsAll, body: .session(.backupRead)),
         Command(
+            "BACKUP.RECORD unix-time-milliseconds:integer",
+            "Sets the time of the last good backup, for the status and metrics; 0 clears it.",
+            since: "0.4.0", group: .server, complexity: "O(1)",
+            flags: [.admin, .noScript, .noMulti], level: BackupRecord.level,
+            does: .server(.long), body: .session(.backupRecord)),
+        Command(
             "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",

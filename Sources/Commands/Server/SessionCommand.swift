@@ -46,6 +46,7 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case backupCluster
     case backupShard
     case backupRead
+    case backupRecord
     case backupWrite
     case spreadCheck
     case spreadSet

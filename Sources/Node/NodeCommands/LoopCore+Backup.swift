@@ -1,4 +1,5 @@
 import Commands
+import NodeProtocol
 import Primitives
 import RESP
 import Sessions
@@ -17,6 +18,15 @@ extension LoopCore {
         let texts = directory.backupParameters
         services.connections.writer.array(texts.count)
         for text in texts { services.connections.writer.bulk(text) }
+    }
+
+    func recordBackup(_ request: borrowing Request, from index: SessionIndex, now: Moment)
+        throws(CommandError) -> ServerAction
+    {
+        guard services.connections[index].hasNoPendingReplies else { return .done(.wait(.replies)) }
+        guard let time = request.integer(1) else { throw .notInteger }
+        try BackupRecord.check(time, now: now.wallMilliseconds)
+        return .changeMetadata(.parameters([ParameterValue(BackupRecord.key, "\(time)")]))
     }
 
     /// Does what a client asks of one shard to back it up or to restore it.

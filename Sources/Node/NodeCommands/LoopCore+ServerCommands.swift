@@ -34,7 +34,8 @@ extension LoopCore {
         case .pubsub: return takeCensus(request, row: row, for: requester, now: now)
         case .monitor: return run(.monitor(loop: services.settings.loopIndex), for: index, now: now)
         case .scripts: return scripts(request, row: row, for: requester, now: now)
-        case .client, .config, .acl, .slowlog, .latency, .memory, .cluster, .spreadSet:
+        case .client, .config, .acl, .slowlog, .latency, .memory, .cluster, .spreadSet,
+            .backupRecord:
             if let done = act(on: command, request, row: row, from: index, now: now) { return done }
         case .watch: return watch(request, row: row, from: index, now: now)
         case .backupShard, .backupRead, .backupWrite, .spreadCheck:
@@ -81,6 +82,7 @@ extension LoopCore {
                     try SpreadCommand.set(request, from: index, replicas.memory.rules, services)
                 case .acl:
                     try ACLCommand.run(request, row: row, from: index, now: now, access, &services)
+                case .backupRecord: try recordBackup(request, from: index, now: now)
                 case .slowlog:
                     .query(
                         try MonitoringCommands.slowlog(
@@ -171,7 +173,8 @@ extension LoopCore {
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .spreadCheck, .spreadSet,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
-            .pubsub, .monitor, .memory, .acl, .save, .bgsave, .lastsave, .replication:
+            .pubsub, .monitor, .memory, .acl, .save, .bgsave, .lastsave, .replication,
+            .backupRecord:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }

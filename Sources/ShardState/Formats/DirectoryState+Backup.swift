@@ -7,7 +7,8 @@ extension DirectoryState {
     /// The parameters and users as a backup stores them: names and values in turn.
     package var backupParameters: [String] {
         var texts = [DatabaseID.kindSetting, plainDatabaseZero.kindName]
-        for (name, value) in parameters where !DeclaredUsersMarker.isMarker(name) {
+        for (name, value) in parameters
+        where name != BackupRecord.key && !DeclaredUsersMarker.isMarker(name) {
             texts += [name, value]
         }
         for (name, record) in users {

@@ -18,6 +18,9 @@ package struct NodeMeasures: Sendable {
     package var proxies: ProxyCounts?
     /// `nil` without `journal.retention`.
     package var droppedHistoryByteCount: Int?
+    package var recoveryWindow: RecoveryWindow?
+    /// `nil` unless a backup is recorded.
+    package var backupAgeSeconds: Int?
 
     package init(
         name: String, isReady: Bool, peers: [(state: String, count: Int)],
@@ -60,6 +63,8 @@ package struct FolderMeasures: Equatable, Sendable {
     package var freeByteCount: Int
     /// The whole file system.
     package var diskByteCount: Int
+    /// `nil` without `journal.retention`.
+    package var recoveryWindow: RecoveryWindow?
 
     package init(byteCount: Int, freeByteCount: Int, diskByteCount: Int) {
         self.byteCount = byteCount
@@ -106,6 +111,11 @@ extension MetricsText {
             page.counter(
                 "retention_dropped_bytes_total", byteCount,
                 "History deleted before its time to free disk space.")
+        }
+        node.recoveryWindow?.add(to: &page)
+        if let seconds = node.backupAgeSeconds {
+            page.gauge(
+                "last_backup_age_seconds", seconds, "Age of the cluster's last recorded backup.")
         }
         node.proxies?.add(to: &page)
         addCatchUp(node.progress, to: &page)

@@ -25,6 +25,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var credentials: Credentials?
     /// Only from the leader of database 0.
     package var databaseLoad: DatabaseLoad?
+    /// `nil` without `journal.retention`.
+    package var recoveryWindow: RecoveryWindow?
 
     package init() {}
 }
@@ -84,6 +86,12 @@ extension NodeActivity {
     /// How many slow commands a message has at most.
     package static let slowCommandLimit = 5
 
+    /// The tags of the optional parts that end a message from feature version 15 on.
+    private enum Section: UInt8 {
+        case databaseLoad = 1
+        case recoveryWindow = 2
+    }
+
     /// - Parameters:
     ///   - loops: What each loop of the node did.
     ///   - folder: The data folder, once it was measured.
@@ -104,6 +112,7 @@ extension NodeActivity {
         longMicroseconds = latency.microseconds(percent: 99)
         freeByteCount = folder?.freeByteCount ?? 0
         diskByteCount = folder?.diskByteCount ?? 0
+        recoveryWindow = folder?.recoveryWindow
         slowCommands.keepSlowest(Self.slowCommandLimit)
     }
 
@@ -127,9 +136,16 @@ extension NodeActivity {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
         if level >= ApplyLevel.users { credentials?.encode(for: level, into: &bytes) }
-        guard level >= ApplyLevel.keySamples, credentials != nil, let databaseLoad else { return }
-        bytes.append(littleEndian: UInt64(clamping: databaseLoad.byteCount))
-        bytes.append(UInt8(clamping: databaseLoad.processorPercent))
+        guard level >= ApplyLevel.keySamples, credentials != nil else { return }
+        if let databaseLoad {
+            bytes.append(Section.databaseLoad.rawValue)
+            bytes.append(littleEndian: UInt64(clamping: databaseLoad.byteCount))
+            bytes.append(UInt8(clamping: databaseLoad.processorPercent))
+        }
+        if let recoveryWindow {
+            bytes.append(Section.recoveryWindow.rawValue)
+            recoveryWindow.encode(into: &bytes)
+        }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -153,10 +169,16 @@ extension NodeActivity {
         missRate = Int(try reader.read(UInt32.self, "misses"))
         evictionRate = Int(try reader.read(UInt32.self, "evictions"))
         if !reader.isAtEnd { credentials = try Credentials(reading: &reader) }
-        guard !reader.isAtEnd else { return }
-        databaseLoad = DatabaseLoad(
-            byteCount: try reader.readQuantity("database size"),
-            processorPercent: Int(try reader.read(UInt8.self, "CPU usage")))
+        while !reader.isAtEnd {
+            switch Section(rawValue: try reader.read(UInt8.self, "section")) {
+            case .databaseLoad:
+                databaseLoad = DatabaseLoad(
+                    byteCount: try reader.readQuantity("database size"),
+                    processorPercent: Int(try reader.read(UInt8.self, "CPU usage")))
+            case .recoveryWindow: recoveryWindow = try RecoveryWindow(reading: &reader)
+            case nil: throw DecodingFailure(what: "section", offset: 0)
+            }
+        }
     }
 }
 

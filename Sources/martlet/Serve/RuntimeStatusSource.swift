@@ -77,6 +77,10 @@ struct RuntimeStatusSource: StatusSource {
         node.progress = status.nodes.first { $0.isSelf }?.progress
         let proxies = try await answer { reply in runtime.proxyCounts(reply) }
         node.proxies = proxies
+        node.recoveryWindow = runtime.recoveryWindow
+        node.backupAgeSeconds = status.lastBackupTime.map {
+            Int((SystemClock.now().wallMilliseconds - $0) / 1000)
+        }
         node.droppedHistoryByteCount = runtime.droppedHistoryByteCount
         node.certificateDayCount = credentials.current.certificateDayCount
         node.certificateEnd = credentials.current.context?.expiry
