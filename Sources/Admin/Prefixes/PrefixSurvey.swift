@@ -178,9 +178,9 @@ struct PrefixSurvey {
         let spread = report.prefixes.filter { $0.advice == PrefixAdvice.Verdict.spread.rawValue }
         if !spread.isEmpty {
             notes.append(
-                "To relieve database 0, point the clients of \(spread.map(\.prefix).joined(separator: ", ")) at the cluster "
-                    + "port, which spreads keys over all nodes and needs a cluster client, or at another database (1 to 15). "
-                    + "Existing keys do not move.")
+                "To relieve database 0, give \(spread.map(\.prefix).joined(separator: ", ")) a rule with martlet spread --add, "
+                    + "or point their clients at the cluster port or another database. Existing keys do not move: "
+                    + "see \"Scaling\" in the manual.")
         }
         if report.prefixes.contains(where: { $0.advice == PrefixAdvice.Verdict.keep.rawValue }) {
             notes.append(

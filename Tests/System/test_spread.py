@@ -1,0 +1,272 @@
+"""Rules that spread key prefixes of database 0 over the shards."""
+import concurrent.futures
+import contextlib
+import json
+import subprocess
+
+import harness
+import proxies
+import pytest
+import redis
+from harness import MARTLET, wait_until
+from redis.crc import key_slot
+
+SETTINGS = (*harness.CALM, proxies.SECRET, "cluster.shards=4", "cluster.shards-per-node=0")
+KEYS = {f"{prefix}:{number}": f"{prefix}{number}" for prefix in ("cache", "home") for number in range(400)}
+
+
+def martlet(*words, succeeds=True):
+    done = subprocess.run([MARTLET, *map(str, words)], capture_output=True, text=True, timeout=300)
+    assert (done.returncode == 0) == succeeds and done.returncode >= 0, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def connect(nodes):
+    return f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}"
+
+
+def client_of(nodes, number=1, **options):
+    return redis.Redis(**harness.options_of(nodes, number) | {"socket_timeout": 60}, decode_responses=True, **options)
+
+
+def rules(nodes, number=1):
+    texts = client_of(nodes, number).execute_command("BACKUP.CLUSTER")[3]
+    return dict(zip(texts[::2], texts[1::2], strict=True)).get("spread-rules")
+
+
+def spread(nodes, *words, **options):
+    said = martlet("spread", connect(nodes), *words, **options)
+    wait_until(lambda: len({rules(nodes, number + 1) for number in range(nodes.count)}) == 1, 30, "all nodes have the rules")
+    return said
+
+
+def key_counts(nodes):
+    return [shard["keys"] for shard in json.loads(harness.admin(nodes.nodes[0], "/topology")[1])["shards"]]
+
+
+def contents(client):
+    keys = list(client.scan_iter(count=70))
+    assert len(keys) == len(set(keys)) == client.dbsize()
+    return dict(zip(keys, client.mget(keys), strict=True))
+
+
+def raw(nodes, number=1):
+    return harness.RawClient("127.0.0.1", nodes.nodes[number - 1]["plain_port"], 60)
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3, (*SETTINGS, "journal.segment-size=4mb", "journal.retention=1d", "journal.retention-min-free=1mb")) as nodes:
+        assert spread(nodes, "--add", "cache:") == "spread prefixes: cache:\n"
+        yield nodes
+
+
+@pytest.fixture
+def client(nodes):
+    client = client_of(nodes)
+    client.flushdb()
+    return client
+
+
+def test_every_node_and_proxy_sees_one_database(nodes, client):
+    client.mset(KEYS)
+    expected = [sum(key_slot(key.encode()) // 4096 == shard for key in KEYS if key.startswith("cache")) for shard in range(4)]
+    expected[0] += 400
+    wait_until(lambda: key_counts(nodes) == expected, 30, lambda: f"{key_counts(nodes)} is {expected}")
+    with proxies.running(nodes, "proxy.timeout=60s") as proxy:
+        for other in (client_of(nodes, 2), client_of(nodes, 3), redis.Redis(port=proxy.port, decode_responses=True)):
+            assert contents(other) == KEYS and sorted(other.keys()) == sorted(KEYS)
+            pipeline = other.pipeline(transaction=False)
+            for key in KEYS:
+                pipeline.get(key)
+            assert pipeline.execute() == list(KEYS.values())
+    assert {client.randomkey()[0] for _ in range(50)} == {"c", "h"}
+    wait_until(lambda: client.info("keyspace")["db0"]["keys"] == 800, 30, "INFO counts all shards")
+    assert client.delete("cache:1", "cache:2", "home:1", "absent") == 3
+
+
+@pytest.mark.parametrize("flush", ["FLUSHDB", "FLUSHALL"])
+def test_the_cluster_port_keeps_its_own_keys(nodes, client, flush):
+    cluster = redis.RedisCluster(host="127.0.0.1", port=nodes.nodes[0]["cluster_port"])
+    cluster.set("cache:1", "other")
+    client.mset(KEYS)
+    assert contents(client) == KEYS
+    client.execute_command(flush)
+    assert client.exists(*KEYS) == 0 and cluster.getdel("cache:1") == b"other"
+
+
+def test_a_job_is_never_visible_before_its_cache_entry(nodes, client):
+    def produce(number):
+        pipeline = client_of(nodes, number % 3 + 1).pipeline(transaction=False)
+        for job in range(12):
+            pipeline.set(f"cache:{number}:{job}", "x" * 20_000).lpush("jobs", f"cache:{number}:{job}")
+        pipeline.execute()
+
+    def consume(number):
+        worker = client_of(nodes, number % 3 + 1)
+        for _ in range(12):
+            assert worker.strlen(worker.brpop("jobs", 50)[1]) == 20_000
+
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
+        for future in [pool.submit(work, number) for work in (consume, produce) for number in range(25)]:
+            future.result()
+
+
+def test_atomic_requests_within_one_slot(client):
+    for first, second in (("cache:{a}1", "cache:{a}2"), ("home", "other")):
+        with client.pipeline() as pipeline:
+            pipeline.watch(first, second)
+            pipeline.multi()
+            assert pipeline.set(first, 1).publish("news", "x").rename(first, second).execute() == [True, 0, True]
+        script = client.register_script("return redis.call('incr', ARGV[1])")
+        assert script([first], [second]) == 2
+        client.rpush(first, second[-1])
+        assert client.sort(first, by="nosort", get=f"{second[:-1]}*") == ["2"]
+
+
+@pytest.mark.parametrize("words", [
+    ("RENAME", "home", "cache:1"), ("MSETNX", "cache:2", "x", "cache:3", "x"), ("BLPOP", "list", "cache:2", "0"),
+    ("SORT", "list", "GET", "cache:*"), ("SORT_RO", "list", "BY", "*"), ("WATCH", "home", "cache:1"),
+    ("EVAL", "redis.call('del', 'home') return redis.pcall('get', 'cache:1')", "0"),
+    ("EVAL", "redis.call('del', 'home') for i = 1, 3e6 do end pcall(redis.call, 'del', 'cache:1')", "0"),
+    ("EVAL", "redis.call('del', KEYS[1]) return redis.call('get', 'home')", "1", "cache:1"),
+    ("EVAL_RO", "return redis.call('hscan', 'cache:1', 0)", "0"),
+    *(("EVAL", f"return redis.call({call})", "0") for call in ("'keys', '*'", "'scan', 0", "'dbsize'", "'flushdb'"))])
+def test_an_atomic_request_across_slots_changes_nothing(nodes, client, words):
+    client.mset({"home": "h", "cache:1": "c"})
+    client.rpush("list", 1)
+    with raw(nodes, 2) as connection:
+        reply = connection.run(*words)
+    assert reply.startswith(b"-CROSSSLOT") and b"martlet spread" in reply
+    assert contents(client) == {"home": "h", "cache:1": "c", "list": None}
+
+
+def test_dead_letters_stay_with_their_stream(client):
+    client.execute_command("STREAM.SET cache:jobs GROUP g MAXDELIVER 1")
+    client.xadd("cache:jobs", {"a": 1})
+    client.xadd("{cache:jobs}:dead", {"a": 2})
+    assert len(client.xread({"cache:jobs": 0, "{cache:jobs}:dead": 0})) == 2
+
+
+def test_notifications_and_tracking(nodes, client):
+    client.config_set("notify-keyspace-events", "Ex")
+    with client_of(nodes, 2).pubsub() as events, raw(nodes, 3) as tracked:
+        events.subscribe("__keyevent@0__:expired")
+        assert events.get_message(timeout=30)["type"] == "subscribe"
+        tracked.run("HELLO", "3")
+        tracked.run("CLIENT", "TRACKING", "ON")
+        for key in ("cache:1", "cache:2", "cache:3", "cache:4", "home"):
+            assert tracked.run("GET", key) == b"_\r\n"
+            client.set(key, 1, px=20)
+            assert events.get_message(timeout=30)["data"] == key
+            assert b"invalidate" in tracked.reply()
+    client.config_set("notify-keyspace-events", "")
+
+
+def test_a_rule_changes_only_without_keys(nodes, client):
+    client.mset(KEYS | {f"filler:{number}": "" for number in range(9000)} | {"last": ""})
+    before = rules(nodes)
+    for words, complaint in ((("--add", "last"), "'last' exists"), (("--remove", "cache:"), "exists"), (("--add", "new:*"), "without '*'"),
+                             (("--add", ""), "not a prefix"), (("--remove", "cahce:"), "no rule"), (("--add", "x" * 1000), "exceed")):
+        assert complaint in spread(nodes, *words, succeeds=False)
+    assert rules(nodes) == before
+    with pytest.raises(redis.ResponseError, match="changed meanwhile"):
+        client.execute_command("SPREAD.SET", "2 0 =home:")
+
+
+def test_requests_that_were_routed_before_a_rule_fail(nodes, client):
+    with raw(nodes) as queued, raw(nodes, 2) as watching, raw(nodes, 3) as popping, raw(nodes) as reading, raw(nodes) as tracked:
+        for words in (("MULTI",), ("SET", "home", "1"), ("SET", "new:1", "1")):
+            queued.run(*words)
+        for words in (("WATCH", "new:2"), ("MULTI",), ("SET", "home", "1")):
+            watching.run(*words)
+        for words in (("HELLO", "3"), ("CLIENT", "TRACKING", "ON"), ("GET", "new:2")):
+            tracked.run(*words)
+        popping.send("BLPOP", "new:list", "0")
+        reading.send("XREAD", "BLOCK", "0", "STREAMS", "new:stream", "$")
+        wait_until(lambda: sum("b" in row["flags"] for row in client.client_list()) == 2, 30, "both are blocked")
+        spread(nodes, "--add", "new:")
+        client.set("new:2", "changed")
+        for reply in (queued.run("EXEC"), watching.run("EXEC"), popping.reply(), reading.reply()):
+            assert reply.startswith(b"-TRYAGAIN")
+        assert b"invalidate" in tracked.reply()
+        assert contents(client) == {"new:2": "changed"}
+        client.flushdb()
+        queued.run("MULTI")
+        queued.run("SET", "new:1", "1")
+        assert "(none)" in spread(nodes, "--remove", "new:", "--remove", "cache:")
+        assert queued.run("EXEC").startswith(b"-TRYAGAIN")
+    assert client.eval("return redis.call('dbsize')", 0) == 0
+    spread(nodes, "--add", "cache:")
+
+
+def test_an_interrupted_change_is_reported_and_can_be_cancelled(nodes, client):
+    version, rest = rules(nodes).split(" ", 1)
+    client.execute_command("SPREAD.SET", f"{int(version) + 1} {rest} +new:")
+    with raw(nodes) as connection:
+        wait_until(lambda: b"is being changed" in connection.run("GET", "new:1"), 30, "the prefix is fenced")
+        assert b"is being changed" in connection.run("SET", "new:1", "1")
+    client.mset(KEYS)
+    assert "unfinished change to: cache: new:" in spread(nodes)
+    assert spread(nodes, "--remove", "new:") == "spread prefixes: cache:\n"
+    assert client.set("new:1", "1") and contents(client) == KEYS | {"new:1": "1"}
+
+
+def test_backup_export_and_recovery(nodes, client, tmp_path):
+    client.mset(KEYS)
+    martlet("backup", connect(nodes), "--out", tmp_path / "backup")
+    martlet("export", connect(nodes), "--out", tmp_path / "dump.rdb")
+    with harness.cluster(1, ("cluster.shards=3", "cluster.shards-per-node=0")) as target:
+        martlet("restore", tmp_path / "backup", connect(target))
+        assert "cache:" in spread(target) and contents(client_of(target)) == KEYS
+        client_of(target).flushall()
+        spread(target, "--remove", "cache:", "--add", "home:")
+        martlet("import", tmp_path / "dump.rdb", connect(target))
+        assert contents(client_of(target)) == KEYS
+
+    data = [nodes.path / f"node-{number}/data" for number in (1, 2, 3)]
+    client.flushdb()
+    client_of(nodes, db=9).flushdb()
+    wait_until(lambda: "database 9" in martlet("recover", *data), 30, "the history has both flushes")
+    point = max(word for word in martlet("recover", *data).split() if word.endswith("/db0"))
+    martlet("recover", *data, "--before-flush", point, "--out", tmp_path / "recovered")
+    martlet("restore", tmp_path / "recovered", connect(nodes), "--keep-existing")
+    assert contents(client) == KEYS
+
+
+def test_a_quota_bounds_all_shards_together(client):
+    client.config_set("maxmemory-databases", "0:allkeys-lru:4mb")
+    try:
+        for number in range(100):
+            client.mset({f"cache:{number}:{part}": "x" * 4000 for part in range(30)})
+        assert 100 < client.dbsize() < 1050
+    finally:
+        client.config_set("maxmemory-databases", "")
+
+
+def test_keys_survive_splits_and_restarts():
+    with harness.cluster(3, (*SETTINGS[:-2], "cluster.shards=1", "cluster.shards-per-node=0", "cluster.join-delay=1s",
+                             "cluster.balance-period=1s")) as nodes:
+        spread(nodes, "--add", "cache:")
+        client = client_of(nodes)
+        client.mset(KEYS)
+        for key in KEYS:
+            client.expire(key, 3600)
+        cursor, seen = client.scan(0, count=100)
+        client.config_set("cluster-shards-per-node", 1)
+        wait_until(lambda: len(key_counts(nodes)) >= 3, 120, "the shard splits twice")
+        while cursor:
+            cursor, page = client.scan(cursor, count=100)
+            assert cursor < 2**53
+            seen += page
+        assert set(seen) == set(KEYS)
+        for number in (1, 2, 3):
+            with contextlib.closing(client_of(nodes, number)) as node:
+                node.save()
+        for number in (1, 2, 3):
+            nodes.kill(number)
+        nodes.start()
+        nodes.wait_ready(60)
+        client = client_of(nodes, 2)
+        assert contents(client) == KEYS and all(client.ttl(key) > 0 for key in KEYS)
+        wait_until(lambda: sum(counts := key_counts(nodes)) == 800 and min(counts) > 0, 30, "every shard has its part")
