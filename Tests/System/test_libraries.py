@@ -65,7 +65,8 @@ def wait_for_all(loads, condition, seconds, what):
         wait_until(is_over, seconds, what)
     except AssertionError as error:
         for load in waiting:
-            load.fail(f"{error}; without a result: {sorted(load.events['accepted'] - load.finished())[:30]}")
+            missing = sorted(load.events["accepted"] - load.finished())[:30]
+            load.fail(f"{error}; without a result: {missing}, of which ran: {sorted(load.events['ran'].intersection(missing))}")
 
 
 def wait_for_new_jobs(loads, count, what):

@@ -1,5 +1,6 @@
 """Celery: plain tasks, retries with a countdown, chords, waiting for a result, and `visibility_timeout`."""
 import contextlib
+import time
 
 import celery
 import driver
@@ -30,6 +31,11 @@ def plain(number):
 def fails_once(self, number):
     if not self.request.retries:
         raise self.retry(countdown=0.3)
+    # The first attempt stores RETRY after sending this one, and could overwrite its result. A kill may prevent that write.
+    for _ in range(200):
+        if app.backend.get_task_meta(self.request.id, cache=False)["status"] != "PENDING":
+            break
+        time.sleep(0.05)
     return driver.work(number)
 
 
