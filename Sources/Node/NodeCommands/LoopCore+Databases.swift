@@ -186,7 +186,7 @@ extension LoopCore {
     /// Tries again what could not be done before.
     mutating func continueParts(now: Moment) {
         guard !deferredParts.isEmpty else { return }
-        for part in exchange(&deferredParts, with: []) { `continue`(part, now: now) }
+        for part in Swift.exchange(&deferredParts, with: []) { `continue`(part, now: now) }
         // Another part comes first in the next turn.
         if services.isTurnSpent, deferredParts.count > 1 {
             deferredParts.append(deferredParts.removeFirst())
