@@ -27,9 +27,12 @@ struct InventoryAnswer {
         case .overview:
             addProcess(reporter, services)
             addParts(replicas)
-        case .lengths(let keys): for key in keys { add(key, memberLimit: 0, replicas) }
+        case .lengths(let keys):
+            for key in keys { add(key, memberLimit: 0, replicas, services.cluster) }
         case .members(let keys):
-            for key in keys { add(key, memberLimit: InventoryQuery.memberLimit, replicas) }
+            for key in keys {
+                add(key, memberLimit: InventoryQuery.memberLimit, replicas, services.cluster)
+            }
         case .scan(let scan):
             guard let index = replicas.shardIndexes[scan.part.shard] else { return }
             replicas.shards[index].machine?.withKeyspace(of: scan.part.database) {
@@ -65,7 +68,11 @@ struct InventoryAnswer {
             guard replicas.shards[index].isLeader, let machine = replicas.shards[index].machine
             else { continue }
             for database in DatabaseID.all {
-                if let slot = database.slot, replicas.shard(of: slot) != index { continue }
+                if let slot = database.slot, replicas.shard(of: slot) != index,
+                    machine.keyCount(of: database) == 0
+                {
+                    continue
+                }
                 machine.withKeyspace(of: database) {
                     add(
                         .part(
@@ -77,10 +84,11 @@ struct InventoryAnswer {
     }
 
     private mutating func add(
-        _ key: InventoryQuery.Key, memberLimit: Int, _ replicas: borrowing Replicas
+        _ key: InventoryQuery.Key, memberLimit: Int, _ replicas: borrowing Replicas,
+        _ cluster: borrowing ClusterView
     ) {
         let name = key.name
-        guard let index = replicas.shard(of: key.database.slot ?? SlotID(key: name.span)),
+        guard let index = replicas.shard(of: cluster.slot(of: name.span, in: key.database)),
             replicas.shards[index].isLeader
         else { return }
         replicas.shards[index].machine?.withKeyspace(of: key.database) { keyspace in
