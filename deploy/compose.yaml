@@ -6,6 +6,7 @@
 #     docker compose -f deploy/compose.yaml exec martlet-1 martlet cluster init      # only once, for a new cluster
 #     docker compose -f deploy/compose.yaml up --detach --wait
 #     docker compose -f deploy/compose.yaml --profile monitoring up --detach      # and Prometheus, on port 9090
+#     docker compose -f deploy/compose.yaml --profile backup up --detach          # and daily backups: docs/backups.md
 #     CONSOLE=0.0.0.0 docker compose -f deploy/compose.yaml up --detach           # and the console, on http://localhost:7080
 #
 # The console's port has no password, and can remove nodes. With CONSOLE, every container on this network can reach it.
@@ -57,6 +58,27 @@ services:
     ports: ["127.0.0.1:6381:6379"]
     volumes: ["data-3:/data"]
 
+  backup:
+    <<: *server
+    profiles: [backup]
+    command: [martlet-backup, every, "86400", "--connect=martlet-1:7000"]
+    depends_on: {martlet-1: {condition: service_healthy}}
+    healthcheck: {disable: true}
+    environment:
+      REDISCLI_AUTH: ${PASSWORD}
+      BACKUP_DIRECTORY: /backups
+      BACKUP_KEEP: ${BACKUP_KEEP:-7}
+      # For S3, build the image with --build-arg WITH_RCLONE=1, and set these in .env: BACKUP_REMOTE=:s3:BUCKET/PATH
+      BACKUP_REMOTE: ${BACKUP_REMOTE:-}
+      RCLONE_S3_PROVIDER: ${S3_PROVIDER:-Other}
+      RCLONE_S3_ENDPOINT: ${S3_ENDPOINT:-}
+      RCLONE_S3_REGION: ${S3_REGION:-}
+      RCLONE_S3_ACCESS_KEY_ID: ${S3_ACCESS_KEY_ID:-}
+      RCLONE_S3_SECRET_ACCESS_KEY: ${S3_SECRET_ACCESS_KEY:-}
+      RCLONE_S3_NO_CHECK_BUCKET: "true"
+      RCLONE_CONFIG: /dev/null
+    volumes: ["backups:/backups"]
+
   prometheus:
     profiles: [monitoring]
     image: docker.io/prom/prometheus:v2.55.1
@@ -67,6 +89,7 @@ services:
       - prometheus:/prometheus
 
 volumes:
+  backups:
   data-1:
   data-2:
   data-3:

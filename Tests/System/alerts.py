@@ -45,6 +45,11 @@ CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletReplicasDiffer": {"martlet_state_differences_total": Rise(0, 1)},
     "MartletLeadersChange": {"martlet_elections_won_total": Rise(0, 20)},
     "MartletCertificateExpires": {"martlet_tls_certificate_days": Value(60, 13)},
+    # An isolated node doesn't hear of new backups.
+    "MartletBackupOverdue": {'martlet_last_backup_age_seconds{instance="a"}': Value(86_400, 100_000),
+                             'martlet_last_backup_age_seconds{instance="b"}': Value(200_000, 200_000)},
+    # A window is also short while it grows for the first time.
+    "MartletRecoveryWindowShrunk": {"martlet_recovery_window_seconds": Value(13, 13), "martlet_recovery_window_shrunk": Value(0, 1)},
     "MartletClientsAtLimit": {"martlet_clients": Value(9, 95), "martlet_max_clients": Value(100, 100)},
     "MartletDescriptorsRunOut": {'process_open_fds{job="martlet"}': Value(9, 95),
                                  'process_max_fds{job="martlet"}': Value(100, 100)},

@@ -11,7 +11,7 @@ import yaml
 import alerts
 import proxies
 from certificates import Authority
-from harness import ROOT, Skip, Suite, cluster, folder
+from harness import ROOT, Skip, Suite, cluster, folder, wait_until
 
 DEPLOY = ROOT / "deploy"
 TOOLS = ROOT / ".build-venv/bin"
@@ -87,7 +87,7 @@ def systemd(nodes):
     """the systemd unit is sound, and leaves the service few ways to do harm"""
     require("systemd-analyze")
     # In tenths: below 3 of 10.
-    for unit in (DEPLOY / "systemd").iterdir():
+    for unit in (DEPLOY / "systemd").glob("*.service"):
         accepts("systemd-analyze", "security", "--offline=yes", "--threshold=29", unit)
 
 
@@ -134,9 +134,11 @@ def metrics(nodes):
 
 
 def main():
-    # Some metrics are only there with TLS or proxies.
-    with folder() as path, cluster(1, [*Authority(path).settings("allowed"), proxies.SECRET]) as nodes:
+    # Some metrics are only there with TLS, proxies, retention or a backup.
+    with folder() as path, cluster(1, [*Authority(path).settings("allowed"), proxies.SECRET, "journal.retention=1h"]) as nodes:
         nodes.wait_ready()
+        with nodes.connect() as client:
+            wait_until(lambda: client.run("BACKUP.RECORD", "1") == b"+OK\r\n", 30, "a backup is recorded")
         suite.check_all(nodes)
     suite.end()
 

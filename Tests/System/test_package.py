@@ -109,6 +109,19 @@ def serves(machine):
 
 
 @suite.test
+def backs_up(machine):
+    """the command of the backup timer takes and records a backup"""
+    units = machine.root / "lib/systemd/system"
+    assert (units / "martlet-backup.timer").exists()
+    unit = dict(re.findall(r"(?m)^(\w+)=(.*)$", (units / "martlet-backup.service").read_text()))
+    machine.run("install", "-d", "-o", unit["User"], f"/var/lib/{unit['StateDirectory']}")
+    with machine.service():
+        done = containers.run("chroot", f"--userspec={unit['User']}:{unit['Group']}", machine.root,
+                              "env", *unit["Environment"].split(), "sh", "-c", unit["ExecStart"])
+        assert "recorded the backup" in done.stdout, done
+
+
+@suite.test
 def upgrades(machine):
     """an upgrade keeps the settings and the data"""
     settings = machine.root / "etc/martlet/martlet.toml"

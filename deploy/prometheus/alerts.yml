@@ -174,6 +174,26 @@ groups:
             Clients reject an expired certificate. Replace tls.cert-file and tls.key-file; they are reloaded within
             seconds. martlet cluster status reports a failed reload.
 
+      # For daily backups. The metric exists from the first recorded backup on.
+      - alert: MartletBackupOverdue
+        expr: min without (instance, pod) (martlet_last_backup_age_seconds) > 26 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good backup is {{ $value | humanizeDuration }} old"
+          description: >-
+            Read the backup job's log (journalctl -u martlet-backup). Earlier backups are kept. If this cluster no
+            longer needs backups, send it BACKUP.RECORD 0.
+
+      - alert: MartletRecoveryWindowShrunk
+        expr: martlet_recovery_window_seconds and martlet_recovery_window_shrunk == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The recovery window of {{ $labels.instance }} has shrunk to {{ $value | humanizeDuration }}"
+          description: >-
+            The node lost history before journal.retention had passed; its log has the cause. Free disk space, and
+            take a backup. The alert ends when the window has grown back.
+
       - alert: MartletClientsAtLimit
         expr: martlet_clients > 0.9 * martlet_max_clients
         for: 5m

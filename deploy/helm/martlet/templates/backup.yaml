@@ -1,12 +1,42 @@
 {{- define "martlet.backupStep" -}}
-command: [sh, -c, {{ include "martlet.literal" (.Files.Get "files/backup.sh") }}, backup.sh]
+command: [sh, -c, {{ include "martlet.literal" (.Files.Get "files/martlet-backup") }}, martlet-backup]
 resources: {{ toJson .Values.backup.resources }}
 {{ include "martlet.containerSecurity" . }}
 env:
-  - {name: DIRECTORY, value: /backups}
+  - {name: BACKUP_DIRECTORY, value: /backups}
   - {name: TMPDIR, value: /backups}
-  - {name: PREFIX, value: "{{ .Release.Namespace }}_{{ include "martlet.name" . }}"}
-  - {name: KEEP, value: {{ include "martlet.literal" .Values.backup.keep }}}
+  - {name: BACKUP_PREFIX, value: "{{ .Release.Namespace }}_{{ include "martlet.name" . }}"}
+  - {name: BACKUP_KEEP, value: {{ include "martlet.literal" .Values.backup.keep }}}
+  {{- with .Values.backup.s3.path }}
+  - {name: BACKUP_REMOTE, value: {{ include "martlet.literal" (print ":s3:" .) }}}
+  {{- end }}
+{{- end }}
+
+{{/* A step that connects to the cluster. Takes a list of the context and the step's name. */}}
+{{- define "martlet.backupContainer" -}}
+{{- $step := last . }}
+{{- with first . -}}
+- name: {{ $step }}
+  {{- include "martlet.image" . | nindent 2 }}
+  {{- include "martlet.backupStep" . | nindent 2 }}
+  args:
+    - {{ $step }}
+    - --connect={{ include "martlet.name" . }}-client.{{ .Release.Namespace }}.svc:7000
+    - --password-file=/run/secrets/martlet/password
+    {{- if .Values.tls.enabled }}
+    - --cacert=/run/secrets/tls/ca.crt
+    {{- if .Values.tls.authClients }}
+    - --cert=/run/secrets/tls/tls.crt
+    - --key=/run/secrets/tls/tls.key
+    {{- end }}
+    {{- end }}
+  volumeMounts:
+    - {name: backups, mountPath: /backups}
+    - {name: secrets, mountPath: /run/secrets/martlet, readOnly: true}
+    {{- if .Values.tls.enabled }}
+    - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
+    {{- end }}
+{{- end }}
 {{- end }}
 
 {{- if .Values.backup.enabled }}
@@ -31,32 +61,11 @@ spec:
           automountServiceAccountToken: false
           {{- include "martlet.podDefaults" . | nindent 10 }}
           {{ if $s3.path }}initContainers{{ else }}containers{{ end }}:
-            - name: take
-              {{- include "martlet.image" . | nindent 14 }}
-              {{- include "martlet.backupStep" . | nindent 14 }}
-              args:
-                - take
-                - --connect={{ include "martlet.name" . }}-client.{{ .Release.Namespace }}.svc:7000
-                - --password-file=/run/secrets/martlet/password
-                {{- if .Values.tls.enabled }}
-                - --cacert=/run/secrets/tls/ca.crt
-                {{- if .Values.tls.authClients }}
-                - --cert=/run/secrets/tls/tls.crt
-                - --key=/run/secrets/tls/tls.key
-                {{- end }}
-                {{- end }}
-              volumeMounts:
-                - {name: backups, mountPath: /backups}
-                - {name: secrets, mountPath: /run/secrets/martlet, readOnly: true}
-                {{- if .Values.tls.enabled }}
-                - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
-                {{- end }}
+            {{- include "martlet.backupContainer" (list . (empty $s3.path | ternary "run" "take")) | nindent 12 }}
           {{- if $s3.path }}
-          containers:
             - name: upload
               image: {{ quote $s3.rcloneImage }}
               {{- include "martlet.backupStep" . | nindent 14 }}
-                - {name: REMOTE, value: {{ include "martlet.literal" (print ":s3:" (trimSuffix "/" $s3.path)) }}}
                 - {name: RCLONE_CONFIG, value: /dev/null}
                 - {name: RCLONE_S3_NO_CHECK_BUCKET, value: "true"}
                 - {name: RCLONE_S3_PROVIDER, value: {{ include "martlet.literal" ($s3.provider | default (ternary "AWS" "Other" (empty $s3.endpoint))) }}}
@@ -72,6 +81,8 @@ spec:
               args: [upload]
               volumeMounts:
                 - {name: backups, mountPath: /backups}
+          containers:
+            {{- include "martlet.backupContainer" (list . "record") | nindent 12 }}
           {{- end }}
           volumes:
             - name: backups

@@ -16,7 +16,10 @@ spec:
         {{- range (first (.Files.Get "files/alerts.yml" | fromYaml).groups).rules }}
         {{- $expr := regexReplaceAll `\b(up|martlet_\w+|process_\w+)\b` .expr (printf "${1}{%s,service=%q}" $namespace $name) }}
         {{- $expr = regexReplaceAll `(martlet_proxy_\w+)\{[^}]*\}` $expr (printf "${1}{%s}" $namespace) | replace "}{" "," }}
+        {{- /* The CronJob's rule below also fires if no backup has ever succeeded. */}}
+        {{- if not (and $.Values.backup.enabled (eq .alert "MartletBackupOverdue")) }}
         - {{ merge (dict "expr" $expr "labels" (deepCopy $labels)) . | toJson }}
+        {{- end }}
         {{- end }}
         # The following rules need kube-state-metrics.
         - alert: MartletNodesShareHost
