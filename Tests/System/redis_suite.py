@@ -47,9 +47,9 @@ PASSED = re.compile(r"(.*) \(\d+ ms\)")
 LINES_SHOWN = 12
 
 
-def fetch():
+def fetch(name="redis"):
     """The folder of the suite, which is fetched if it isn't there."""
-    done = subprocess.run([FOLDER / "fetch"], stdout=subprocess.PIPE, text=True, timeout=200)
+    done = subprocess.run([FOLDER / "fetch", name], stdout=subprocess.PIPE, text=True, timeout=200)
     assert done.returncode == 0, f"{FOLDER}/fetch ended with status {done.returncode}"
     return done.stdout.strip()
 

@@ -93,6 +93,8 @@ def test_statistics(compare):
                 '''EVAL "redis.pcall('LLEN', 'absent', 'extra')" 0; EVAL "redis.call('INCR', 'k')" 1 k''')
         fields = info(client, "all")
         calls = {name: re.sub(r"usec\w*=[\d.]+,", "", fields.get(f"cmdstat_{name}", "")) for name in ("set", "get", "incr", "lpop", "eval")}
+        # Redis 7.0 lacks this field.
+        fields["db0"] = fields["db0"].removesuffix(",subexpiry=0")
         names = "keyspace_hits keyspace_misses total_error_replies errorstat_ERR db0".split()
         return calls, {name: fields.get(name) for name in names}, [row[:2] for row in client.ask("LATENCY", "HISTOGRAM", "set")[1:]]
 

@@ -43,7 +43,7 @@ def as_documented(nodes, redis_port):
     assert set(found) == set(given), (set(found), set(given))
     found.pop("Errorstats")
     for section, names in found.items():
-        expected = given[section] - {"keys", "expires", "avg_ttl"}
+        expected = given[section] - {"keys", "expires", "avg_ttl", "subexpiry"}
         assert set(names) == expected, f"{section}: {set(names) ^ expected}"
 
 
@@ -92,7 +92,7 @@ def values(nodes, redis_port):
     assert grown("Stats", "total_error_replies") == 5
     assert 200_000 < grown("Stats", "total_net_input_bytes") < 250_000
     assert 200_000 < grown("Memory", "used_memory") < 400_000
-    counts, time_left = after["Keyspace"]["db0"].split(",avg_ttl=")
+    counts, time_left = after["Keyspace"]["db0"].removesuffix(",subexpiry=0").split(",avg_ttl=")
     assert counts == "keys=201,expires=201" and 900_000 < int(time_left) <= 1_000_000, after["Keyspace"]
     process = int(after["Server"]["process_id"])
     with open(f"/proc/{process}/status") as status:
@@ -204,7 +204,7 @@ def libraries(nodes, redis_port):
     import redis
     client = redis.Redis(port=nodes.nodes[0]["cluster_port"])
     info = client.info()
-    assert info["redis_version"] == "7.0.15" and info["role"] == "master"
+    assert info["redis_version"] == "7.4.0" and info["role"] == "master"
     assert info["db0"]["keys"] > 0 and info["db0"]["expires"] > 0
     assert client.info("cpu").keys() == {"used_cpu_sys", "used_cpu_user"}
 

@@ -143,7 +143,9 @@ def test_refusals_leave_the_connection_usable(nodes, port):
     assert "standalone port" in fetch(nodes.nodes[0]["cluster_port"], "--rdb", "-", status=1)
 
 
-def test_format_follows_the_reported_version_and_losses_are_logged(nodes, admin, port, out):
+def test_format_follows_the_configured_version_and_losses_are_logged(nodes, admin, port, out):
+    fetch(port, "--rdb", out)
+    assert admin.info()["redis_version"] == "7.4.0" and out.read_bytes().startswith(b"REDIS0010")
     admin.execute_command(*f"HSETEX timed PXAT {LATER} FIELDS 1 f v".split())
     for version, header in (("7.4.0", b"REDIS0012"), ("8.10.0", b"REDIS0014"), ("7.0.15", b"REDIS0010")):
         admin.config_set("redis-version", version)

@@ -232,8 +232,6 @@ def read_until_invalidated(reader, key):
 @suite.test
 def failover(nodes):
     """when a leader is stopped or killed, what was read there is invalidated, and redis-py's cache gives no old value"""
-    # redis-py keeps a cache only for servers that name version 7.4 or later, though it uses nothing of it.
-    redis.connection.CacheProxyConnection.MIN_ALLOWED_VERSION = "7.0.0"
     # Each of the two clusters meets one of the faults.
     fault = nodes.kill if loops_of(nodes) == 1 else nodes.restart
     database = databases_at(nodes, 3)[0]
