@@ -14,9 +14,9 @@ from redis_suite import FOLDER, Skips, fetch, run_unit
 PASS_COUNTS = {
     "type/incr": 31, "keyspace": 46, "bitfield": 18, "type/hash": 83, "type/string": 100, "type/list": 253, "type/set": 113,
     "type/zset": 280, "type/stream": 73, "type/stream-cgroups": 53, "hashexpire": 181, "expire": 57, "scan": 21, "sort": 50,
-    "bitops": 45, "geo": 66}
-# These are cheap, and don't depend on timing.
-QUICK = ["type/incr", "keyspace", "bitfield", "type/hash"]
+    "bitops": 45, "geo": 66, "pubsub": 31}
+# These are cheap, and don't depend on timing or on statistical checks.
+QUICK = ["type/incr", "keyspace", "bitfield"]
 # Redis's names for Valkey's fields of INFO.
 FIELD_NAMES = {"keys_with_volatile_items": "subexpiry", "expired_fields": "expired_subkeys"}
 SKIPS = Skips((FOLDER / "skip-valkey.txt").read_text())
