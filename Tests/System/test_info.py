@@ -63,7 +63,7 @@ def all_of_redis(nodes, redis_port):
                 wrong.append(f"{section}: {name} is named {places} times")
     for section, names in given.items():
         wrong += [f"{section}: {name} is not redis-server's" for name in names
-                  if not name.startswith(("martlet_", "acl_access_denied_")) and name not in found.get(section, ())
+                  if not name.startswith(("martlet_", "acl_access_denied_", "expired_subkeys")) and name not in found.get(section, ())
                   and section not in ("Keyspace", "Errorstats")]
     assert not wrong, "\n".join(wrong)
 
