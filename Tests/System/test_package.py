@@ -122,6 +122,17 @@ def backs_up(machine):
 
 
 @suite.test
+def checks_as_the_service_user(machine):
+    """serve --check as root warns of a secret that the service user can't read"""
+    secret = machine.root / "tmp/password"
+    secret.write_text("0123456789abcdef")
+    for mode, warns in (0o600, True), (0o644, False):
+        secret.chmod(mode)
+        text = machine.run("martlet", "serve", "--check", "--config", "/etc/martlet/martlet.toml", "--security.password", "file:/tmp/password").stderr
+        assert ("would not start as the user martlet" in text) == warns, text
+
+
+@suite.test
 def upgrades(machine):
     """an upgrade keeps the settings and the data"""
     settings = machine.root / "etc/martlet/martlet.toml"
@@ -184,6 +195,15 @@ def carries_notice(machine):
     names += re.findall(r"(lib[a-z0-9.-]+)\.a\b", (ROOT / "tools/package").read_text())
     missing = [name for name in names if name not in notice]
     assert names and not missing, missing
+
+
+@suite.test
+def carries_the_manual(machine):
+    """both packages carry every page that their settings files refer to"""
+    pages = re.findall(r"docs/[\w/-]+\.md", (ROOT / "deploy/martlet.toml").read_text() + (ROOT / "cluster.example.toml").read_text())
+    for prefix in (machine.root / "tmp/deb/usr", next((machine.root / "opt").glob("martlet-*"))):
+        missing = [page for page in pages if not (prefix / "share/doc/martlet" / page).is_file()]
+        assert pages and not missing, (prefix, missing)
 
 
 def main():
