@@ -65,6 +65,19 @@ class Api:
         finally:
             self.controllers.send_signal(signal.SIGCONT)
 
+    @contextlib.contextmanager
+    def scheduler(self, name: str) -> Iterator[None]:
+        """Runs the real scheduler, only for pods with this `schedulerName`."""
+        configuration = self.path / "scheduler.json"
+        configuration.write_text(json.dumps({
+            "apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration", "profiles": [{"schedulerName": name}],
+            "clientConnection": {"kubeconfig": str(self.kubeconfig)}, "leaderElection": {"leaderElect": False}}))
+        process = subprocess.Popen([PROGRAMS / "kube-scheduler", f"--config={configuration}", "--secure-port=0"], env=os.environ | GO_TUNING)
+        try:
+            yield
+        finally:
+            end_process(process)
+
     def close(self) -> None:
         self._connection.close()
 

@@ -7,12 +7,15 @@ without a pause, ten times: that is over before another server leads. So it only
 
 With --long the image is built from its first stage on.
 """
+import contextlib
+import http.client
 import itertools
 import json
 import threading
 import time
 
 import redis
+import yaml
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import ResponseError
 
@@ -90,6 +93,35 @@ def image(cluster, workers, lost):
     assert added < IMAGE_MEGABYTES - DEBIAN_MEGABYTES, f"{added} MB"
     assert cluster.podman("exec", NAMES[0], "id", "-u") == "999"
     cluster.podman("healthcheck", "run", NAMES[0])
+    assert "26379/tcp" in cluster.podman("image", "inspect", "--format", "{{.Config.ExposedPorts}}", "martlet")
+
+
+@suite.test
+def proxy_health(cluster, workers, lost):
+    """the image's health check passes for a proxy, also while it has no cluster"""
+    podman = cluster.podman
+    podman("run", "--detach", "--name", "proxy", "--network", "none", "--read-only", "martlet", "proxy", "--cluster.seeds", "127.0.0.1:17000",
+           "--proxy.secret", "0123456789abcdef", "--security.password", PASSWORD)
+    wait_until(lambda: containers.run("podman", *podman.options, "healthcheck", "run", "proxy", env=podman.environment, check=False).returncode == 0,
+               30, "the health check passes")
+
+
+@suite.test
+def console(cluster, workers, lost):
+    """with the settings of compose.yaml and CONSOLE, the console answers from outside its container"""
+    service = yaml.safe_load((ROOT / "deploy/compose.yaml").read_text())["services"]["martlet-1"]
+    assert "127.0.0.1:7080:7080" in service["ports"]
+    script = "".join(f'{name}="{value}" ' for name, value in service["environment"].items()) + "exec martlet serve"
+    address = f"{SUBNET}.{next(cluster.hosts)}"
+    cluster.podman("run", "--detach", "--name", "console", "--network", f"martlet:ip={address}", "--env", "CONSOLE=0.0.0.0",
+                   "--env", f"PASSWORD={PASSWORD}", "--env", "SECRET=another-cluster-secret", "martlet", "sh", "-c", script)
+
+    def is_served():
+        with contextlib.suppress(ConnectionRefusedError), contextlib.closing(http.client.HTTPConnection(address, 7080, timeout=120)) as browser:
+            browser.request("GET", "/", headers={"Host": "localhost:7080"})
+            return browser.getresponse().status == 200
+    wait_until(is_served, 30, "the console is served")
+    cluster.podman("kill", "console")
 
 
 @suite.test

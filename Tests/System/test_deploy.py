@@ -34,6 +34,8 @@ def containerfile(nodes):
     """the Containerfile is well made"""
     # Versions of Debian's packages are not pinned: the newest have the fixes.
     accepts(TOOLS / "hadolint", "--ignore", "DL3008", DEPLOY / "Containerfile")
+    # test_containers.py has no network, and builds the image without its packages.
+    assert "ca-certificates" in (DEPLOY / "Containerfile").read_text().split("\nFROM ")[-1]
 
 
 @suite.test
@@ -51,6 +53,13 @@ def kubernetes(nodes):
     assert sorted(listed) == [path.name for path in files]
     # Each upgrade applies them again, and would put back what an operator has filled in.
     assert not any("kind: Secret" in path.read_text() for path in files)
+
+
+@suite.test
+def job_label(nodes):
+    """pods have the job label that MartletServerDown selects"""
+    labels = yaml.safe_load((DEPLOY / "kubernetes/statefulset.yaml").read_text())["spec"]["template"]["metadata"]["labels"]
+    assert f'up{{job="{labels["job"]}"}}' in (DEPLOY / "prometheus/alerts.yml").read_text()
 
 
 @suite.test

@@ -1,4 +1,5 @@
-"""deploy/kubernetes and the Helm chart under the real controllers. The tests play the scheduler and the kubelet."""
+"""deploy/kubernetes and the Helm chart under the real controllers. Most tests play the scheduler and the kubelet."""
+import collections
 import itertools
 import os
 import subprocess
@@ -295,6 +296,27 @@ def test_the_manifests_apply_over_those_of_earlier_releases(api):
     pods.report(0, ready=True)
     tag = yaml.safe_load((MANIFESTS / "kustomization.yaml").read_text())["images"][0]["newTag"]
     pods.finish(2, 1, 0, image=f"martlet:{tag}")
+
+
+@pytest.mark.parametrize(("zones", "expected"), [("ab", [1, 2]), ("aaaaaabc", [1, 1, 1])], ids=["two-workers", "uneven-zones"])
+def test_the_scheduler_spreads_pods_over_workers_and_zones(api, zones, expected):
+    pods = Pods(api)
+    pool = {"pool": pods.namespace}
+    hosts = {f"{pods.namespace}-{number}": zone for number, zone in enumerate([*zones, "control"])}
+    for name, zone in hosts.items():
+        api.call("POST", "/api/v1/nodes", {
+            "metadata": {"name": name, "labels": pool | {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}},
+            "status": {"capacity": {"pods": "10"}}})
+        # This also removes a new node's not-ready taint.
+        taints = [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}] if zone == "control" else []
+        api.call("PATCH", f"/api/v1/nodes/{name}", {"spec": {"taints": taints}})
+    template = manifest()["spec"]["template"]
+    spec = template["spec"] | {"schedulerName": "real", "nodeSelector": pool, "containers": [{"name": "martlet", "image": "martlet"}]}
+    for ordinal in range(3):
+        api.call("POST", f"{pods.core}/pods", {"metadata": template["metadata"] | {"name": f"martlet-{ordinal}"}, "spec": spec})
+    with api.scheduler("real"):
+        wait_until(lambda: all("nodeName" in pod["spec"] for pod in pods.all().values()), 30, "all pods are scheduled")
+    assert sorted(collections.Counter(hosts[pod["spec"]["nodeName"]] for pod in pods.all().values()).values()) == expected
 
 
 class TestChart:
