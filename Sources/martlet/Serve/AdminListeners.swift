@@ -84,6 +84,7 @@ private final class ReplaceableSource: StatusSource, @unchecked Sendable {
         try await current.observePrefixes(seconds: seconds)
     }
     var prefixes: PrefixProgress { current.prefixes }
+    func inventory() throws -> InventoryReport { try current.inventory() }
 
     private var current: any StatusSource { lock.withLock { source } }
 }
