@@ -47,8 +47,12 @@ def engines(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
     return build(path / "native", "scripts.c", ["CLua"], *flags), build(path / "arm64", "scripts.c", ["CLua"], *flags, *ARM64)
 
 
-def test_checksums(primitives: Path) -> None:
-    subprocess.run([*QEMU, primitives, "checksums"], check=True)
+@pytest.mark.parametrize("has_crc", [True, False])
+def test_checksums_use_the_crc_instructions_where_they_exist(primitives: Path, tmp_path: Path, has_crc: bool) -> None:
+    executed = tmp_path / "instructions"
+    hiding = [] if has_crc else ["-E", "WITHOUT_EXTENSIONS=1"]
+    subprocess.run([*QEMU, *hiding, "-d", "in_asm", "-D", executed, primitives, "checksums"], check=True)
+    assert ("crc32cx" in executed.read_text()) == has_crc
 
 
 def test_slots_and_numbers(primitives: Path) -> None:

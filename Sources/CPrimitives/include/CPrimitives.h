@@ -4,7 +4,7 @@
 #include <stdint.h>
 
 /// CRC-32C (Castagnoli, reflected 0x82F63B78) of `byteCount` bytes, continued from `crc` (0 at the
-/// start). Uses the SSE4.2 instruction where the processor has it, else a table; both agree.
+/// start). Uses the SSE4.2 or ARMv8 instructions where the processor has them, else a table; all agree.
 uint32_t martlet_crc32c(uint32_t crc, const void *bytes, size_t byteCount);
 
 /// The table version, so that a test can compare the two.
