@@ -98,6 +98,7 @@ package final class BackupTaker {
             report(progress)
             return shard
         }
+        try caller.checkSpreadRulesUnchanged()
         try write(.end(shardCount: progress.shardCount))
         try output.finish(at: writer.byteCount)
     }

@@ -282,6 +282,19 @@ final class ClusterCaller: ShardSource {
             name: name, id: id, writeByteLimit: Int(limit), parameters: texts.compactMap(\.text))
     }
 
+    /// Shards that were read before and after a change of the rules can hold the same key.
+    func checkSpreadRulesUnchanged() throws(BackupFailure) {
+        let reply = try ask(words("BACKUP.CLUSTER"), slot: SlotID(UInt16(SlotID.count - 1)))
+        guard let texts = reply.elements?.last?.elements else {
+            throw Self.unexpected(reply, to: "BACKUP.CLUSTER")
+        }
+        guard SpreadRules(among: texts.compactMap(\.text)).version == spreadRules.version else {
+            throw .unavailable(
+                "the spread rules changed during the backup, which could duplicate a key: run it again"
+            )
+        }
+    }
+
     /// Learns who leads which slot, once and not with each redirection. A wrong address shows soon here; later requests
     /// are repeated for longer, since servers may fail meanwhile.
     private func learnLeaders() throws(BackupFailure) {

@@ -110,8 +110,9 @@ package enum Restorer {
                 refused.append(
                     "\(SpreadRules.parameter): a cluster with keys or rules keeps its own")
             } else {
-                try explaining("No key was restored.") { () throws(BackupFailure) in
-                    try SpreadEditor(caller).change(adding: prefixes)
+                do { try SpreadEditor(caller).change(adding: prefixes) } catch {
+                    guard case .refused(let reason) = error else { throw error }
+                    refused.append("\(SpreadRules.parameter): \(reason)")
                 }
             }
         }

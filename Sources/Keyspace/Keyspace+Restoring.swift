@@ -58,10 +58,11 @@ extension Keyspace {
     ///
     /// - Returns: `nil` if the earlier parts are missing.
     package mutating func restoreIfAbsent(
-        _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, transfer: Int64,
+        _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, in slot: SlotID,
+        transfer: Int64,
         now: Int64, level: UInt16
     ) throws(DecodingFailure) -> RestoreResult? {
-        let stagingKey = StagingKey.name(for: key, transfer: transfer)
+        let stagingKey = StagingKey.name(in: slot, transfer: transfer)
         var staged = locate(stagingKey.span, now: now)
         var place = locate(key, now: now)
         let isLeased = mark(at: place).map { $0.token != 0 && $0.leaseEnd > now } ?? false

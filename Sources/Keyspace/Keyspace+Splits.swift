@@ -87,6 +87,22 @@ extension Keyspace {
         (leaseCount, heir.leaseCount) = (leaseCount - lease, heir.leaseCount + lease)
     }
 
+    /// About what some keys of a whole database take in memory, going by a sample.
+    package func estimatedByteCount(
+        from generator: inout SeededGenerator, where matches: (Span<UInt8>) -> Bool
+    ) -> Int {
+        guard keyCount > 0 else { return 0 }
+        var (matching, all) = (0, 0)
+        for _ in 0..<64 {
+            let entry = tables[0].draw(from: &generator)
+            let size = Self.accountedByteCount(entry) + Self.tableByteCount
+            all += size
+            if matches(entry.key) { matching += size }
+        }
+        // The sample may have missed a large key, or overweighted one.
+        return min(matching * keyCount / 64, byteCountWithTables / 1024 * (matching * 1024 / all))
+    }
+
     /// About what the keys of some slots take in memory, going by one key of each.
     ///
     /// - Complexity: O(slots).

@@ -7,9 +7,9 @@ package enum StagingKey {
     /// An abandoned value expires this long after its latest part.
     static let lifetimeMilliseconds: Int64 = 5 * 60_000
 
-    /// It is in the slot of `key`, so that a shard split keeps the two together.
-    static func name(for key: Span<UInt8>, transfer: Int64) -> [UInt8] {
-        var name = [UInt8(ascii: "{")] + SlotID(key: key).shortestTag
+    /// It is in the slot of its value's key, so that a shard split keeps the two together.
+    static func name(in slot: SlotID, transfer: Int64) -> [UInt8] {
+        var name = [UInt8(ascii: "{")] + slot.shortestTag
         name += [UInt8(ascii: "}"), PartitionKey.deadLettersMark]
         name.append(littleEndian: UInt16.max)
         name.append(littleEndian: transfer)

@@ -87,6 +87,8 @@ package enum ApplyLevel {
     package static let loggedMessages: UInt16 = 15
     /// Followers are listed as replicas, and serve the reads of Sentinel and cluster clients.
     package static let listedReplicas: UInt16 = 15
+    /// `BACKUP.RECORD`. Older nodes would copy its record into backups.
+    package static let backupRecords: UInt16 = 15
     /// Rules spread key prefixes of database 0 over the shards.
     package static let spreadRules: UInt16 = 15
     /// Peers answer polls for key samples, and the leader of database 0 reports its load.

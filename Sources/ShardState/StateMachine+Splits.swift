@@ -41,7 +41,7 @@ extension StateMachine {
             let isDone = split.advance(
                 from: &numberedDatabases[0].keyspace,
                 into: &heir.machine.numberedDatabases[0].keyspace, limit: keyCount
-            ) { upper.serves(rules.slot(of: $0)) }
+            ) { upper.serves(StagingKey.matches($0) ? SlotID(key: $0) : rules.slot(of: $0)) }
             if isDone { heir.spreadKeys = nil }
             return false
         }
@@ -86,11 +86,13 @@ extension StateMachine {
                 sum += keyspace.estimatedByteCount(of: range.slots, from: &generator)
             }
             for database in DatabaseID.all where database.slot.map(half.serves) == true {
+                if database == SpreadRules.database, spreadRules.isActive { continue }
                 sum += memoryByteCount(of: database)
             }
-            // Away from the home shard, all keys of database 0 are spread.
-            if checksOwnership, !slots.serves(SpreadRules.homeSlot) {
-                sum += memoryByteCount(of: SpreadRules.database) / 2
+            if spreadRules.isActive {
+                sum += numberedDatabases[0].keyspace.estimatedByteCount(from: &generator) {
+                    half.serves(spreadRules.slot(of: $0))
+                }
             }
             return sum
         }

@@ -18,17 +18,15 @@ extension StateMachine {
     package func search(
         for rules: SpreadRules, at slot: SlotID, from cursor: UInt64, into reply: inout ReplyWriter
     ) {
-        var (keys, budget) = ([[UInt8]](), ScanBudget(keyCount: 4096))
-        // Expired keys count until they are removed, or a backup could hold a name twice.
-        let next = numberedDatabases[0].keyspace.scan(
-            from: ScanCursor(rawValue: cursor), budget: &budget, filter: ScanFilter(), now: 0,
-            into: &keys)
+        let (key, next) = numberedDatabases[0].keyspace.findName(
+            from: ScanCursor(rawValue: cursor), limit: 4096
+        ) { rules.relocates($0) }
         reply.array(5)
         reply.bulk(spreadRules.text)
         reply.integer(Int((slots.ranges.first { $0.last >= slot }?.last ?? slot).rawValue))
         reply.integer(Int(next?.rawValue ?? 0))
         reply.integer(Int(clamping: lastToken))
-        guard let key = keys.first(where: { rules.relocates($0.span) }) else { return reply.null() }
+        guard let key else { return reply.null() }
         reply.bulk(key)
     }
 }

@@ -39,6 +39,17 @@ import Testing
         #expect(indexes == [first, first + 10])
     }
 
+    @Test("a flush before the first spread rule takes no part of the next one") func spread() {
+        var parts = [
+            Self.part(.whole(0), shard: 1, at: 100), Self.part(.whole(0), shard: 2, at: 200),
+            Self.part(.whole(0), shard: 1, at: 201),
+        ]
+        for index in 1...2 { parts[index].isSpread = true }
+        #expect(
+            LoggedFlush.assemble(parts, zero: .whole(0)).map { $0.index(in: GroupID(2))?.rawValue }
+                == [nil, 200])
+    }
+
     @Test("the sharded keyspace belongs to a FLUSHALL only as database 0") func sharded() {
         let parts =
             Self.flushAll(at: 100, delay: 0) + [

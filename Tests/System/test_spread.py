@@ -1,6 +1,7 @@
 """Rules that spread key prefixes of database 0 over the shards."""
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import subprocess
 
@@ -45,7 +46,7 @@ def key_counts(nodes):
 
 
 def contents(client):
-    keys = list(client.scan_iter(count=70))
+    keys = list(itertools.islice(client.scan_iter(count=70), 5000))
     assert len(keys) == len(set(keys)) == client.dbsize()
     return dict(zip(keys, client.mget(keys), strict=True))
 
@@ -141,6 +142,10 @@ def test_an_atomic_request_across_slots_changes_nothing(nodes, client, words):
     assert contents(client) == {"home": "h", "cache:1": "c", "list": None}
 
 
+def test_a_transaction_can_flush_another_database(nodes):
+    assert client_of(nodes).pipeline().select(1).set("a", 1).flushdb().dbsize().execute() == [True, True, True, 0]
+
+
 def test_dead_letters_stay_with_their_stream(client):
     client.execute_command("STREAM.SET cache:jobs GROUP g MAXDELIVER 1")
     client.xadd("cache:jobs", {"a": 1})
@@ -165,7 +170,9 @@ def test_notifications_and_tracking(nodes, client):
 
 def test_a_rule_changes_only_without_keys(nodes, client):
     client.mset(KEYS | {f"filler:{number}": "" for number in range(9000)} | {"last": ""})
+    client.execute_command("CACHE.FETCH leased 600000")
     before = rules(nodes)
+    assert "'leased' exists" in spread(nodes, "--add", "leased", succeeds=False)
     for words, complaint in ((("--add", "last"), "'last' exists"), (("--remove", "cache:"), "exists"), (("--add", "new:*"), "without '*'"),
                              (("--add", ""), "not a prefix"), (("--remove", "cahce:"), "no rule"), (("--add", "x" * 1000), "exceed")):
         assert complaint in spread(nodes, *words, succeeds=False)

@@ -178,7 +178,8 @@ struct PrefixSurvey {
         let spread = report.prefixes.filter { $0.advice == PrefixAdvice.Verdict.spread.rawValue }
         if !spread.isEmpty {
             notes.append(
-                "To relieve database 0, give \(spread.map(\.prefix).joined(separator: ", ")) a rule with martlet spread --add, "
+                "To relieve database 0, give \(spread.map(\.prefix).joined(separator: ", ")) a rule with martlet spread --add "
+                    + "(without the *) unless they have one, "
                     + "or point their clients at the cluster port or another database. Existing keys do not move: "
                     + "see \"Scaling\" in the manual.")
         }

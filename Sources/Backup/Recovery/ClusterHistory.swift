@@ -107,7 +107,8 @@ package final class ClusterHistory {
                 }
                 parts += finder.flushes.map {
                     LoggedFlush.Part(
-                        group: history.group, database: $0.database, index: $0.index, time: $0.time)
+                        group: history.group, database: $0.database, index: $0.index, time: $0.time,
+                        isSpread: $0.isSpread)
                 }
             }
         }

@@ -9,6 +9,7 @@ package struct LoggedFlush: Equatable, Sendable {
         let database: DatabaseID
         let index: LogIndex
         let time: Int64
+        var isSpread = false
     }
 
     /// The parts of one command can be an election apart.
@@ -27,6 +28,9 @@ package struct LoggedFlush: Equatable, Sendable {
     }
 
     package var action: String { database.map { "FLUSHDB of \($0.prose)" } ?? "FLUSHALL" }
+
+    /// Whether database 0 had spread keys.
+    var isSpread: Bool { parts.contains(where: \.isSpread) }
 
     /// The command's first entry in a shard.
     func index(in group: GroupID) -> LogIndex? {
@@ -71,7 +75,7 @@ package struct LoggedFlush: Equatable, Sendable {
     private static func commands(of parts: [Part]) -> [LoggedFlush] {
         var flushes: [LoggedFlush] = []
         for part in parts {
-            if part.database.isSharded || part.database == .whole(0), let last = flushes.last,
+            if let last = flushes.last, part.database.isSharded || part.isSpread && last.isSpread,
                 last.index(in: part.group) == nil,
                 part.time - last.time <= spreadMilliseconds
             {

@@ -134,7 +134,8 @@ package struct RecoveryPlan {
                 (index, excludedFlush) = (entry.previous, time)
                 break
             }
-            guard let flush = try Self.first(of: finder.flushes, at: time, in: database) else {
+            let candidates = finder.flushes.filter { !$0.isSpread || listed?.isSpread != false }
+            guard let flush = try Self.first(of: candidates, at: time, in: database) else {
                 break
             }
             (index, excludedFlush) = (flush.index.previous, min(flush.time, excludedFlush ?? .max))

@@ -23,7 +23,7 @@ package enum BackupCommands {
             "BACKUP.RECORD unix-time-milliseconds:integer",
             "Sets the time of the last good backup, for the status and metrics; 0 clears it.",
             since: "0.4.0", group: .server, complexity: "O(1)",
-            flags: [.admin, .noScript, .noMulti], level: BackupRecord.level,
+            flags: [.admin, .noScript, .noMulti], level: ApplyLevel.backupRecords,
             does: .server(.long), body: .session(.backupRecord)),
         Command(
             "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer]",
@@ -73,7 +73,8 @@ package enum BackupCommands {
         do throws(DecodingFailure) {
             if let transfer {
                 result = try keyspace.restoreIfAbsent(
-                    records, from: offset, isLast: isLast, of: request[2], transfer: transfer,
+                    records, from: offset, isLast: isLast, of: request[2],
+                    in: context.slot ?? SlotID(key: request[2]), transfer: transfer,
                     now: place.now, level: context.level)
                 place = context.locate(request[2], in: keyspace)
             } else if try keyspace.restore(

@@ -3,8 +3,6 @@ import Primitives
 /// The time of the last good backup. The metadata stores it among the parameters, but `CONFIG` and backups omit it.
 package enum BackupRecord {
     package static let key = "last-backup"
-    /// The feature version of `BACKUP.RECORD`. Older nodes would copy the record into backups.
-    static let level: UInt16 = 15
     private static let clockSkewMilliseconds: Int64 = 300_000
 
     /// In milliseconds since the epoch.

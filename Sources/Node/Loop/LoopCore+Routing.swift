@@ -63,8 +63,9 @@ extension LoopCore {
         row = found
         let database = services.connections[index].database
         let shardSlot = services.connections[index].shardSlot
+        let isSpread = services.cluster.hasSpreadKeys && queuingDatabase(of: index) == .whole(0)
         let kind = command.kind(
-            onOneShard: !database.isSharded && !services.cluster.spreads(database)
+            onOneShard: !database.isSharded && !isSpread
                 || shardSlot != nil)
         if command.isBlocking, services.connections[index].isOrdinary,
             services.executor.table.mayWait(request, found)

@@ -129,7 +129,8 @@ extension LoopCore {
         return .accepted
     }
 
-    private func queuingDatabase(of index: SessionIndex) -> DatabaseID {
+    @inline(never)
+    func queuingDatabase(of index: SessionIndex) -> DatabaseID {
         services.connections[index].transaction.serverCommands?.database
             ?? services.connections[index].database
     }

@@ -16,6 +16,8 @@ package struct FlushFinder {
         package let index: LogIndex
         /// Of the request's first entry: a large transaction is logged in parts.
         package let time: Int64
+        /// Whether it is one shard's part of a database with spread keys.
+        package let isSpread: Bool
     }
 
     package private(set) var flushes: [Flush] = []
@@ -46,7 +48,9 @@ package struct FlushFinder {
             flushes.append(
                 Flush(
                     database: command.location.database, index: entry.index,
-                    time: command.kind == .joined ? partsBeganAt : time))
+                    time: command.kind == .joined ? partsBeganAt : time,
+                    isSpread: command.location.database.slot.map { $0 != command.location.slot }
+                        ?? false))
         }
     }
 

@@ -1,0 +1,44 @@
+import Primitives
+import Testing
+import Topology
+
+@Suite("Spread rules") struct SpreadRulesTests {
+    private static func word(from letters: String, _ generator: inout SeededGenerator) -> String {
+        String((0...generator.below(4)).map { _ in Array(letters)[generator.below(letters.count)] })
+    }
+
+    @Test(
+        "consecutive versions never serve a key in two slots",
+        arguments: 1...5 as ClosedRange<UInt64>)
+    func ownership(seed: UInt64) throws {
+        var (generator, rules) = (SeededGenerator(seed: seed), SpreadRules())
+        for _ in 0..<40 {
+            let former = rules
+            if former.isChanging {
+                rules =
+                    generator.below(10) < 7
+                    ? former.committed(lastToken: 7) : former.cancelled()
+            } else {
+                rules = try former.changing(
+                    to: (0..<generator.below(4)).map { _ in Self.word(from: "ab+", &generator) })
+            }
+            #expect(SpreadRules(text: rules.text) == rules)
+            #expect(rules.mayFollow(former) && !former.mayFollow(rules))
+            for _ in 0..<30 {
+                let key = Array(Self.word(from: "ab+{}", &generator).utf8)
+                let slots = [former, rules].filter { !$0.relocates(key.span) }.map {
+                    $0.slot(of: key.span)
+                }
+                #expect(Set(slots).count == 1, "\(key) under \(former.text) and \(rules.text)")
+            }
+        }
+    }
+
+    @Test(
+        "malformed rules are refused",
+        arguments: [
+            "", "2", "2 0 +a", "1 0 +", "1 0 ?a", "1 0 +a*", "2 0 =b =a", "2 0 =a =a", "2 0 =é",
+            "-2 0",
+        ])
+    func malformed(text: String) { #expect(SpreadRules(text: text) == nil) }
+}
