@@ -201,6 +201,7 @@ extension Replicas {
                 services.cluster.learnLeader(nil, of: split.child, term: shards[index].raft.term)
             }
         }
+        settleLostGroups(using: &services)
         for index in shards.indices
         where !shards[index].isReady && !shards[index].isRetired && !awaitsParent(index) {
             shards[index].ownedMachine.makeReady(

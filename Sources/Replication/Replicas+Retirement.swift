@@ -12,6 +12,8 @@ struct RetiredReplica: Sendable {
     var replica: ReplicaID
     /// What is wrong with it; `nil` for one that has moved away.
     var quarantine: String?
+    /// Whether the metadata leader has named it since this process started. Its successor is then newer than any corruption of the WAL.
+    var isLearned = false
 
     /// The replica of the group that this node needs rebuilt, if any.
     func report(of group: GroupID, by cluster: borrowing ClusterView) -> QuarantinedReplica? {
@@ -121,6 +123,7 @@ extension Replicas {
                 dead.replica != .unknown && dead.replica < replica
                     || services.settings.fault == .retiredReplicaVotes
             else { return }
+            if dead.isLearned { replicaAfterCorruption = replica }
             retired[group] = nil
             haveQuarantinesChanged = true
             journal.append(.groupRemoved(group))
@@ -137,6 +140,29 @@ extension Replicas {
         recover(retired: group, .unknown, .lost, using: &services)
     }
 
+    /// Ends the distrust of new replicas that corruption has caused, once the followed metadata names all that the WAL can have lost.
+    /// Otherwise a split that this node misses would leave the child a voter short.
+    mutating func settleLostGroups(using services: inout LoopServices) {
+        let state = services.cluster.directory
+        guard journal.mayHaveLostGroups, !awaitsChildren, let witness = replicaAfterCorruption,
+            witness.rawValue < state.nextReplica
+        else { return }
+        let absent = ([.directory] + state.shards.keys + state.splits.values.map(\.child)).filter {
+            services.cluster.loop(of: $0) == services.settings.loopIndex && shardIndexes[$0] == nil
+                && retired[$0] == nil
+        }
+        guard !absent.contains(.directory) else { return }
+        // After a restart, older metadata may name a replica whose record of departure was lost.
+        let newest = ReplicaID(state.nextReplica - 1)
+        for group in absent where retired[group] == nil {
+            journal.append(.groupCreated(group, newest, Configuration(voters: [])))
+            journal.append(.quarantined(group, .movedAway))
+            recover(retired: group, newest, .movedAway, using: &services)
+        }
+        journal.append(.lostGroupsSettled)
+        replicaAfterCorruption = nil
+    }
+
     /// The leader of group 0 says which replica is this node's.
     package mutating func learnReplica(
         _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, now: Moment,
@@ -144,6 +170,7 @@ extension Replicas {
     ) {
         if retired[group]?.replica == .unknown {
             retired[group]?.replica = replica
+            retired[group]?.isLearned = true
             haveQuarantinesChanged = true
         } else if group == .directory {
             hostWanted(

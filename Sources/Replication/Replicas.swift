@@ -114,6 +114,8 @@ package struct Replicas: ~Copyable {
     package var splits = SplitCoordinator()
     /// Whether the directory wants a replica of a child here that its parent has yet to make.
     var awaitsChildren = false
+    /// A replica whose ID was allocated after any corruption of the WAL; see ``settleLostGroups(using:)``.
+    var replicaAfterCorruption: ReplicaID?
 
     // What is done now and then.
 
