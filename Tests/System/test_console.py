@@ -89,7 +89,7 @@ def healthy(nodes, browser, _disk):
     assert sorted(int(row.split("\t")[-1]) for row in shards) == list(range(16)), "each shard shows its database"
     console.wait(lambda: "p99" in console.page.inner_text("#writes"), "writes")
     paths = {url.removeprefix(console.address) for method, url in console.requests if method == "GET"}
-    assert paths == {"", "topology", "history", "prefixes"} and len(console.requests) == 4, console.requests
+    assert paths == {"", "topology", "history", "prefixes", "inventory"} and len(console.requests) == 5, console.requests
     assert not console.faults, console.faults
     # On a phone nothing is beside the screen.
     console.page.set_viewport_size({"width": 390, "height": 844})
@@ -147,6 +147,42 @@ def key_prefixes(nodes, browser, _disk):
     console.page.set_viewport_size({"width": 390, "height": 844})
     assert console.page.evaluate("document.documentElement.scrollWidth") == 390
     assert not console.faults, console.faults
+    console.page.close()
+
+
+@suite.test
+def daily_questions(nodes, browser, _disk):
+    """queues, large keys, processes, backups and flushes are shown, with names as text, and fit a phone"""
+    name = "<img src=x>" + "w" * 100
+    console = Console(browser, nodes.nodes[0])
+
+    def add_backup(route):
+        answer = route.fetch()
+        report = answer.json()
+        report["cluster"].update(lastBackup=1_592_222_400_000, recovery={"window": 13, "retention": 86400, "shrunk": True})
+        route.fulfill(response=answer, json=report)
+
+    def shows(section, *texts):
+        console.wait(lambda: all(text in console.page.text_content(f"#{section}") for text in texts), section)
+
+    with RawClient("127.0.0.1", nodes.nodes[0]["plain_port"]) as client:
+        client.run("SELECT", 3)
+        client.run("RPUSH", f"queue:{name}", *["x" * 1000] * 1234)
+        client.run("SADD", "queues", name)
+        shows("queues", name, "Sidekiq, database 3", "1,234")
+        shows("memory", f"queue:{name}")
+        assert console.page.locator("img").count() == 0
+        console.wait(lambda: [(row[0].strip(), row[2][0].isdigit()) for row in rows(console, "hosts")]
+                     == [(f"node-{number}", True) for number in (1, 2, 3)], "sorted nodes with their versions")
+        shows("nodes", "Sentinel master")
+        console.page.set_viewport_size({"width": 390, "height": 844})
+        assert console.page.evaluate("[...document.querySelectorAll('html, #queues, #memory')].every(e => e.scrollWidth <= e.clientWidth)")
+        client.run("FLUSHDB")
+    shows("flushes", "FLUSHDB of database 3 from 127.0.0.1:", "--before-flush")
+    console.page.route("**/topology", add_backup)
+    shows("backups", "Jun\u00a02020", "13 s of 24 h")
+    assert not console.faults, console.faults
+    console.page.unroute_all(behavior="wait")
     console.page.close()
 
 
@@ -223,7 +259,7 @@ def full_memory(nodes, browser, _disk):
             assert "is out of memory" in console.problems, console.problems
             assert "CONFIG SET maxmemory" in console.problems, console.problems
             table = console.page.locator("#nodes tbody tr")
-            console.wait(lambda: all(" MB of 0.1 MB" in row for row in table.all_inner_texts()), "each node's memory")
+            console.wait(lambda: all("B of 98 KB" in row for row in table.all_inner_texts()), "each node's memory")
         finally:
             client.config_set("maxmemory", 0)
         console.wait(lambda: console.health == WELL, "no limit")
