@@ -180,3 +180,17 @@ def test_a_queue_is_followed_through_a_failover(nodes):
     expect(observer, lambda report: (len(report["processes"]), jobs(report, 9)), (3, queues))
     nodes.kill(leader)
     expect(observer, lambda report: (len(report["processes"]), jobs(report, 9)), (2, queues))
+
+
+def test_spread_keys_count_until_they_are_gone():
+    with harness.cluster(1, ["cluster.shards=4"]) as single:
+        single.wait_ready()
+        node = single.nodes[0]
+        subprocess.run([harness.MARTLET, "spread", "--add", "cache:", "--connect", f"127.0.0.1:{node['cluster_port']}"], check=True)
+        with connect(single, 0) as client:
+            for number in range(100):
+                client.set(f"cache:{number}", SECRET)
+            expect(node, lambda report: [(row["keys"], row["percent"], [prefix["keys"] for prefix in row["prefixes"]])
+                                         for row in report["databases"]], [(100, 100, [100])])
+            client.flushdb()
+        expect(node, lambda report: report["databases"], [])

@@ -54,13 +54,12 @@ struct DatabaseScan: Sendable {
     }
 
     mutating func note(keyCount: Int, byteCount: Int, of shard: GroupID) {
-        if sizes[shard] == nil {
-            // The pass would miss this shard. After a split, a numbered database has moved to it.
-            pass = nil
-            if !database.isSharded { sizes = [:] }
-        }
+        // The running pass would miss a new shard.
+        if sizes[shard] == nil { pass = nil }
         sizes[shard] = (keyCount, byteCount)
     }
+
+    mutating func resetSize(of shard: GroupID) { sizes[shard]? = (0, 0) }
 
     mutating func beginIfDue(now: Moment) {
         let idle = now.boot.milliseconds(since: steppedAt)

@@ -8,8 +8,8 @@ struct Inventory: Sendable {
     private var flushes: [InventoryReport.Flush] = []
     private var databases: [DatabaseID: DatabaseScan] = [:]
     private var queues = QueueWatch()
-    /// Of the parts whose leader answered last time.
-    private var leaders: [InventoryQuery.Part: NodeID] = [:]
+    /// Of the shards whose leader answered last time.
+    private var leaders: [GroupID: NodeID] = [:]
 
     /// Asks for everything that needs no scan.
     mutating func measure(_ client: InventoryClient, now: Moment) throws -> InventoryReport {
@@ -39,12 +39,12 @@ struct Inventory: Sendable {
         var steps: [NodeID: InventoryQuery.Scan] = [:]
         // At random, so that a large database doesn't hold up the others.
         for step in databases.values.flatMap(\.nextSteps).shuffled() {
-            if let leader = leaders[step.part] { steps[leader] = step }
+            if let leader = leaders[step.part.shard] { steps[leader] = step }
         }
         let answers = try client.ask(steps.map { InventoryPoll(.scan($0.value), of: $0.key) })
         for (leader, step) in steps {
             guard let records = answers[leader], !records.isEmpty else {
-                leaders[step.part] = nil
+                leaders[step.part.shard] = nil
                 continue
             }
             databases[step.part.database]?.add(records, of: step.part.shard, now: now.boot)
@@ -75,7 +75,11 @@ struct Inventory: Sendable {
                         at: at, what: action, process: peer.description,
                         client: client.isEmpty ? nil : client, point: point))
             case .part(let part, let keyCount, let byteCount):
-                leaders[part] = peer
+                leaders[part.shard] = peer
+                // A shard lists its sharded keyspace first, and may omit databases that have no keys on it.
+                for id in DatabaseID.all where part.database.isSharded {
+                    databases[id]?.resetSize(of: part.shard)
+                }
                 databases[part.database, default: DatabaseScan(part.database)]
                     .note(keyCount: keyCount, byteCount: byteCount, of: part.shard)
             case .length, .member, .sample, .largeKey, .queueMarker, .scanned: break
