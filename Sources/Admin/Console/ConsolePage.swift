@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-fA/obYFfiuo9ol8DK3lPelcO6t+mHU2UupJtRqW2E1E='; style-src 'sha256-Z87fzOhMGwWgK7PK4GWj+BmanwqHWCWVk7ikNTdIx6w='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-zJg3QHQnq1BrygZAvd9BEs/4HY9WJfp2eJv6ZWvezcg='; style-src 'sha256-78NCTTccUNPaPFa/acwYtgkHNCKyl3j/4Sugaac2cuo='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -73,7 +73,8 @@ button, select { font: inherit; padding: 4px 10px; }
 #prefix-report > * { margin-top: 10px; }
 #prefix-report p { overflow-wrap: anywhere; }
 #prefix-report .key { width: 34%; }
-#queues { max-height: 440px; overflow-y: auto; }
+.name div { white-space: normal; }
+th.key { overflow-wrap: normal; }
 #memory .columns { display: grid; gap: 8px 28px; grid-template-columns: repeat(2, minmax(0, 1fr)); align-items: start; margin: 4px 0 10px; }
 summary { cursor: pointer; padding: 2px 0; }
 #hosts .number, #queues .number { width: auto; }
@@ -89,6 +90,8 @@ summary { cursor: pointer; padding: 2px 0; }
   th, td { padding-right: 8px; }
   th.number, #nodes .number { white-space: normal; }
   section { overflow-x: auto; }
+  #queues .key { width: 48%; }
+  #slow .key { width: 60%; }
 }
 </style>
 </head>
@@ -403,7 +406,7 @@ function showShards() {
   });
   show("shards", rows.map(row => row.map(cell => cell.textContent ?? cell)), () => [
     make("h2", "", "Shards"),
-    table([["Shard", "number"], ["Leader", "name"], ["Followers", "key"], ["Keys", "number"], ["Databases", ""]], rows),
+    table([["Shard", "number"], ["Leader", "name"], ["Followers", "key"], ["Keys", "number"], ["Databases", "wide"]], rows),
   ]);
 }
 
@@ -446,8 +449,8 @@ function queueRow({ library, name, database, jobs, trend, change, seconds }) {
   const place = `${library}, ${databaseName(database)}`;
   const movement = !jobs ? make("span", "warning", "no answer")
     : jobs.waiting === undefined ? "–"
-    : !trend || trend === "steady" ? make("span", "faint", trend ?? "measuring")
-    : make("span", trend === "growing" ? "warning" : "good", `${trend} `,
+    : !trend || trend === "steady" && !change ? make("span", "faint", trend ?? "measuring")
+    : make("span", { growing: "warning", shrinking: "good", steady: "faint" }[trend], `${trend} `,
            make("span", "name", `${change > 0 ? "+" : ""}${format(change)} in ${seconds} s`));
   return [
     make("span", "", name === undefined ? make("span", "faint", "all queues") : make("code", "", name),
@@ -457,13 +460,15 @@ function queueRow({ library, name, database, jobs, trend, change, seconds }) {
 }
 
 function showQueues() {
+  const isListed = (queue, rank) => rank < 50 || queue.name === undefined;
   const isScanning = inventory?.databases.some(database => database.percent < 100);
   show("queues", [inventory?.queues, inventory?.moreQueues, isScanning], ([queues, hasMore]) => [
     make("h2", "", "Job queues"),
     hasMore && make("p", "warning", "There are too many queues to measure them all."),
     queues?.length && table(
       [["Queue", "key"], ["Library", "wide"], ["Waiting", "number"], ["Trend", ""], ["Active", "number wide"],
-       ["Scheduled", "number wide"], ["Retrying", "number wide"], ["Failed", "number wide"]], queues.map(queueRow)),
+       ["Scheduled", "number wide"], ["Retrying", "number wide"], ["Failed", "number wide"]], queues.filter(isListed).map(queueRow)),
+    queues && !queues.every(isListed) && note("These are the 50 longest. /inventory lists all."),
     !queues ? note("Measuring …") : isScanning ? note("Still scanning for queues of Celery and BullMQ …")
       : !queues.length && note("None found with the default key names of Sidekiq, Celery, RQ or BullMQ."),
   ].filter(Boolean));

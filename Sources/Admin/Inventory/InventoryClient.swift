@@ -14,7 +14,7 @@ struct InventoryClient {
     }
 
     /// Every round takes at least this long, which paces the scan.
-    private static let pauseMicroseconds: UInt32 = 5000
+    private static let pauseMicroseconds: UInt32 = 2000
     private static let answerMilliseconds = 30_000
 
     let runtime: NodeRuntime

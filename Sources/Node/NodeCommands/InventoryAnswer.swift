@@ -11,7 +11,7 @@ import Telemetry
 /// It reads the shards that this loop leads, without counting as an access to their keys. A shard that is busy on a worker thread
 /// is left out.
 struct InventoryAnswer {
-    private static let keysPerStep = 1000
+    private static let keysPerStep = 250
     /// As in `MEMORY USAGE`.
     private static let measuredElementCount = 5
 
