@@ -73,6 +73,24 @@ def test_queued_saves_and_restarts(port: int) -> None:
         assert client.get("key") == "saved" and client.httl("h", "f")[0] > 0
         assert client.config_set("redis-version", "7.0.15") and client.save()
         assert Path("dump.rdb").read_bytes().startswith(b"REDIS0010") and client.info()["martlet_rdb_last_losses"] == 1
+    assert not Path("dump.rdb.not-loaded").exists()
+
+
+def test_a_file_that_was_copied_back_is_reported_and_kept(port: int) -> None:
+    line, file, kept = f"redis-server --port {port} --cluster.shards 1", Path("dump.rdb"), Path("dump.rdb.not-loaded")
+    with running(line):
+        client = connect(port)
+        assert client.set("key", "old") and client.save()
+        backup = file.read_bytes()
+        assert client.set("key", "new") and client.save()
+    with running(line):
+        assert connect(port).save() and not kept.exists() and "not loaded" not in Path("redis-server.log").read_text()
+    file.write_bytes(backup)
+    with running(line):
+        client = connect(port)
+        assert client.get("key") == "new" and "dump.rdb is not loaded" in Path("redis-server.log").read_text()
+        assert client.save() and client.save()
+        assert kept.read_bytes() == backup != file.read_bytes()
 
 
 def test_a_failed_save_keeps_the_last_file(port: int) -> None:

@@ -11,6 +11,7 @@ import Sessions
 /// Runs the exporter for `SAVE` and `BGSAVE`, and replaces the node's RDB file atomically.
 struct RDBSaver {
     let path: String
+    let origin: RDBOrigin
     let log: CredentialWatch.Log
 
     /// Whether a node has written the file with `SAVE` or `BGSAVE`.
@@ -38,7 +39,12 @@ struct RDBSaver {
                 format = .redis74
                 summary = try export(format)
             }
+            if origin.isForeign {
+                try FileSystem.renameDurably(path, to: "\(path).not-loaded")
+                log(.warning, "\(path) was never loaded, and is kept as \(path).not-loaded")
+            }
             try FileSystem.renameDurably(partial, to: path)
+            origin.recordAsOwn(path)
             log(
                 .info,
                 "saved \(path): \(format.rawValue), \(counted(summary.keyCount, "key")), \(sizeText(summary.byteCount))"

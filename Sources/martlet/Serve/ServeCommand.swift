@@ -148,8 +148,8 @@ private struct NodeServer {
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.declared = redis.declared
-            if let location = redisData.savedLocation {
-                let saver = RDBSaver(path: location.path, log: log)
+            if let location = redisData.savedLocation, let origin = redisData.origin {
+                let saver = RDBSaver(path: location.path, origin: origin, log: log)
                 configuration.rdbLocation = location
                 configuration.saveRDB = { saver.run(node: $0, redisVersion: $1, over: $2) }
             }

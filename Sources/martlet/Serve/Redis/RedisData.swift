@@ -15,6 +15,7 @@ import Topology
 /// so that clients never see a partial import.
 struct RedisData {
     let savedLocation: RDBLocation?
+    let origin: RDBOrigin?
     private let settings: NodeSettings
     private var rdbToImport: String?
     private var ignored: [String] = []
@@ -25,6 +26,9 @@ struct RedisData {
     init(_ configuration: ServeConfiguration, foundsAlone: Bool) throws(CommandFailure) {
         settings = configuration.settings
         savedLocation = configuration.rdbLocation
+        origin = configuration.rdbLocation.map {
+            RDBOrigin(path: $0.path, dataDirectory: configuration.settings.dataDirectory)
+        }
         func find(_ names: [String]) -> [String] {
             configuration.redisDirectories.flatMap { directory in names.map { directory + "/" + $0 }
             }.filter(Self.hasContents)
@@ -32,8 +36,8 @@ struct RedisData {
         let (rdbs, aofs) = (find([configuration.redis.rdbName]), find(configuration.redis.aofNames))
         let isIncomplete = Self.hasContents(markerPath)
         guard isIncomplete || Self.isNewNode(in: settings.dataDirectory) else {
-            ignored =
-                rdbs.filter { configuration.rdbLocation == nil || !RDBSaver.hasSaved($0) } + aofs
+            let isForeign = origin?.isForeign ?? true
+            ignored = rdbs.filter { isForeign || !RDBSaver.hasSaved($0) } + aofs
             return
         }
         if let aof = aofs.first {
@@ -69,8 +73,9 @@ struct RedisData {
         for path in ignored {
             log(
                 .warning,
-                "\(path) is not loaded, because the node or its cluster has its own data"
-                    + (savedLocation == nil ? ". SAVE and BGSAVE don't update it" : "")
+                "\(path) is not loaded, because only a new standalone node loads data at startup. "
+                    + "'martlet import' adds the keys of an RDB file"
+                    + (savedLocation == nil ? ". SAVE and BGSAVE don't update this file" : "")
             )
         }
         guard let path = rdbToImport else { return }
@@ -105,6 +110,7 @@ struct RedisData {
             // If the marker came back after a power loss, a second import would overwrite newer writes.
             try FileSystem.replace(markerPath, with: [])
             try FileSystem.remove(markerPath)
+            origin?.recordAsOwn(path)
             log(
                 .info,
                 "imported and verified \(outcome.equalCount) keys from \(path), which is no longer needed"
