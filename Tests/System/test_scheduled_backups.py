@@ -184,6 +184,12 @@ def test_bad_variables_are_refused_by_name(nodes: LocalCluster, host: Host, name
     assert host.files() == {*EARLIER, *UNRELATED}
 
 
+def test_help_and_out_take_no_backup(nodes: LocalCluster, host: Host) -> None:
+    assert "BACKUP_KEEP" in host.run("martlet-backup", "run", "--help")
+    assert "BACKUP_DIRECTORY" in host.run("martlet-backup", "run", connect(nodes), f"--out={host.directory}/other", fails=True)
+    assert host.files() == {*EARLIER, *UNRELATED}
+
+
 def test_a_record_needs_a_complete_backup_and_a_past_time(nodes: LocalCluster, host: Host) -> None:
     script = f"martlet backup {connect(nodes)} --out - | head -c -1 | martlet backup {connect(nodes)} --record -"
     assert "can't be used" in host.run("sh", "-c", script, fails=True)
