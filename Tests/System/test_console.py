@@ -253,13 +253,13 @@ def full_memory(nodes, browser, _disk):
     with client_of(nodes, 1) as client:
         client.set("large", "x" * 200_000)
         begin = time.monotonic()
-        client.config_set("maxmemory", 100_000)
+        client.config_set("maxmemory", "100kb")
         try:
             console.wait(lambda: console.health == "Critical: clients are affected", "full memory", begin)
             assert "is out of memory" in console.problems, console.problems
             assert "CONFIG SET maxmemory" in console.problems, console.problems
             table = console.page.locator("#nodes tbody tr")
-            console.wait(lambda: all("B of 98 KB" in row for row in table.all_inner_texts()), "each node's memory")
+            console.wait(lambda: all("B of 100 KB" in row for row in table.all_inner_texts()), "each node's memory")
         finally:
             client.config_set("maxmemory", 0)
         console.wait(lambda: console.health == WELL, "no limit")
