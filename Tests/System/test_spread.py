@@ -1,8 +1,10 @@
 """Rules that spread key prefixes of database 0 over the shards."""
 import concurrent.futures
 import contextlib
+import datetime
 import itertools
 import json
+import re
 import subprocess
 
 import harness
@@ -39,6 +41,12 @@ def spread(nodes, *words, **options):
     said = martlet("spread", connect(nodes), *words, **options)
     wait_until(lambda: len({rules(nodes, number + 1) for number in range(nodes.count)}) == 1, 30, "all nodes have the rules")
     return said
+
+
+def configure(nodes: harness.LocalCluster, name: str, value: str) -> None:
+    clients = [client_of(nodes, number + 1) for number in range(nodes.count)]
+    clients[0].config_set(name, value)
+    wait_until(lambda: len({client.config_get(name)[name] for client in clients}) == 1, 30, f"all nodes have {name}")
 
 
 def key_counts(nodes):
@@ -154,7 +162,7 @@ def test_dead_letters_stay_with_their_stream(client):
 
 
 def test_notifications_and_tracking(nodes, client):
-    client.config_set("notify-keyspace-events", "Ex")
+    configure(nodes, "notify-keyspace-events", "Ex")
     with client_of(nodes, 2).pubsub() as events, raw(nodes, 3) as tracked:
         events.subscribe("__keyevent@0__:expired")
         assert events.get_message(timeout=30)["type"] == "subscribe"
@@ -233,16 +241,17 @@ def test_backup_export_and_recovery(nodes, client, tmp_path):
 
     data = [nodes.path / f"node-{number}/data" for number in (1, 2, 3)]
     client.flushdb()
-    client_of(nodes, db=9).flushdb()
-    wait_until(lambda: "database 9" in martlet("recover", *data), 30, "the history has both flushes")
+    flushed = datetime.datetime.now(datetime.UTC).isoformat()
+    wait_until(lambda: any(end > flushed for end in re.findall(r"recoverable from .* to (\S+)", martlet("recover", *data))), 30,
+               "the history of every shard has the flush")
     point = max(word for word in martlet("recover", *data).split() if word.endswith("/db0"))
     martlet("recover", *data, "--before-flush", point, "--out", tmp_path / "recovered")
     martlet("restore", tmp_path / "recovered", connect(nodes), "--keep-existing")
     assert contents(client) == KEYS
 
 
-def test_a_quota_bounds_all_shards_together(client):
-    client.config_set("maxmemory-databases", "0:allkeys-lru:4mb")
+def test_a_quota_bounds_all_shards_together(nodes, client):
+    configure(nodes, "maxmemory-databases", "0:allkeys-lru:4mb")
     try:
         for number in range(100):
             client.mset({f"cache:{number}:{part}": "x" * 4000 for part in range(30)})
