@@ -221,6 +221,35 @@ def a_damaged_journal_is_made_anew():
                 flip_and_mend(nodes, 3 - turn % 3)
 
 
+@suite.test
+def a_repaired_node_trusts_new_replicas() -> None:
+    """once its replicas are rebuilt, a node no longer suspects that its WAL has lost Raft groups"""
+    warning = "entire Raft groups may have been lost"
+    with cluster(3, (*SETTINGS, "node.loops=1", "cluster.shards=1", "cluster.shards-per-node=0")) as nodes:
+        node, path = nodes.nodes[2], nodes.path / "node-3"
+
+        def restart() -> str:
+            begin = (path / "node.log").stat().st_size
+            nodes.restart(3)
+            nodes.wait_ready(60)
+            return (path / "node.log").read_bytes()[begin:].decode()
+
+        def voters() -> set[int]:
+            return {replica["replica"] for shard in topology(node)["shards"] for replica in shard["replicas"] if replica["role"] == "voter"}
+
+        wait_until(lambda: len(voters()) == 3, 30, "the shard has its voters")
+        before = voters()
+        nodes.kill(3)
+        head = path / "data/journal-0.head"
+        head.write_bytes(bytes(byte ^ 0x40 for byte in head.read_bytes()))
+        assert warning in restart()
+        # The new replica has then synced the WAL, and with it the end of the suspicion.
+        wait_until(lambda: voters() - before, 60, "the rebuilt replica is a voter")
+        nodes.kill(3)
+        log = restart()
+        assert warning not in log, log
+
+
 def main():
     suite.check_all()
     suite.end()
