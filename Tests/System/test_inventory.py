@@ -93,6 +93,7 @@ def test_queues_and_memory_among_many_keys(nodes):
         client.set(b"big\xff\n", SECRET * 30_000)
         client.rpush("größe", *[SECRET * 10] * 1000)
         client.set(f"shop42x:session:{SECRET}", SECRET * 2000)
+        client.set("laravel:Xk39QzaB7mPw2LcV8nRt5YhD", "x" * 12_000)
         # These only resemble queues.
         client.set("queue:mailers:lock", SECRET)
         client.set("bull:market:meta", SECRET)
@@ -113,7 +114,7 @@ def test_queues_and_memory_among_many_keys(nodes):
     })
     database = inventory(node)["databases"][0]
     assert [(row["key"], row["type"]) for row in database["largest"]] == [
-        ("big\\xff\\x0a", "string"), ("größe", "list"), ("shop42x:session:…", "string")]
+        ("big\\xff\\x0a", "string"), ("größe", "list"), ("shop42x:session:…", "string"), ("laravel:Xk39QzaB…", "string")]
     counts = {row["prefix"]: row["keys"] for row in database["prefixes"]}
     assert [counts["cache:*"], counts["user:*"]] == pytest.approx([FILLER_COUNT * 0.75, FILLER_COUNT * 0.25], rel=0.25)
 
