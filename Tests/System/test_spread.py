@@ -262,15 +262,17 @@ def test_a_quota_bounds_all_shards_together(nodes, client):
 
 def test_keys_survive_splits_and_restarts():
     with harness.cluster(3, (*SETTINGS[:-2], "cluster.shards=1", "cluster.shards-per-node=0", "cluster.join-delay=1s",
-                             "cluster.balance-period=1s")) as nodes:
+                             "cluster.balance-period=1s", "cluster.split-size=1mb")) as nodes:
         spread(nodes, "--add", "cache:")
         client = client_of(nodes)
         client.mset(KEYS)
         for key in KEYS:
             client.expire(key, 3600)
         cursor, seen = client.scan(0, count=100)
-        client.config_set("cluster-shards-per-node", 1)
-        wait_until(lambda: len(key_counts(nodes)) >= 3, 120, "the shard splits twice")
+        ballast = {f"cache:ballast:{number}": "x" * 5000 for number in range(600)}
+        client.mset(ballast)
+        wait_until(lambda: len(key_counts(nodes)) >= 4, 120, "the shard and both halves split")
+        assert client.delete(*ballast) == len(ballast)
         while cursor:
             cursor, page = client.scan(cursor, count=100)
             assert cursor < 2**53
