@@ -142,9 +142,10 @@ extension Replicas {
 
     /// Ends the distrust of new replicas that corruption has caused, once the followed metadata names all that the WAL can have lost.
     /// Otherwise a split that this node misses would leave the child a voter short.
-    mutating func settleLostGroups(using services: inout LoopServices) {
+    package mutating func settleLostGroups(using services: inout LoopServices) {
         let state = services.cluster.directory
-        guard journal.mayHaveLostGroups, !awaitsChildren, let witness = replicaAfterCorruption,
+        guard journal.mayHaveLostGroups, hasMetadataCaughtUp, !awaitsChildren,
+            let witness = replicaAfterCorruption,
             witness.rawValue < state.nextReplica
         else { return }
         let absent = ([.directory] + state.shards.keys + state.splits.values.map(\.child)).filter {

@@ -116,6 +116,8 @@ package struct Replicas: ~Copyable {
     var awaitsChildren = false
     /// A replica whose ID was allocated after any corruption of the WAL; see ``settleLostGroups(using:)``.
     var replicaAfterCorruption: ReplicaID?
+    /// Until then, the metadata may be a replay of earlier states.
+    package var hasMetadataCaughtUp = false
 
     // What is done now and then.
 

@@ -491,6 +491,8 @@ extension LoopCore {
             preconditionFailure("\(sender) told a loop what only homes are told")
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.directory.epoch { follow(state, now: now) }
+            replicas.hasMetadataCaughtUp = true
+            replicas.settleLostGroups(using: &services)
             access.noteRecovered(nil)
             adoptUsers(now: now)
             access.goByUsers(.current, subscribers, &services)
