@@ -169,6 +169,7 @@ struct PrefixSurvey {
             notes.append(
                 "The scan did not finish, so it may have missed large keys. Observe for longer.")
         }
+        notes.append("Keys and memory exclude what martlet spread has placed on other shards.")
         if omitsGroups { notes.append("Only the most frequent combinations are listed.") }
         notes.append(
             "Figures by prefix are estimates, from samples of \(counted(report.scannedKeys, "scanned key")) and "
