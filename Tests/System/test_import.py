@@ -7,9 +7,9 @@ import os
 import random
 import re
 import shutil
-import signal
 import struct
 import subprocess
+import threading
 import time
 
 import redis
@@ -17,6 +17,7 @@ import redis
 from harness import LONG, MARTLET, ROOT, Skip, Suite, folder, redis_server, wait_until
 from key_contents import contents
 from pipelines import leader_of
+from test_undo import ask_leader, relay
 
 suite = Suite("import")
 
@@ -40,16 +41,24 @@ def run(nodes, path, *words, status=0):
 
 
 @contextlib.contextmanager
-def paused(nodes, path, has_begun):
-    """Stops a slow import once it `has_begun`, so that keys can be spoilt. Yields a list that gets what it says in the end."""
-    said = []
-    with subprocess.Popen(command(nodes, path, "--rate", "100kb"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        wait_until(has_begun, 30, "the first keys are written")
-        process.send_signal(signal.SIGSTOP)
+def paused(nodes, path, has_begun, at=b"BACKUP.SHARD"):
+    """Holds an import at a request, by default the first of its verification. Yields a list that gets what it says in the end."""
+    said, held, released = [], threading.Event(), threading.Event()
+
+    def hold(words, _):
+        if words[0] != at or not (held.is_set() or has_begun()):
+            return None
+        held.set()
+        released.wait()
+        return ask_leader(nodes, words)[1]
+
+    with relay(nodes, hold) as connect, subprocess.Popen(
+            [MARTLET, "import", path, connect], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         try:
+            assert held.wait(120), f"the import sends {at}"
             yield said
         finally:
-            process.send_signal(signal.SIGCONT)
+            released.set()
         said.append(process.communicate(timeout=120)[0])
     assert process.returncode == BAD_DATA, said
 
@@ -259,7 +268,7 @@ def ending_fields(nodes):
         deadline = int(time.time() * 1000) + 2000
         return b"\x16\x04" + name + b"\x02\x01a\x01v" + struct.pack("<q", deadline) + b"\x01b\x01v" + struct.pack("<q", -1)
 
-    filling = b"".join(b"\x00\x04%04d\x43\xe8" % number + bytes(1000) for number in range(400))
+    filling = b"".join(b"\x00\x04%04d\x43\xe8" % number + bytes(1000) for number in range(4))
     with folder() as path:
         (path / "dump.rdb").write_bytes(b"VALKEY080" + timed_hash(b"kept") + timed_hash(b"lost") + filling + b"\xff" + bytes(8))
         with paused(nodes, path / "dump.rdb", lambda: client.exists("kept", "lost") == 2) as said:
@@ -291,24 +300,25 @@ def comparison(nodes):
         old = raw(port)
         old.mset({"changed": 1, "removed": 1, "timed": 1})
         old.set("brief", 1, px=2000)
-        # Database 1 comes later in the file, and takes 3 s.
-        raw(port, 1).execute_command("DEBUG", "POPULATE", 400, "key", 1000)
+        raw(port, 1).execute_command("DEBUG", "POPULATE", 4, "key", 1000)
         with paused(nodes, save(), lambda: client.exists("changed", "removed", "timed") == 3) as said:
             client.pipeline().set("changed", 2).delete("removed").expire("timed", 9000).execute()
             wait_until(lambda: not client.exists("brief"), 30, "the key expires")
-    assert "\n400 keys are imported" in said[0] and "expired" in said[0], said
+    assert "\n4 keys are imported" in said[0] and "expired" in said[0], said
     assert sorted(re.findall(r"'(\w+)' in database 0", said[0])) == ["changed", "removed", "timed"], said
 
 
 @suite.test
 def overwritten(nodes):
     """a file that is cut while it is imported ends the import with the reason"""
-    client = emptied(nodes)
+    emptied(nodes)
     with old_server() as (port, save):
+        # With a list, the importer sends LTRIM between its two readings of the file.
+        raw(port).rpush("list", 1)
         raw(port).config_set("rdbcompression", "no")
         raw(port).execute_command("DEBUG", "POPULATE", 400, "key", 1000)
         path = save()
-        with paused(nodes, path, client.dbsize) as said:
+        with paused(nodes, path, lambda: True, at=b"LTRIM") as said:
             os.truncate(path, 1000)
     assert "no longer reads as it did" in said[0], said
 
