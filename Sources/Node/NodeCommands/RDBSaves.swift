@@ -8,7 +8,7 @@ import Telemetry
 /// The first event loop queues the requests and reports the status. Every loop counts the changes to its own replicas.
 struct RDBSaves: Sendable {
     private struct Save {
-        /// The query numbers of clients that wait in `SAVE`.
+        /// The query numbers of clients blocked in `SAVE`.
         var queries: [UInt64] = []
         /// Whether a client may be polling `LASTSAVE` for a change.
         var isPolled = false
