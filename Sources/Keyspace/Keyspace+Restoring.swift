@@ -183,7 +183,7 @@ extension Keyspace {
     }
 
     /// Puts an entry that is in no table in the place of what its key has.
-    private mutating func put(_ entry: Entry, at place: inout Place) {
+    mutating func put(_ entry: Entry, at place: inout Place) {
         remove(&place)
         link(entry, at: &place)
         if entry.isLease { leaseCount += 1 }
@@ -192,7 +192,7 @@ extension Keyspace {
     }
 
     /// Removes a key and hands its entry to the caller; the counts are left as they are.
-    private mutating func take(_ key: Span<UInt8>) -> Entry? {
+    mutating func take(_ key: Span<UInt8>) -> Entry? {
         let place = locate(key, now: .min)
         guard let entry = place.entry else { return nil }
         tables[place.table].remove(entry, hash: place.hash, secret: hashSecret)

@@ -38,7 +38,7 @@ package struct Keyspace: ~Copyable {
     package var expiringKeyCount: Int { timedCount - leaseCount }
     /// How many keys have a deadline, or elements whose time will come. A key whose deadline was taken away may
     /// still be counted until that time has come, so replicas may differ.
-    package var deadlineCount: Int { expiries.count - leaseCount }
+    package var deadlineCount: Int { max(0, expiries.count - leaseCount) }
     /// About when those expire, on average; `nil` where there are none.
     package var meanDeadline: Double? { expiries.meanDeadline }
     /// Hashes and collections are kept compact up to these; one that exceeds them when it is changed is spread out

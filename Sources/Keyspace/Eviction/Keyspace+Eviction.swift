@@ -65,8 +65,9 @@ extension Keyspace {
     /// No more keys may go by a policy.
     package func evictableCount(by policy: EvictionPolicy) -> Int {
         guard policy != .none else { return 0 }
-        return (policy.needsDeadline ? expiries.evictable.count : keyCount - kept.count)
-            - leaseCount
+        let count = policy.needsDeadline ? expiries.evictable.count : keyCount - kept.count
+        // A suspended lease is not in the heap.
+        return max(0, count - leaseCount)
     }
 
     /// The version of a key with the print; `nil` if there is none.

@@ -172,6 +172,13 @@ struct EntryTable {
         }
     }
 
+    /// Calls `visit` once with each entry whose hash is in the range.
+    func forEach(ofHashes hashes: ClosedRange<UInt64>, secret: UInt64, _ visit: (Entry) -> Void) {
+        guard let block else { return }
+        _ = Self.visit(hashes, of: block, secret: secret, visit)
+        if let older = block.older { _ = Self.visit(hashes, of: older, secret: secret, visit) }
+    }
+
     /// Visits entries in ranges of their hashes, from `start` on.
     ///
     /// A walk that follows the returned hashes from 0 to `nil` visits each entry that was in the

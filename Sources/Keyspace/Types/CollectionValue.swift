@@ -38,13 +38,18 @@ enum CollectionValue {
         }
         output.append(SnapshotRecord.collection)
         output.append(keyOf: entry)
+        writeContents(of: entry, into: &output)
+        return nil
+    }
+
+    /// Writes what follows the key in a single record.
+    static func writeContents(of entry: Entry, into output: inout [UInt8]) {
         var writer = StreamElementWriter(&output)
         let elements = Elements(entry)
         elements.forEachOrdered(at: elements.positions) {
             writer.append(BlockTreeKey($0, 0), $1, into: &output)
         }
         writer.end(&output)
-        return nil
     }
 
     /// See ``SnapshotWalk/writePart(of:era:)``.

@@ -60,15 +60,20 @@ enum HashValue {
         let isTimed = !isCompact && entry.fields.isTimed
         output.append(isTimed ? SnapshotRecord.timedHash : .hash)
         output.append(keyOf: entry)
-        let count = isCompact ? FieldBlock(entry).count : entry.fields.count
+        writeContents(of: entry, isTimed: isTimed, into: &output)
+        if !isCompact { entry.fields.wroteAll(era: era) }
+        return nil
+    }
+
+    /// Writes what follows the key in a single record.
+    static func writeContents(of entry: Entry, isTimed: Bool, into output: inout [UInt8]) {
+        let count = entry.isCompactHash ? FieldBlock(entry).count : entry.fields.count
         output.append(littleEndian: UInt32(count))
         forEachField(of: entry) { name, value, deadline in
             if isTimed { output.append(littleEndian: deadline) }
             output.append(counted: name)
             output.append(counted: value)
         }
-        if !isCompact { entry.fields.wroteAll(era: era) }
-        return nil
     }
 
     /// See ``SnapshotWalk/writePart(of:era:)``.

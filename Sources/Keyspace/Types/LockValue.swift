@@ -143,6 +143,13 @@ package struct LockValue: Equatable, Sendable {
         findEarliestEnd()
     }
 
+    func mappingEnds(_ transform: (Int64) -> Int64) -> LockValue {
+        var result = self
+        forEachHolder { result.write(transform($0.end), at: $0.place.lowerBound) }
+        result.findEarliestEnd()
+        return result
+    }
+
     package mutating func remove(_ holder: Holder) {
         bytes.removeSubrange(holder.place)
         findEarliestEnd()

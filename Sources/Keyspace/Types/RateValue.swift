@@ -159,6 +159,20 @@ package struct RateValue: Equatable, Sendable {
         }
     }
 
+    /// Moves each limit by whole buckets; `nil` if one would leave the valid range.
+    ///
+    /// Rounds toward zero, so that the opposite shift restores the value. Rounding up would add a bucket with every round trip.
+    func shifted(by milliseconds: Int64) -> RateValue? {
+        var result = self
+        for (index, bucket) in buckets.enumerated() {
+            let width = Bucket.milliseconds(ofPeriod: bucket.period)
+            let (number, overflows) = bucket.number.addingReportingOverflow(milliseconds / width)
+            guard !overflows, number >= 0, number < Int64.max / 4 / width else { return nil }
+            result.buckets[index].number = number
+        }
+        return result
+    }
+
     /// Frees what was taken last, as far as there is anything.
     private mutating func giveBack(_ amount: Int64, ofPeriod period: Int64) {
         var rest = amount

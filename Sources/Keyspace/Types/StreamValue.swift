@@ -39,11 +39,16 @@ enum StreamValue {
         }
         output.append(SnapshotRecord.stream)
         output.append(keyOf: entry)
+        writeContents(of: entry, head: head, into: &output)
+        return nil
+    }
+
+    /// Writes what follows the key in a single record.
+    static func writeContents(of entry: Entry, head: [UInt8], into output: inout [UInt8]) {
         output.append(counted: head.span)
         var elements = StreamElementWriter(&output)
         entry.stream.forEachElement { elements.append($0, $1, into: &output) }
         elements.end(&output)
-        return nil
     }
 
     /// See ``SnapshotWalk/writePart(of:era:)``.

@@ -1,0 +1,203 @@
+import Primitives
+
+/// Moving keys between the shards of a whole database. An *entry* is anything that is stored under a key, including an expired
+/// value and a cache lease.
+///
+/// ```
+/// Int64 the source's time · UInt32 KeyUse · Int64 deadline · UInt8 type, plus 0x20 if a CacheMark follows
+/// · a value of bytes: UInt32 byte count, bytes
+/// · any other value: one SnapshotRecord of any size, with an empty key
+/// ```
+extension Keyspace {
+    /// Covers everything but the value's bytes and elements.
+    private static var transferOverhead: Int { 64 }
+
+    /// The entry's version; `nil` without an entry.
+    package func storedVersion(at place: borrowing Place) -> UInt32? {
+        check(place)
+        return place.entry?.version
+    }
+
+    /// Whether the entry or one of its elements has expired, which its version doesn't show yet.
+    package func hasChangedUnseen(at place: borrowing Place) -> Bool {
+        check(place)
+        return place.entry?.hasChangedUnseen(now: place.now) ?? false
+    }
+
+    /// ``mayHaveChanged(at:after:through:)`` for a stored version.
+    package static func mayHaveChanged(_ version: UInt32, after index: UInt64, through last: UInt64)
+        -> Bool
+    {
+        Entry.mayHaveChanged(version, after: index, through: last)
+    }
+
+    /// An upper bound of the size of ``encodeForTransfer(at:)``, equal on all replicas; 0 without an entry.
+    ///
+    /// - Complexity: O(1); O(elements) for a compact value, O(groups + consumers) for a stream.
+    package func transferredByteCount(at place: borrowing Place) -> Int {
+        check(place)
+        return place.entry.map(Self.transferredByteCount(of:)) ?? 0
+    }
+
+    private static func transferredByteCount(of entry: Entry) -> Int {
+        if entry.type == .stream { return transferOverhead + entry.stream.transferredByteCount }
+        let size = entry.size
+        return transferOverhead + size.byteCount + size.elementCount
+            * (entry.type == .list ? 7 : 16)
+    }
+
+    /// Encodes an entry, which must exist, without its key and version. A snapshot in progress is not affected.
+    package func encodeForTransfer(at place: borrowing Place) -> [UInt8] {
+        check(place)
+        guard let entry = place.entry else { preconditionFailure("a transfer without an entry") }
+        var output: [UInt8] = []
+        output.reserveCapacity(Self.transferredByteCount(of: entry))
+        output.append(littleEndian: place.now)
+        output.append(littleEndian: use(of: entry).word)
+        output.append(littleEndian: entry.deadline)
+        output.append(entry.type.rawValue | (entry.isMarked ? SnapshotRecord.markBit : 0))
+        entry.mark?.encode(into: &output)
+        switch entry.type {
+        case .string, .lock, .rate, .once, .sharding: output.append(counted: entry.value)
+        case .hash:
+            let isTimed = !entry.isCompact && entry.fields.earliestDeadline != Self.noDeadline
+            output.append(isTimed ? .timedHash : .hash, unnamed: .hash)
+            HashValue.writeContents(of: entry, isTimed: isTimed, into: &output)
+        case .stream:
+            output.append(.stream, unnamed: .stream)
+            StreamValue.writeContents(
+                of: entry, head: StreamHead(of: entry.stream).bytes, into: &output)
+        case .list, .set, .sortedSet:
+            output.append(.collection, unnamed: entry.type)
+            CollectionValue.writeContents(of: entry, into: &output)
+        }
+        return output
+    }
+
+    /// Replaces the entry of `key`.
+    ///
+    /// - Parameters:
+    ///   - bytes: From ``encodeForTransfer(at:)``.
+    ///   - key: The key.
+    ///   - shift: Milliseconds to add to the deadline and to the value's own times, except those inside a stream.
+    ///   - now: A key, field, holder or lease that had ended at its source ends no later than this. It is stored nevertheless.
+    /// - Throws: What is wrong with the bytes; nothing has changed then.
+    package mutating func receiveTransfer(
+        _ bytes: [UInt8], as key: Span<UInt8>, shift: Int64, now: Int64
+    ) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        let clock = ClockShift(
+            milliseconds: shift, sourceTime: try reader.read(Int64.self, "time of a transfer"),
+            targetTime: now)
+        let use = KeyUse(word: try reader.read(UInt32.self, "use of a key"))
+        let deadline = try reader.read(Int64.self, "deadline")
+        let tag = try reader.read(UInt8.self, "type")
+        let isMarked = tag & SnapshotRecord.markBit != 0
+        guard let type = ValueType(rawValue: tag & ~SnapshotRecord.markBit),
+            !isMarked || type == .string
+        else { throw DecodingFailure(what: "type", offset: reader.offset - 1) }
+        let entry: Entry
+        if type.isBytes {
+            var mark: CacheMark?
+            if isMarked { mark = clock.convert(try CacheMark(reading: &reader)) }
+            let byteCount = try reader.read(UInt32.self, "value")
+            let range = try reader.skip(Int(byteCount), "value")
+            let value = bytes.span.extracting(range)
+            guard reader.isAtEnd, type.mayHold(value) else {
+                throw DecodingFailure(what: type.name, offset: range.lowerBound)
+            }
+            if let converted = clock.convert(value, of: type) {
+                entry = makeString(key, converted.span, type, capacity: converted.count)
+            } else {
+                entry = makeString(
+                    key, value, type, capacity: value.count + (isMarked ? CacheMark.byteCount : 0))
+            }
+            entry.mark = mark
+        } else {
+            entry = try decodeRecord(of: type, bytes, from: reader.offset, as: key)
+            if type == .hash { convertFieldDeadlines(of: entry, by: clock) }
+        }
+        entry.deadline = clock.convert(deadline)
+        var place = locate(key, now: now)
+        put(entry, at: &place)
+        entry.use = use
+    }
+
+    /// Returns an entry that is in no table.
+    private func decodeRecord(
+        of type: ValueType, _ bytes: [UInt8], from start: Int, as key: Span<UInt8>
+    ) throws(DecodingFailure) -> Entry {
+        var decoder = SnapshotDecoder(
+            hashSecret: hashSecret, isWhole: true, compactLimits: compactLimits)
+        decoder.keyspace.era = era
+        try decoder.decode(bytes, in: start..<bytes.count)
+        guard decoder.currentLarge == nil, decoder.keyspace.keyCount == 1,
+            decoder.keyspace.locate(Span(), now: .min).type == type,
+            let unnamed = decoder.keyspace.take(Span())
+        else { throw DecodingFailure(what: type.name, offset: start) }
+        defer { unnamed.deallocate(hasLinks: false) }
+        return unnamed.allocateCopy(named: key, era: era)
+    }
+
+    private func convertFieldDeadlines(of entry: Entry, by clock: ClockShift) {
+        guard !entry.isCompact, entry.fields.isTimed else { return }
+        for field in entry.fields.all(now: .min) {
+            let deadline = clock.convert(field.deadline)
+            if deadline != field.deadline {
+                entry.fields.setDeadline(deadline, of: field, era: era)
+            }
+        }
+    }
+
+    /// Hides an entry from ``expireStep(now:limit:isMemoryFull:)`` and ``forEachListed(from:budget:now:_:)``, but not from eviction.
+    ///
+    /// Snapshots don't record a suspension, and a ``WholeSplit`` or any change of the key may end it.
+    package mutating func suspendExpiry(of key: Span<UInt8>) {
+        if let entry = locate(key, now: .min).entry { expiries.remove(entry) }
+    }
+
+    /// Reverts ``suspendExpiry(of:)``.
+    package mutating func resumeExpiry(of key: Span<UInt8>) {
+        let place = locate(key, now: .min)
+        if let entry = place.entry { expiries.update(entry, hash: place.hash) }
+    }
+
+    /// Visits the entries whose hash has `segment` in its top `bits` bits, except partitions and staging keys. The order differs
+    /// between replicas.
+    package func forEachEntry(
+        inSegment segment: Int, bits: Int, where wanted: (Span<UInt8>) -> Bool,
+        _ visit: (_ key: Span<UInt8>, _ transferredByteCount: Int, _ isStream: Bool) -> Void
+    ) {
+        precondition(
+            isWhole && 0...24 ~= bits && segment >> bits == 0, "segment \(segment) of \(bits) bits")
+        let first = UInt64(segment) << (64 - bits)
+        let last = first | UInt64.max >> bits
+        tables[0].forEach(ofHashes: first...last, secret: hashSecret) { entry in
+            guard !PartitionKey.isOne(entry.key), wanted(entry.key) else { return }
+            visit(entry.key, Self.transferredByteCount(of: entry), entry.type == .stream)
+        }
+    }
+}
+
+extension [UInt8] {
+    /// Begins a record whose key is empty.
+    fileprivate mutating func append(_ record: SnapshotRecord, unnamed type: ValueType) {
+        append(record)
+        append(type.rawValue)
+        append(littleEndian: UInt32(0))
+    }
+}
+
+extension Stream {
+    fileprivate var transferredByteCount: Int {
+        // An element's key and length take at most 25 bytes.
+        func size(_ tree: borrowing BlockTree) -> Int {
+            tree.totals.payloadByteCount + tree.count * 25
+        }
+        var sum = StreamHead(of: self).bytes.count + size(entries)
+        if producerCounts.kept > 0 { sum += size(parts.value.producers.value.kept) }
+        if scheduledCount > 0 { sum += size(parts.value.schedule.value.entries) }
+        for group in 0..<groupCount { sum += size(self[group: group].pendingEntries) }
+        return sum
+    }
+}
