@@ -1,0 +1,188 @@
+import Keyspace
+import Primitives
+import Testing
+
+@Suite("Transfers of keys") struct KeyTransferTests {
+    private static let long = String(repeating: "x", count: 20_000)
+    private static let pairs = (0..<600).map { "\($0) m\($0)" }.joined(separator: " ")
+
+    /// Commands that make `k`. These values end within ten seconds, and a shift moves all their times.
+    private static let timed = [
+        ["SET k v PX 5000"],
+        ["HSET k a 1 b 2", "HPEXPIRE k 3000 FIELDS 1 a", "HPEXPIRE k 5000 FIELDS 1 b"],
+        ["RPUSH k a b", "PEXPIRE k 5000"],
+        ["LOCK.ACQUIRE k one PX 5000 LIMIT 3", "LOCK.ACQUIRE k two PX 9000 LIMIT 3"],
+        ["RATE.LIMIT k 5 1000"],
+        ["CACHE.FETCH k 1000"],
+    ]
+    private static let values: [[String]] =
+        timed + [
+            ["SET k \(long)"], ["HSET k a 1"], ["HSET k a \(long) \(pairs)"],
+            ["RPUSH k \(long) \(pairs)"], ["SADD k 1 a"], ["SADD k \(pairs)"], ["ZADD k 1.5 a"],
+            ["ZADD k \(pairs)"], ["XADD k * a \(long)"],
+            [
+                "STREAM.SET k GROUP g PERKEY user 1", "XADD k * user 1", "XADD k * user 2",
+                "XADD k DELAY 30 * user 3", "XREADGROUP GROUP g c COUNT 1 STREAMS k >",
+            ],
+        ]
+
+    @Test("a value replaces the target's, whatever the encodings", arguments: values.indices)
+    func roundTrip(index: Int) throws {
+        let source = CommandRunner(after: Self.values[index])
+        var target = CommandRunner(after: ["CACHE.FETCH k 50"])
+        target.keyspace.compactLimits = CompactLimits(fieldCount: 0)
+        target.keyspace.version = 77
+        try target.receive(source.encoded)
+        #expect(target.hash == source.hash)
+        #expect(target.encoded == source.encoded)
+        #expect(target.counts == source.counts)
+        #expect(target.size == source.size)
+        #expect(source.size >= source.encoded.count)
+        #expect(target.storedVersion == 77)
+    }
+
+    @Test("opposite shifts restore a value", arguments: values.indices)
+    func oppositeShifts(index: Int) throws {
+        var runner = CommandRunner(after: Self.values[index])
+        let before = runner.hash
+        for shift: Int64 in [1234, -1234, -77, 77] {
+            let bytes = runner.encoded
+            runner.now += shift
+            try runner.receive(bytes, shift: shift)
+        }
+        #expect(runner.hash == before)
+        for shift in [Int64.max, .min, .min] { try runner.receive(runner.encoded, shift: shift) }
+    }
+
+    @Test("a shifted value equals one that was made later", arguments: timed.indices)
+    func shift(index: Int) throws {
+        // A multiple of the rate limit's bucket width.
+        let shift: Int64 = 1600
+        let later = CommandRunner(after: Self.timed[index], delay: shift)
+        var target = CommandRunner(after: [], delay: shift)
+        try target.receive(CommandRunner(after: Self.timed[index]).encoded, shift: shift)
+        #expect(target.hash == later.hash)
+    }
+
+    @Test("an expired value stays expired under a slower clock", arguments: timed.indices)
+    func expired(index: Int) throws {
+        var source = CommandRunner(after: Self.timed[index])
+        source.now += 10_000
+        var target = CommandRunner(after: [])
+        try target.receive(source.encoded)
+        #expect(target.storedVersion != nil)
+        target.pass(0)
+        #expect(target.storedVersion == nil)
+    }
+
+    @Test("snapshots are not disturbed", arguments: values.indices, [0, 2])
+    func duringSnapshot(index: Int, steps: Int) throws {
+        var runner = CommandRunner(after: Self.values[index])
+        let (before, bytes) = (runner.hash, runner.encoded)
+        runner.keyspace.beginSnapshot()
+        for _ in 0..<steps where runner.keyspace.isSnapshotUnderWay {
+            _ = runner.keyspace.continueSnapshot(byteBudget: 1)
+        }
+        #expect(runner.encoded == bytes)
+        try runner.receive(bytes, shift: 1600)
+        let first = try runner.finishSnapshot()
+        #expect(first == before)
+        runner.keyspace.beginSnapshot()
+        let second = try runner.finishSnapshot()
+        #expect(second == runner.hash)
+    }
+
+    @Test("truncated or extended bytes change nothing", arguments: timed.indices)
+    func damaged(index: Int) {
+        let bytes = CommandRunner(after: Self.timed[index]).encoded
+        var target = CommandRunner(after: ["SET k old"])
+        let before = target.hash
+        for damaged in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
+            let isAccepted = (try? target.receive(damaged)) != nil
+            #expect(!isAccepted)
+        }
+        #expect(target.hash == before)
+    }
+
+    @Test("a suspended key expires only after it is resumed", arguments: timed.indices)
+    func suspension(index: Int) {
+        var runner = CommandRunner(after: Self.timed[index])
+        let before = runner.hash
+        let key = CommandRunner.key
+        for _ in 0..<2 { runner.keyspace.suspendExpiry(of: key.span) }
+        runner.pass(10_000)
+        #expect(runner.hash == before)
+        #expect(runner.counts.min() == 0)
+        for _ in 0..<2 { runner.keyspace.resumeExpiry(of: key.span) }
+        runner.pass(0)
+        #expect(runner.storedVersion == nil)
+    }
+
+    /// The table is being resized at 780 keys.
+    @Test("each key is in its segment only", arguments: [0, 3, 780], [0, 3, 12])
+    func segments(keyCount: Int, bits: Int) {
+        var keyspace = Keyspace(hashSecret: 1, isWhole: true)
+        var expected: [[UInt8]: [Int]] = [:]
+        for number in 0..<keyCount {
+            let key = Array(String(number).utf8)
+            var place = keyspace.locate(key.span, now: 0)
+            keyspace.setString(key.span, of: key.span, at: &place, deadline: 1)
+            if key.count != 2 { expected[key] = [Int(place.hash >> (64 - bits))] }
+        }
+        var found: [[UInt8]: [Int]] = [:]
+        for segment in 0..<1 << bits {
+            keyspace.forEachEntry(
+                inSegment: segment, bits: bits, where: { $0.count != 2 },
+                { key, _, _ in found[[UInt8](copying: key), default: []].append(segment) })
+        }
+        #expect(found == expected)
+    }
+}
+
+extension CommandRunner {
+    fileprivate static let key = Array("k".utf8)
+
+    fileprivate init(after commands: [String], delay: Int64 = 0) {
+        self.init(isWhole: true)
+        level = ApplyLevel.newest
+        // Tokens follow the clock. One from the future makes the next ones independent of `delay`.
+        now += 60_000
+        _ = run("CACHE.FETCH other 1000")
+        keyspace.removeAll()
+        now += delay - 60_000
+        for command in commands {
+            let reply = run(command)
+            #expect(reply.first != "-", "\(reply)")
+        }
+    }
+
+    private func place() -> Place {
+        let key = Self.key
+        return keyspace.locate(key.span, now: now)
+    }
+
+    fileprivate var hash: UInt64 { keyspace.stateHash() }
+    fileprivate var encoded: [UInt8] { keyspace.encodeForTransfer(at: place()) }
+    fileprivate var size: Int { keyspace.transferredByteCount(at: place()) }
+    fileprivate var storedVersion: UInt32? { keyspace.storedVersion(at: place()) }
+    fileprivate var counts: [Int] {
+        [
+            keyspace.shownKeyCount, keyspace.expiringKeyCount,
+            keyspace.evictableCount(by: .volatileTTL),
+        ]
+    }
+
+    fileprivate mutating func receive(_ bytes: [UInt8], shift: Int64 = 0) throws {
+        let key = Self.key
+        try keyspace.receiveTransfer(bytes, as: key.span, shift: shift, now: now)
+    }
+
+    /// Returns the state hash of the snapshot's contents.
+    fileprivate mutating func finishSnapshot() throws -> UInt64 {
+        while keyspace.isSnapshotUnderWay { _ = keyspace.continueSnapshot(byteBudget: 1 << 20) }
+        let bytes = keyspace.takeSnapshotOutput()
+        var decoder = SnapshotDecoder(hashSecret: 1, isWhole: true)
+        try decoder.decode(bytes, in: 0..<bytes.count)
+        return decoder.keyspace.stateHash()
+    }
+}
