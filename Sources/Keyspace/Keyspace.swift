@@ -24,7 +24,7 @@ package struct Keyspace: ~Copyable {
     /// How many keys are of types that are never evicted, and what they have of ``byteCount``.
     var kept = (count: 0, byteCount: 0)
     /// How many keys are those of partitions, which clients don't see.
-    private var partitionCount = 0
+    package private(set) var partitionCount = 0
     /// How many keys hold a ``StreamSharding``.
     package private(set) var shardedStreamCount = 0
     /// Keys as clients count them: expired ones that have not been removed yet included.

@@ -51,7 +51,7 @@ package struct BusyKeySearch {
     ) {
         switch known {
         case .stream(let load):
-            let name = load.origin.map { BusyKeys.Name($0) } ?? BusyKeys.Name(key, in: database)
+            let name = load.origin.map { BusyKeys.Name($0, in: database) } ?? BusyKeys.Name(key, in: database)
             let groups = load.groups.map { group in
                 BusyKeys.Stream(
                     name: name, isSharded: load.origin != nil, group: group.name, lag: group.lag,
@@ -69,7 +69,7 @@ package struct BusyKeySearch {
                     name: name, holderCount: holderCount,
                     waitingCount: waiters.count(waitingFor: name.hash), end: end))
         case .shardedStream(let origin):
-            next.add(shardedStream: BusyKeys.Name(origin, key: key))
+            next.add(shardedStream: BusyKeys.Name(origin, in: database, key: key))
         }
     }
 }

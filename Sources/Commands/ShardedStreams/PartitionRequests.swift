@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// What a client's node asks of a sharded stream's own key, and of its partitions, beside what clients may ask of any
@@ -18,7 +19,7 @@ package enum PartitionRequests {
             .read(awaitReady)),
         row("SHARDING-EXPIRE key incarnation deadline:integer", flags: [.write], .write(expire)),
         row("SHARDING-END key incarnation", flags: [.write], .write(end)),
-        row("PARTITION-MAKE key number:integer", flags: [.write], .write(make)),
+        row("PARTITION-MAKE key number:integer", flags: [.write, .coordinates], .write(make)),
         row("PARTITION-RAISE key id", flags: [.write], .write(raise, peek: peekRaise)),
         row(
             """
@@ -59,12 +60,20 @@ package enum PartitionRequests {
         var place = context.locate(request[1], in: keyspace)
         let former = sharding(at: place, in: keyspace)
         let sharding = StreamSharding(
-            incarnation: context.nextToken(), partitionCount: try count(of: request),
+            incarnation: nextIncarnation(&context), partitionCount: try count(of: request),
             field: request.copy(3))
         set(sharding, of: request[1], at: &place, in: &keyspace, &context)
         reply.array(2)
         reply.bulk(sharding.bytes)
         reply.bulk(former?.bytes ?? [])
+    }
+
+    /// Partitions are named by their stream's hash slot and incarnation. With spread rules, two shards create streams of one hash slot,
+    /// so the home shard uses odd tokens and the slot's owner even ones.
+    private static func nextIncarnation(_ context: inout ExecutionContext) -> UInt64 {
+        let token = context.nextToken()
+        guard let home = context.database.slot else { return token }
+        return (token % 2 == 1) == (context.slot == home) ? token : context.nextToken()
     }
 
     /// It is there already, or can't be made.

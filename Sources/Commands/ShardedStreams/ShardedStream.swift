@@ -23,6 +23,25 @@ package indirect enum PartitionStep: Sendable {
 package struct PartitionRequest: Sendable {
     package var slot: SlotID
     package var words: [[UInt8]]
+    /// Whether the second word is the stream's own key. A numbered database may keep that outside its hash slot.
+    package var isForName = false
+}
+
+extension PartitionStep {
+    /// `FLUSHDB` of a numbered database with sharded streams, given a slot of each shard.
+    ///
+    /// The home shard has the streams' names and goes last, so that a retry after a failure still reaches all partitions.
+    package static func flush(home: SlotID, after others: [SlotID]) -> Self {
+        let words = [Array("FLUSHDB".utf8)]
+        return .ask(others.map { PartitionRequest(slot: $0, words: words) }) { replies, _ in
+            if let error = PartitionMerge.error(in: replies, ofWrite: true) {
+                return .answer(error)
+            }
+            return .ask([PartitionRequest(slot: home, words: words)]) { last, _ in
+                .answer(PartitionMerge.error(in: replies + last, ofWrite: true) ?? .simple("OK"))
+            }
+        }
+    }
 }
 
 /// Runs clients' commands on a sharded stream, on the node that was asked: it turns each command into requests to the
@@ -113,7 +132,7 @@ package struct ShardedStream: Sendable {
 
     /// A request to the stream's own key.
     func request(_ name: String, _ arguments: [UInt8]...) -> PartitionRequest {
-        PartitionRequest(slot: home, words: [Array(name.utf8), key] + arguments)
+        PartitionRequest(slot: home, words: [Array(name.utf8), key] + arguments, isForName: true)
     }
 
     var incarnation: [UInt8] { Array(String(sharding.incarnation).utf8) }
@@ -230,7 +249,7 @@ package struct ShardedStream: Sendable {
             words: [
                 Array("SHARDING-BEGIN".utf8), key, Array(String(partitions.count).utf8),
                 partitions.field,
-            ])
+            ], isForName: true)
         return make(by: first, settings)
     }
 

@@ -52,8 +52,7 @@ extension StreamCommands {
         }
         guard settings.partitions == nil else {
             throw CommandError(
-                "ERR PARTITIONS is for keys that are sharded: those of the cluster listener, and of the "
-                    + "plain one with plain.database0 = \"sharded\"; and not in MULTI")
+                "ERR PARTITIONS can't be set in MULTI, in a script, or through a proxy of an older release")
         }
         guard settings.groupIndex == nil || Keyspace.deadLetterKey(of: request[1]) != nil else {
             throw CommandError(
