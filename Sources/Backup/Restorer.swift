@@ -104,7 +104,7 @@ package enum Restorer {
         } else {
             try restoreScripts(of: checked, caller, replaces: options.existing == .replace)
         }
-        let prefixes = SpreadRules(among: checked.header.parameters).prefixes
+        let prefixes = SpreadRules(among: checked.header.parameters).goal
         if !prefixes.isEmpty, prefixes != caller.spreadRules.prefixes, !options.isSharded {
             if hadKeys || caller.spreadRules.isActive {
                 refused.append(

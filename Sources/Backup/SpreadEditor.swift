@@ -3,31 +3,39 @@ import Primitives
 import RESP
 import Topology
 
-/// Changes a cluster's ``SpreadRules``: fences the affected prefixes in every shard, verifies that they have no keys, and commits.
-///
-/// All progress is in the metadata, so an interrupted change loses nothing, and the next one cancels it.
+/// Starts, cancels and follows changes of a cluster's ``SpreadRules``. The cluster moves the keys itself, so a caller may end at any time.
 package struct SpreadEditor {
+    package enum Wish {
+        case list
+        case change(adding: [String], removing: [String])
+        case cancel
+    }
+
+    /// What a shard answers to `SPREAD.CHECK`.
+    package struct Status {
+        fileprivate let rules: SpreadRules
+        fileprivate let lastSlot: Int
+        /// By the home shard's present leader.
+        package let movedCount: Int
+        package let obstacle: String?
+
+        package var prefixes: [String] { rules.goal }
+        /// `nil` unless keys are moving.
+        package var percentDone: Int? { rules.isChanging ? rules.percentDone : nil }
+    }
+
     private static let patience = Duration.seconds(60)
 
     private let caller: ClusterCaller
     private var rules: SpreadRules { caller.spreadRules }
 
-    /// A reply to `SPREAD.CHECK`.
-    private struct Page {
-        let rules: SpreadRules
-        let lastSlot: Int
-        let cursor: Int64
-        let lastToken: UInt64
-        let key: [UInt8]?
-    }
-
     init(_ caller: ClusterCaller) { self.caller = caller }
 
-    /// Adds and removes prefixes, if any are given.
+    /// With `report`, a change or cancellation is awaited.
     ///
-    /// - Returns: The rules afterwards, and the goal of a change that is unfinished. `nil` if the whole database is sharded.
-    package static func run(_ access: ClusterAccess, adding: [String], removing: [String])
-        throws(BackupFailure) -> (prefixes: [String], unfinished: [String]?)?
+    /// - Returns: `nil` if the whole database is sharded.
+    package static func run(_ access: ClusterAccess, _ wish: Wish, report: ((Status) -> Void)?)
+        throws(BackupFailure) -> Status?
     {
         let caller = try ClusterCaller(access)
         defer { caller.close() }
@@ -35,14 +43,45 @@ package struct SpreadEditor {
             return nil
         }
         let editor = SpreadEditor(caller)
+        if case .list = wish { return try editor.status() }
         try editor.catchUp()
-        if !adding.isEmpty || !removing.isEmpty {
-            try editor.change(adding: adding, removing: removing)
-        }
-        return (editor.rules.prefixes, editor.rules.isChanging ? editor.rules.nextPrefixes : nil)
+        return try editor.follow(try editor.start(wish), report: report)
     }
 
-    func change(adding: [String], removing: [String] = []) throws(BackupFailure) {
+    func change(adding: [String]) throws(BackupFailure) {
+        _ = try follow(try start(.change(adding: adding, removing: [])), report: { _ in })
+        let version = try status().rules.version
+        try wait { () throws(BackupFailure) in
+            _ = try caller.clusterFacts()
+            return rules.version >= version
+        }
+    }
+
+    /// Stores the first version that has the wish as its goal. It competes with the versions of a running move.
+    private func start(_ wish: Wish) throws(BackupFailure) -> SpreadRules {
+        let goal = try goal(of: wish)
+        let before = rules
+        try wait { () throws(BackupFailure) in
+            guard rules.goal != goal else { return true }
+            guard rules.goal == before.goal else { throw Self.overtaken }
+            guard !rules.isChanging || rules.reversed().goal == goal else {
+                throw .refused(
+                    "another move is \(rules.percentDone) % done: wait for it, or run martlet spread --cancel"
+                )
+            }
+            try store(rules.isChanging ? rules.reversed() : try Self.change(rules, to: goal))
+            return rules.goal == goal
+        }
+        return rules
+    }
+
+    private func goal(of wish: Wish) throws(BackupFailure) -> [String] {
+        guard case .change(let adding, let removing) = wish else {
+            guard rules.isChanging else {
+                throw .refused("no keys are moving, so there is nothing to cancel")
+            }
+            return rules.prefixes
+        }
         if let unknown = removing.first(where: {
             !(rules.prefixes + rules.nextPrefixes).contains($0)
         }) {
@@ -50,111 +89,83 @@ package struct SpreadEditor {
                 "there is no rule for \(quoted(key: Array(unknown.utf8))); martlet spread lists them"
             )
         }
-        let stable = rules.isChanging ? rules.cancelled() : rules
-        let changing: SpreadRules
-        do {
-            changing = try stable.changing(
-                to: stable.prefixes.filter { !removing.contains($0) } + adding)
-        } catch {
-            throw .refused(error.text)
+        return try Self.change(
+            SpreadRules(), to: rules.goal.filter { !removing.contains($0) } + adding
+        ).goal
+    }
+
+    private static func change(_ rules: SpreadRules, to goal: [String]) throws(BackupFailure)
+        -> SpreadRules
+    {
+        do { return try rules.changing(to: goal) } catch { throw .refused(error.text) }
+    }
+
+    private func follow(_ started: SpreadRules, report: ((Status) -> Void)?) throws(BackupFailure)
+        -> Status
+    {
+        try wait { () throws(BackupFailure) in try status().rules.version >= started.version }
+        while true {
+            let status = try status()
+            guard status.rules.goal == started.goal else { throw Self.overtaken }
+            guard let report, status.rules.isChanging else { return status }
+            report(status)
+            ClusterCaller.sleep(.milliseconds(50))
         }
-        try publish(stable)
-        guard changing.nextPrefixes != stable.prefixes else { return }
-        // The fence would interrupt a prefix that is in use, so the first search precedes it.
-        _ = try verifyNoKeys(relocatedBy: changing)
-        let lastToken: UInt64
-        do {
-            try publish(changing)
-            lastToken = try verifyNoKeys(relocatedBy: changing)
-        } catch {
-            if rules == changing { try? publish(changing.cancelled()) }
-            throw error
-        }
-        try publish(changing.committed(lastToken: lastToken))
     }
 
     /// Adopts the shards' rules if they are newer: the asked node may lag, or the metadata was recovered from an outdated replica.
     private func catchUp() throws(BackupFailure) {
-        var newest = rules
-        try forEachShard { slot throws(BackupFailure) in
-            let page = try page(of: slot, rules)
-            if page.rules.version > newest.version { newest = page.rules }
-            return page
+        var (newest, slot) = (rules, 0)
+        while slot < SlotID.count {
+            let status = try status(of: SlotID(UInt16(slot)))
+            if status.rules.version > newest.version { newest = status.rules }
+            slot = max(slot, status.lastSlot) + 1
         }
-        if newest != rules { try publish(newest) }
+        try wait { () throws(BackupFailure) in
+            if rules.version < newest.version { try store(newest) }
+            return rules.version >= newest.version
+        }
     }
 
-    /// Stores a version in the metadata, and waits until every shard has applied it.
-    private func publish(_ wanted: SpreadRules) throws(BackupFailure) {
+    /// Offers a version to the metadata, and reads what it has then.
+    private func store(_ wanted: SpreadRules) throws(BackupFailure) {
+        let reply = try caller.ask(
+            words("SPREAD.SET") + [Array(wanted.text.utf8)], slot: SpreadRules.homeSlot)
+        if case .error(let text) = reply, !text.hasPrefix("UNCERTAIN"),
+            !text.contains(SpreadRules.conflict)
+        {
+            throw .refused(text)
+        }
+        _ = try caller.clusterFacts()
+    }
+
+    private func wait(until isDone: () throws(BackupFailure) -> Bool) throws(BackupFailure) {
         let deadline = ContinuousClock.now + Self.patience
-        func wait(having found: SpreadRules, in place: String) throws(BackupFailure) {
-            guard found.version < wanted.version else {
-                throw .unavailable(
-                    "another command has changed the rules meanwhile; martlet spread shows the result"
-                )
-            }
+        while try !isDone() {
             guard ContinuousClock.now < deadline else {
                 throw .unavailable(
-                    "the rules have not reached \(place). Check martlet cluster status, and run the command again"
+                    "the cluster has not taken the rules. Check martlet cluster status, and run the command again"
                 )
             }
             ClusterCaller.sleep(.milliseconds(10))
         }
-        while rules != wanted {
-            try wait(having: rules, in: "the metadata")
-            let reply = try caller.ask(
-                words("SPREAD.SET") + [Array(wanted.text.utf8)], slot: SpreadRules.homeSlot)
-            if case .error(let text) = reply, !text.hasPrefix("UNCERTAIN") { throw .refused(text) }
-            _ = try caller.clusterFacts()
-        }
-        try forEachShard { slot throws(BackupFailure) in
-            while true {
-                let page = try page(of: slot, wanted)
-                if page.rules == wanted { return page }
-                try wait(having: page.rules, in: "the shard of slot \(slot)")
-            }
-        }
     }
 
-    /// - Returns: The greatest fencing token of any shard.
-    private func verifyNoKeys(relocatedBy changing: SpreadRules) throws(BackupFailure) -> UInt64 {
-        var lastToken: UInt64 = 0
-        try forEachShard { slot throws(BackupFailure) in
-            var cursor: Int64 = 0
-            while true {
-                let page = try page(of: slot, from: cursor, changing)
-                if let key = page.key {
-                    throw .refused(
-                        "key \(quoted(key: key)) exists, and a rule can change only while its prefix has no keys. "
-                            + "Use a new prefix, or back up, delete and restore those keys")
-                }
-                (cursor, lastToken) = (page.cursor, max(lastToken, page.lastToken))
-                if cursor == 0 { return page }
-                caller.pace(64 << 10)
-            }
-        }
-        return lastToken
-    }
-
-    /// A shard's last page tells where the next one begins, so the child of a concurrent split is not missed.
-    private func forEachShard(_ body: (SlotID) throws(BackupFailure) -> Page) throws(BackupFailure)
-    {
-        var slot = 0
-        while slot < SlotID.count { slot = max(slot, try body(SlotID(UInt16(slot))).lastSlot) + 1 }
-    }
-
-    private func page(of slot: SlotID, from cursor: Int64 = 0, _ rules: SpreadRules)
-        throws(BackupFailure) -> Page
-    {
-        let reply = try caller.ask(
-            words("SPREAD.CHECK \(slot) \(cursor)") + [Array(rules.text.utf8)], slot: slot)
-        guard let parts = reply.elements, parts.count == 5,
+    private func status(of slot: SlotID = SpreadRules.homeSlot) throws(BackupFailure) -> Status {
+        let reply = try caller.ask(words("SPREAD.CHECK \(slot)"), slot: slot)
+        guard let parts = reply.elements, parts.count == 4,
             let own = parts[0].text.flatMap(SpreadRules.init(text:)),
-            let last = parts[1].number.flatMap(UInt16.init(exactly:)), let next = parts[2].number,
-            let token = parts[3].number.flatMap(UInt64.init(exactly:))
+            let last = parts[1].number.flatMap(UInt16.init(exactly:)), let count = parts[2].number,
+            let obstacle = parts[3].text
         else { throw ClusterCaller.unexpected(reply, to: "SPREAD.CHECK") }
-        let key: [UInt8]? = if case .bulk(let name) = parts[4] { name } else { nil }
-        return Page(rules: own, lastSlot: Int(last), cursor: next, lastToken: token, key: key)
+        return Status(
+            rules: own, lastSlot: Int(last), movedCount: Int(count),
+            obstacle: obstacle.isEmpty ? nil : obstacle)
+    }
+
+    private static var overtaken: BackupFailure {
+        .unavailable(
+            "another command has changed the rules meanwhile; martlet spread shows the result")
     }
 }
 

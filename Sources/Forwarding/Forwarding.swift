@@ -39,6 +39,8 @@ package struct Forwarding: ~Copyable {
     /// The last applied index that each shard's leader has reported.
     private(set) var positions = SortedMap<GroupID, LogIndex>()
     private var pinCount: UInt64 = 0
+    /// Set when refused requests have gone to another channel, which may have had its turn to resend.
+    package var hasRerouted = false
 
     package init() {}
 
@@ -247,6 +249,8 @@ package struct Forwarding: ~Copyable {
                     frame.body.span.extracting(bytes), before: before, after: after, of: key,
                     number, now: now, using: &services)
             case .busy(let group): noteBusy(group, at: node, now: now)
+            case .detour(let key, let number):
+                refuse(key, from: number, isDetour: true, now: now, using: &services)
             case .refusal(let key, let number):
                 refuse(key, from: number, now: now, using: &services)
             case .waits(let key, let number, let waiter, let request):
@@ -377,7 +381,7 @@ package struct Forwarding: ~Copyable {
     // MARK: Refusals
 
     private mutating func refuse(
-        _ key: ChannelKey, from number: ForwardNumber, now: Moment,
+        _ key: ChannelKey, from number: ForwardNumber, isDetour: Bool = false, now: Moment,
         using services: inout LoopServices
     ) {
         guard let session = client(key, services),
@@ -385,7 +389,9 @@ package struct Forwarding: ~Copyable {
             clients[session].channels[channel].attempt == number.attempt
         else { return }
         clients[session].channels[channel].isOver = true
-        let pause = clients[session].channels[channel].goesOnAtOnce ? 0 : retryMilliseconds
+        if isDetour { clients[session].channels[channel].hasDetour = true }
+        let pause =
+            clients[session].channels[channel].goesOnAtOnce || isDetour ? 0 : retryMilliseconds
         clients[session].channels[channel].goesOnAtOnce = false
         clients[session].channels[channel].retryAt = now.boot.advanced(milliseconds: pause)
         for record in clients[session].requests.indices {
@@ -402,7 +408,8 @@ package struct Forwarding: ~Copyable {
     ///
     /// - Returns: `false` when nothing is known of the request.
     package mutating func notDone(
-        _ ticket: ReplyTicket, now: Moment, using services: inout LoopServices
+        _ ticket: ReplyTicket, isDetour: Bool = false, now: Moment,
+        using services: inout LoopServices
     ) -> Bool {
         let session = ticket.session.index
         guard let record = clients[session].requests.index(of: ticket.sequence) else {
@@ -410,6 +417,14 @@ package struct Forwarding: ~Copyable {
         }
         if let channel = clients[session].channel(to: clients[session].requests[record].group) {
             clients[session].channels[channel].isOver = true
+            if isDetour {
+                (clients[session].channels[channel].hasDetour, hasRerouted) = (true, true)
+            }
+            // A wait for a borrowed key ends with each loan.
+            if services.cluster.hasHadRules, clients[session].requests[record].waitsSince != nil {
+                clients[session].channels[channel].retryAt = now.boot.advanced(
+                    milliseconds: retryMilliseconds)
+            }
         }
         setRefused(record, of: session, now: now, using: &services)
         return true
@@ -508,6 +523,11 @@ package struct Forwarding: ~Copyable {
             for record in refused {
                 clients[session].requests.set(.refused(since: now.boot), at: record)
             }
+            return []
+        }
+        if services.cluster.hasHadRules || clients[session].channels[channel].hasDetour,
+            !reroute(refused, in: channel, of: session, now: now, using: &services)
+        {
             return []
         }
         refused = passToChildren(

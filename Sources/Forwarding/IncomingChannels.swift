@@ -308,7 +308,8 @@ package struct IncomingChannels: ~Copyable {
 
     /// Refuses all of the channel's present attempt from `number` on.
     package mutating func refuse(
-        _ session: SessionIndex, from number: ForwardNumber, using services: inout LoopServices
+        _ session: SessionIndex, from number: ForwardNumber, isDetour: Bool = false,
+        using services: inout LoopServices
     ) {
         guard let channel = channels[session], number.attempt == channel.address.attempt,
             number.number < channel.refusedFrom ?? .max
@@ -316,7 +317,7 @@ package struct IncomingChannels: ~Copyable {
         services.statistics.channelRefusals += 1
         channels[session]?.refusedFrom = number.number
         channels[session]?.requests.removeAll { $0.number >= number.number }
-        services.outbox.sendRefusal(from: number, to: channel.address)
+        services.outbox.sendRefusal(from: number, isDetour: isDetour, to: channel.address)
     }
 
     /// The session of a channel.

@@ -22,6 +22,8 @@ struct OutgoingChannel {
     var retryAt = Instant.zero
     /// Whether it will only refuse because the node is to ask others, of which it has told.
     var goesOnAtOnce = false
+    /// Whether the refused requests of database 0 must go to its home shard.
+    var hasDetour = false
     /// When the last reply came that has overtaken none, a part of a long one, or word that the shard is busy.
     var lastReplyAt = Instant.zero
     /// The chunks of a reply that have come.

@@ -19,7 +19,7 @@ package struct UnansweredRequests: Sendable {
         /// The number of its reply in the session.
         package let sequence: UInt64
         package fileprivate(set) var group: GroupID
-        package let location: KeyLocation
+        package fileprivate(set) var location: KeyLocation
         package let isWrite: Bool
         /// The protocol of its reply.
         package let version: RESPVersion
@@ -79,6 +79,8 @@ package struct UnansweredRequests: Sendable {
 
     /// A split has given the request's slot to another shard.
     mutating func set(group: GroupID, at index: Int) { all[index].group = group }
+
+    mutating func set(slot: SlotID, at index: Int) { all[index].location.slot = slot }
 
     /// A refused request waits for something else than a leader: its time begins anew.
     mutating func restartWait(at index: Int, now: Instant) {

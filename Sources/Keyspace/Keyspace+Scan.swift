@@ -123,20 +123,6 @@ extension Keyspace {
     /// What a key costs that has to come from memory, in bytes worked on.
     private static let workForKey = 64
 
-    /// Searches about `limit` entries of a whole database for a name. Unlike a scan, it sees cache leases and expired keys.
-    package func findName(from cursor: ScanCursor, limit: Int, where matches: (Span<UInt8>) -> Bool)
-        -> (name: [UInt8]?, next: ScanCursor?)
-    {
-        precondition(isWhole, "a search of one table among \(tables.count)")
-        var name: [UInt8]?
-        let next = tables[0].scan(from: cursor.hash, limit: limit, secret: hashSecret) { entry in
-            if name == nil, !PartitionKey.isOne(entry.key), matches(entry.key) {
-                name = [UInt8](copying: entry.key)
-            }
-        }
-        return (name, next.map { ScanCursor(slot: SlotID(0), hash: $0) })
-    }
-
     /// Walks all keys, as ``scan(from:in:budget:filter:now:into:)`` walks some slots.
     package func scan(
         from cursor: ScanCursor, budget: inout ScanBudget, filter: ScanFilter, now: Int64,

@@ -12,10 +12,6 @@ extension CommandError {
         "CROSSSLOT Keys in request don't hash to the same slot: database 0 is sharded here "
             + "(plain.database0), so give the keys one tag, as in {tag}key, or use another database"
     )
-    package static let crossSlotOfSpreadKeys = CommandError(
-        "CROSSSLOT Keys in request don't hash to the same slot: a rule spreads some of them (see martlet spread). "
-            + "Use only keys without a rule, or only spread keys with one tag, as in cache:{tag}key"
-    )
     package static let keyOfPartition = CommandError(
         "ERR the key is one of those that the partitions of sharded streams have")
     package static let unknownFate = CommandError(

@@ -24,7 +24,7 @@ package struct LongRequest: Sendable {
 extension Replicas {
     /// Whether a request of so many bytes reaches the log in parts: each replica must be able to put them together.
     @inline(__always)
-    func isSentInParts(
+    package func isSentInParts(
         _ byteCount: Int, to shard: ShardIndex, using services: borrowing LoopServices
     ) -> Bool {
         byteCount > 2 * services.settings.partByteCount
@@ -34,7 +34,7 @@ extension Replicas {
     /// Whether a request must wait until the shard's long request is in the log: it is long itself, or comes from the
     /// same client. Not inlined: the hot path would copy the request's record to look at it.
     @inline(never)
-    func mustWaitForLongRequest(
+    package func mustWaitForLongRequest(
         _ session: SessionIndex, isLong: Bool, on shard: ShardIndex
     ) -> Bool {
         guard let first = shards[shard].longRequest?.operation.ticket.session else { return false }

@@ -13,7 +13,15 @@ extension Replicas {
     ) {
         let local = shards[shard].local
         for number in local.waitingReads.numbers {
-            guard let slot = local.waitingReads[number]?.slot, !kept.serves(slot) else { continue }
+            guard let waiter = local.waitingReads[number], case let slot = waiter.slot else {
+                continue
+            }
+            if kept.serves(slot),
+                services.executor.hasCustody(
+                    ofKept: waiter.request, on: shards[shard].ownedMachine, in: waiter.database)
+            {
+                continue
+            }
             let ticket = local.waitingReads.ticket(of: number)
             local.waitingReads.drop(number)
             guard let ticket else { continue }

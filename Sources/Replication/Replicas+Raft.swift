@@ -382,6 +382,7 @@ extension Replicas {
         for index in shards.indices where shards[index].isLeader && shards[index].kind == .shard {
             guard let machine = shards[index].machine, machine.spreadRules.version < rules.version,
                 machine.isReady, machine.level >= ApplyLevel.spreadRules,
+                !shards[index].hasLongSpreadRequest,
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
                 !shards[index].isHalted, !shards[index].isExpiring
             else { continue }
@@ -432,6 +433,11 @@ extension Replicas {
                         // A split can't be undone, so no power cut may undo it.
                         journal.syncOpenBatch()
                         shards[index].lifecycle.splitAppended(at: entry.index)
+                    } else if services.cluster.hasHadRules,
+                        services.settings.durability == .periodic,
+                        EntryPayload.mayHaveKeyLoan(entry)
+                    {
+                        journal.syncOpenBatch()
                     }
                 } else if entry.kind == .command,
                     (try? DirectoryCommand(decoding: entry.payload.array))?.changesReplicas == true

@@ -98,6 +98,15 @@ extension Replicas {
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
+        // A loan could take the keys during the round. A position in the log keeps the custody that admission has seen.
+        if services.cluster.spreads(location.database), !shards[shard].view.lacksRoom {
+            if services.connections[requester.session].roundReadCount > 0 {
+                return .wait(.round(shards[shard].group))
+            }
+            return shards[shard].view.isPaused
+                ? nil
+                : readAfterEntry(request, at: location, on: shard, for: requester, using: &services)
+        }
         switch shards[shard].raft.requestRead(now: now, into: &raftEffects) {
         case .now:
             handleRaftEffects(of: shard, now: now, using: &services)
@@ -221,6 +230,15 @@ extension Replicas {
             } else {
                 failRequest(ticket, slot: location.slot, of: shard, now: now, using: &services)
             }
+            return true
+        }
+        if services.cluster.hasHadRules, !isBound || context.waiter != nil,
+            !services.executor.hasCustody(
+                ofKept: [UInt8](copying: bytes), on: shards[shard].ownedMachine,
+                in: location.database)
+        {
+            if let number = context.waiter { endWaitOfRead(number, on: shard, using: &services) }
+            failRequest(ticket, slot: location.slot, of: shard, now: now, using: &services)
             return true
         }
         var frame = RequestFrame()

@@ -131,6 +131,7 @@ extension Replicas {
     @inline(never)
     package mutating func write(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        terms: WriteTerms = WriteTerms(),
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
         if let error = services.sizeError(request, row: row) {
@@ -200,7 +201,7 @@ extension Replicas {
             return waitForMemory(requester, now: now, using: &services)
         }
         let byteCount = request.bytes.count + growth
-        var isMemoryFull = false
+        var isMemoryFull = terms.isMemoryFull
         if byteCount >= view.certainRoom - memory.awaitedGrowth {
             let error = services.executor.memoryError(row, request)
             let room =
@@ -212,7 +213,7 @@ extension Replicas {
             if room == .coming, !view.lacksRoom {
                 return waitForMemory(requester, now: now, using: &services)
             }
-            isMemoryFull = room != .there
+            if room != .there { isMemoryFull = true }
             if room == .lacking || room == .overQuota, let error {
                 // It may be done already. Then its replies are kept, and can be looked up soon.
                 if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
@@ -253,7 +254,11 @@ extension Replicas {
         if services.executor.table.rows[row].mayRunScript {
             appendScriptTerms(isMemoryFull: isMemoryFull, to: shard, using: &services)
         }
-        append(request.bytes, at: location, to: shard, operation, using: &services)
+        append(
+            request.bytes, at: location, kind: terms.kind, to: shard, operation, using: &services)
+        if terms.kind == .chainHead {
+            shards[shard].open.chainSession = Int32(requester.session.rawValue)
+        }
         shards[shard].open.growth += growth
         memory.awaitedGrowth += byteCount
         return .accepted
@@ -412,7 +417,7 @@ extension Replicas {
     }
 
     @inline(__always)
-    func isBehindOwnWrite(
+    package func isBehindOwnWrite(
         _ session: SessionIndex, _ shard: ShardIndex, _ services: borrowing LoopServices
     ) -> Bool {
         services.connections[session].lastWrite(to: shard)

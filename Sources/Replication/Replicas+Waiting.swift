@@ -22,6 +22,12 @@ extension Replicas {
         at location: KeyLocation, on shard: ShardIndex, for ticket: ReplyTicket, now: Moment,
         using services: inout LoopServices
     ) {
+        if wait.isDetour {
+            return add(
+                .detour(
+                    ticket, shard, keys: shards[shard].ownedMachine.discovery.keys,
+                    dropsChain: false))
+        }
         let local = shards[shard].local
         let number = local.waitingReads.add(request, row: row, wait, at: location, services)
         let place = WaitingPlace(shard: shard, number: number, isRead: true)

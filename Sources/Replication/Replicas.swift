@@ -417,7 +417,9 @@ package struct Replicas: ~Copyable {
 /// none.
 package enum ReplicaEvent: Sendable {
     /// A forwarded request was certainly not done, and may be sent again.
-    case notDone(ReplyTicket)
+    case notDone(ReplyTicket, isDetour: Bool = false)
+    /// The same for a request that needs keys of other shards. `dropsChain`: whether the requests chained to it are dropped too.
+    indirect case detour(ReplyTicket, ShardIndex, keys: [[UInt8]], dropsChain: Bool)
     /// A request waits until it can be served. If it must be asked again, then as `request`, or as it came.
     case waits(ReplyTicket, request: [UInt8]?, number: UInt64?)
     /// A shard has done its part of a gather.

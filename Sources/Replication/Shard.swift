@@ -58,6 +58,8 @@ package struct Batch: Sendable {
     var isEvicting = false
     /// Whether one of the commands is a part of a long request, or has it run.
     var hasPart = false
+    /// The session of its last ``EntryCommandKind/chainHead``; -1 for none.
+    package var chainSession: Int32 = -1
     /// Whether the growth of one of the writes is only estimated, and which databases have an ``EntryBudget``.
     var hasEstimate = false
     var budgeted = DatabaseMask()
@@ -186,7 +188,7 @@ package struct Shard: ~Copyable {
     /// A request whose parts are still to be proposed.
     package var longRequest: LongRequest?
     /// The number of the last operation whose reply has been decided.
-    private(set) var resolvedOperation: UInt64 = 0
+    package private(set) var resolvedOperation: UInt64 = 0
     /// The entry of the last batch that was decided or given up: an operation whose reply has been
     /// decided is in it or before it, or nowhere.
     var resolvedIndex = LogIndex.zero
@@ -425,6 +427,9 @@ package struct Shard: ~Copyable {
         }
         return found
     }
+
+    /// Whether a request of database 0 is admitted and not yet in the log. Nothing that changes custody may overtake it.
+    package var hasLongSpreadRequest: Bool { longRequest?.operation.location.database == .whole(0) }
 
     /// Whether something is still to become an entry.
     var hasToPropose: Bool { @inline(__always) get { !open.isEmpty || longRequest != nil } }

@@ -90,6 +90,8 @@ extension StateMachine {
         }
         run(&keyspace, .sharded)
         for (number, database) in numberedDatabases.enumerated() {
+            // A borrowed work queue could write to dead letters that are not borrowed.
+            if number == 0, ledger.hasOpenLoan { continue }
             run(&database.keyspace, .whole(number))
         }
         return step
@@ -201,6 +203,7 @@ extension StateMachine {
             if checksOwnership {
                 bytes.append(ShardHead.spreadRulesMark)
                 bytes.append(sized: spreadRules.text)
+                ledger.encode(into: &bytes)
             }
             if hasCounts { subscriberCounts.encode(into: &bytes) }
             return bytes

@@ -26,8 +26,8 @@ extension StateMachine {
         // Nothing is evicted or sampled until the counts are right again.
         local?.memory.databases.removeAll()
         heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
-        if spreadRules.isActive { heir?.spreadKeys = WholeSplit() }
-        child.spreadRules = spreadRules
+        if spreadRules.isActive || !ledger.isEmpty { heir?.spreadKeys = WholeSplit() }
+        (child.spreadRules, child.ledger) = (spreadRules, ledger.split(off: upper))
     }
 
     /// Goes on for about so many keys.
@@ -37,11 +37,15 @@ extension StateMachine {
         guard var heir else { return true }
         defer { self.heir = heir }
         if let split = heir.spreadKeys {
-            let (rules, upper) = (spreadRules, heir.machine.slots)
+            let (rules, upper, isHome) = (spreadRules, heir.machine.slots, isHome)
             let isDone = split.advance(
                 from: &numberedDatabases[0].keyspace,
                 into: &heir.machine.numberedDatabases[0].keyspace, limit: keyCount
-            ) { upper.serves(StagingKey.matches($0) ? SlotID(key: $0) : rules.slot(of: $0)) }
+            ) {
+                upper.serves(
+                    !isHome || StagingKey.matches($0)
+                        ? SlotID(key: $0) : rules.placement(of: $0).destination)
+            }
             if isDone { heir.spreadKeys = nil }
             return false
         }
@@ -56,7 +60,8 @@ extension StateMachine {
             swap(&own.keyspace, &given.keyspace)
         }
         child.compactLimits = compactLimits
-        (child.slots, child.spreadRules) = (heir.slots, spreadRules)
+        (child.slots, child.spreadRules, child.ledger) = (heir.slots, spreadRules, heir.ledger)
+        child.suspendExpiryOfFrozenKeys()
         child.waiters = waiters.heir()
         (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)

@@ -33,6 +33,13 @@ package final class StateMachine {
     package private(set) var checksOwnership = false
     /// Why ``KeyOwnership`` last ended a script. It is kept here because the script may finish on a worker thread.
     var scriptRefusal: CommandError?
+    /// Part of the replicated state.
+    package internal(set) var ledger = KeyLedger()
+    /// Of the running request.
+    package var discovery = KeyDiscovery()
+    package internal(set) var transactionUndo: TransactionUndo?
+    /// Whether the entry's ``EntryCommandKind/chained`` requests are dropped, up to its next ``EntryCommandKind/chainHead``.
+    package var isChainBroken = false
 
     private func findHeldDatabases() {
         // A replica that is given up serves none, and still has their memory to free.
@@ -168,6 +175,7 @@ package final class StateMachine {
     package func install(_ reader: SnapshotFileReader) {
         dropHeir()
         reader.finish(into: self)
+        suspendExpiryOfFrozenKeys()
         (budget, grant) = (EntryBudget(), nil)
         mayHaveGarbage = true
         (isLoading, isReady) = (false, true)
@@ -184,7 +192,7 @@ package final class StateMachine {
         dropHeir()
         directory = DirectoryState()
         slots = ServedSlots()
-        spreadRules = SpreadRules()
+        (spreadRules, ledger) = (SpreadRules(), KeyLedger())
         waiters = WaiterQueue()
         lastToken = 0
         level = ApplyLevel.first
@@ -217,7 +225,7 @@ package final class StateMachine {
             slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
             ^ subscriberCounts.stateHash
         hash ^= outbox.stateHash ^ relayMarks.stateHash
-        if checksOwnership { hash ^= SplitMix64.mix(spreadRules.version << 16) }
+        if checksOwnership { hash ^= SplitMix64.mix(spreadRules.version << 16) ^ ledger.stateHash }
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
         if scriptClock.lastLogged != 0 {
             hash ^= SplitMix64.mix(~UInt64(bitPattern: scriptClock.lastLogged))

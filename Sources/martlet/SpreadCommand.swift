@@ -1,3 +1,4 @@
+import Admin
 import ArgumentParser
 import Backup
 
@@ -6,18 +7,24 @@ struct SpreadCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "spread", abstract: "Spread key prefixes of database 0 over all nodes.",
         discussion: """
-            Without --add or --remove, it lists the prefixes. A rule can change only while its prefix has no keys. \
-            A transaction or script can use several spread keys only if they share a hash tag; \
-            martlet cluster prefixes shows which prefixes are suitable.
+            Without options, it lists the prefixes. The cluster moves the keys while clients keep working, and continues \
+            if this command is interrupted. martlet cluster prefixes shows which prefixes are suitable.
             """)
 
     @Option(
         help: ArgumentHelp(
-            "Spread the keys that begin with this text; repeatable.", valueName: "prefix"))
+            "Spread the keys that begin with this text, or all for '*'; repeatable.",
+            valueName: "prefix"))
     var add: [String] = []
 
     @Option(help: ArgumentHelp("Remove a rule; repeatable.", valueName: "prefix"))
     var remove: [String] = []
+
+    @Flag(help: "Undo the move that is under way.")
+    var cancel = false
+
+    @Flag(help: "Return once the move has started.")
+    var detach = false
 
     @OptionGroup var options: ClusterAccessOptions
 
@@ -25,20 +32,31 @@ struct SpreadCommand: ParsableCommand {
         guard !add.contains(where: remove.contains) else {
             throw CommandFailure(.usage, "--add and --remove name the same prefix")
         }
-        guard let rules = try SpreadEditor.run(options.access(), adding: add, removing: remove)
+        let isChange = !add.isEmpty || !remove.isEmpty
+        guard !cancel || !isChange else {
+            throw CommandFailure(.usage, "--cancel can't be combined with --add or --remove")
+        }
+        let wish: SpreadEditor.Wish =
+            cancel ? .cancel : isChange ? .change(adding: add, removing: remove) : .list
+        guard
+            let status = try SpreadEditor.run(
+                options.access(), wish, report: detach ? nil : options.reporter(Self.progress))
         else {
             let text = "every key of database 0 is spread, because plain.database0 is \"sharded\""
-            guard remove.isEmpty else { throw CommandFailure(.usage, text) }
+            guard remove.isEmpty, !cancel else { throw CommandFailure(.usage, text) }
             return Console.print(text)
         }
-        Console.print("spread prefixes: \(text(of: rules.prefixes))")
-        guard let goal = rules.unfinished else { return }
         Console.print(
-            "unfinished change to: \(text(of: goal))\nIts prefixes answer TRYAGAIN. If its command has ended, "
-                + "run that again, or the opposite one to cancel it.")
+            "spread prefixes: \(status.prefixes.isEmpty ? "(none)" : status.prefixes.joined(separator: " "))"
+        )
+        if status.percentDone != nil { Console.print(Self.progress(status)) }
     }
 
-    private func text(of prefixes: [String]) -> String {
-        prefixes.isEmpty ? "(none)" : prefixes.joined(separator: " ")
+    private static func progress(_ status: SpreadEditor.Status) -> String {
+        let text =
+            "moving: \(status.percentDone ?? 100) % done, \(counted(status.movedCount, "key")) so far"
+        return status.obstacle.map {
+            "\(text); waiting (\($0)): fix that, or run martlet spread --cancel"
+        } ?? text
     }
 }

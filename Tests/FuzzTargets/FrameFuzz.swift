@@ -116,6 +116,8 @@ enum FrameFuzz {
                     bytes[(start + 9)...] == body[start + 9..<bytes.count],
                     "a chunk at \(start) is written otherwise")
                 continue
+            case .detour(let key, let place):
+                ForwardFrame.append(refusalFrom: place, isDetour: true, of: key, to: &bytes)
             case .refusal(let key, let place):
                 ForwardFrame.append(refusalFrom: place, of: key, to: &bytes)
             case .waits(let key, let place, let waiter, let range):

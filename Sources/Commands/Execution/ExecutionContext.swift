@@ -186,6 +186,10 @@ package struct CommandReport: Sendable {
         package var request: [UInt8]?
         /// See ``WaiterQueue/Waiter/line``.
         package var line: UInt64
+
+        /// Not a wait: a script was rolled back for keys that its shard lacks, and its request must be sent again.
+        package static var detour: Self { Self(milliseconds: -1, request: nil, line: 0) }
+        package var isDetour: Bool { milliseconds < 0 }
     }
 
     /// Counts work that is the same on all replicas.

@@ -6,7 +6,7 @@ extension ExecutionContext {
 
     /// Looks `key` up in order to use it.
     @inline(never)
-    mutating func locate(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
+    package mutating func locate(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
         locateInPlace(key, in: keyspace)
     }
 

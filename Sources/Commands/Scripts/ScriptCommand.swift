@@ -12,6 +12,8 @@ package enum ScriptCommand: Equatable, Sendable {
     /// A shard's part of `SCRIPT`, and of `FUNCTION`: see ``StoreRequests``.
     case scripts
     case functions
+    /// No script, but it also needs more of the shard than a keyspace.
+    case keyLoan(KeyLoanStep)
     /// See ``ScriptDelivery``.
     case probe
     case keep

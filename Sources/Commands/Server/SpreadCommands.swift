@@ -1,11 +1,11 @@
 import Primitives
 
-/// The requests of `martlet spread`; docs/internals/requests.md has their protocol.
+/// The requests of `martlet spread`; docs/internals/spread.md has their protocol.
 enum SpreadCommands {
     static let rows: [Command] = [
         Command(
-            "SPREAD.CHECK slot:integer cursor:integer rules",
-            "For `martlet spread`: searches a shard for keys that changing rules would relocate.",
+            "SPREAD.CHECK slot:integer",
+            "For `martlet spread`: returns a shard's rules, and the progress of a move.",
             since: "0.4.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
             level: ApplyLevel.spreadRules, does: .server(.long), rights: .readsAll,
             body: .session(.spreadCheck)),

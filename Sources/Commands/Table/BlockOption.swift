@@ -77,6 +77,12 @@ package struct BlockOption: Sendable {
         return Self.encode(words)
     }
 
+    /// Whether the request has the least time that ``shorten(_:by:)`` leaves.
+    package func isUsedUp(in request: borrowing Request) -> Bool {
+        guard let index = index(in: request) else { return false }
+        return request[index].equalsIgnoringCase(text: options.isEmpty ? "1e-3" : "1")
+    }
+
     /// A request with `BLOCK` as one that doesn't ask to wait.
     package func remove(from request: borrowing Request) -> [UInt8] {
         var words = Self.words(of: request)

@@ -11,7 +11,7 @@ import RESP
 /// watch-keys              UInt16 slot · each key
 /// exec-read, exec-write, exec-growing
 ///                         UInt16 slot, UInt32 count of watched keys
-///                         · each watched key behind UInt64 index, UInt8 whether it was there
+///                         · each watched key behind UInt64 index, UInt8 0 if it was absent, else 1 or 2 (`SpreadWatch`)
 ///                         · each queued command behind a 1, or its reply behind a 2; behind a 3 one that must not
 ///                           fail; the first may be a `ONCE` behind a 4 if the client speaks RESP2, else behind a 5;
 ///                           behind a 6, from level 10 on, UInt64 hash and reply of a command that the ACL has denied
@@ -79,6 +79,13 @@ package enum TransactionRequest {
             return true
         }
         return try checkWatched(keyspace, request, &context, &reply)
+    }
+
+    /// The first half of ``peek``.
+    package static let peekOnce: PeekBody = {
+        keyspace, request, context, reply throws(CommandError) in
+        guard let once = try OnceCommand(of: request) else { return false }
+        return try once.answerAgain(request, keyspace, &context, &reply)
     }
 
     /// Answers null if a watched key has changed; else nothing is answered yet.
@@ -188,10 +195,10 @@ extension [UInt8] {
     }
 
     /// Appends a word that holds a watched key.
-    package mutating func append(watched key: [UInt8], wasPresent: Bool, after index: UInt64) {
+    package mutating func append(watched key: [UInt8], presence: UInt8, after index: UInt64) {
         append(header: "$", Int64(key.count + 9))
         append(littleEndian: index)
-        append(wasPresent ? 1 : 0)
+        append(presence)
         append(contentsOf: key)
         append(littleEndian: lineEnd)
     }

@@ -156,7 +156,8 @@ extension LoopCore {
                     from: ChannelAddress(
                         key: key, origin: origin, incarnation: reader.incarnation, attempt: 0),
                     now: now)
-            case .reply, .refusal, .waits, .sharded, .news, .busy, .verdict, .receipt, .position:
+            case .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict, .receipt,
+                .position:
                 services.statistics.badFrames += 1
             }
         }

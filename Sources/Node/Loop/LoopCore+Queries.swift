@@ -445,6 +445,7 @@ extension LoopCore {
 
     @inline(never)
     private mutating func gatherReplies(of carrier: SessionIndex, now: Moment) {
+        if courier.owns(carrier) { return receiveLoanReplies(of: carrier, now: now) }
         if announcements.takeReplies(of: carrier, now: now.boot, using: &services) { return }
         if let relayed = relay.takeReply(of: carrier, now: now.boot, using: &services) {
             for (group, number) in relayed {

@@ -444,6 +444,9 @@ extension LoopCore {
         guard let shard = replicas.shard(of: slot),
             !mayForward || request.bytes.count < replicas.memory.obtainable,
             replicas.servesAnyKey(shard, now: now),
+            !services.cluster.hasHadRules
+                || keyGate.isClear(
+                    request[1], in: database, of: index, on: shard, replicas, services),
             !mayForward || beginRequestHere(of: index, on: shard)
         else { return nil }
         if requester.sequence == nil { services.statistics.commands += 1 }

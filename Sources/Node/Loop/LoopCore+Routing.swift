@@ -1,3 +1,5 @@
+import NodeProtocol
+import Replication
 import Commands
 import Forwarding
 import Keyspace
@@ -112,8 +114,7 @@ extension LoopCore {
         // The client's node chooses the slot, and the shard checks it.
         let verdict =
             services.cluster.spreads(database) && shardSlot == nil
-            ? services.executor.table.rows[found].slot(
-                of: request, by: services.cluster.spreadRules, else: nil)
+            ? spreadSlot(of: request, found)
             : services.executor.table.rows[found].slot(
                 of: request, in: database, else: shardSlot, hint: hint)
         switch verdict {
@@ -127,6 +128,11 @@ extension LoopCore {
             return send(
                 request, found, isWrite: kind.isWrite,
                 at: KeyLocation(slot: slot, database: database), for: requester, now: now)
+        case .crossSlot where !database.isSharded && services.executor.table.rows[found].isBlocking:
+            return services.refuse(
+                requester,
+                services.executor.refusal(
+                    ofBlocking: request, found, by: services.cluster.spreadRules))
         case .crossSlot
         where services.connections[index].isStandaloneClient && shardSlot == nil:
             return splitBySlot(request, row: found, from: index, now: now)
@@ -137,6 +143,17 @@ extension LoopCore {
             }
             return publish(request, found, message, for: requester, now: now)
         }
+    }
+
+    /// The home shard serves a command across slots, unless it is scattered or would block.
+    @inline(never)
+    private func spreadSlot(of request: borrowing Request, _ row: Int) -> SlotVerdict {
+        let command = services.executor.table.rows[row]
+        let verdict = command.slot(of: request, by: services.cluster.spreadRules, else: nil)
+        guard verdict == .crossSlot, command.splitting == nil,
+            !command.isBlocking || !services.executor.table.mayWait(request, row)
+        else { return verdict }
+        return .one(SpreadRules.homeSlot)
     }
 
     /// Does a request that is no command's: another loop or node may send a transaction, a script with rights, or what it
@@ -159,9 +176,14 @@ extension LoopCore {
                 ofNodeRequest: request, found, from: requester.session)
         {
             row = found
+            let isOfLoan = services.executor.table.rows[found].loanStep != nil
+            guard !isOfLoan || services.cluster.hasHadRules else {
+                return waitForLeader(.directory, for: requester, now: now)
+            }
             return send(
                 request, found, isWrite: services.executor.table.rows[found].kind.isWrite,
-                at: KeyLocation(sharded: slot), for: requester, now: now)
+                at: KeyLocation(slot: slot, database: isOfLoan ? SpreadRules.database : .sharded),
+                for: requester, now: now)
         }
         if UnknownCommand.isWebRequest(request[0]) {
             return closeBrowser(requester.session, now: now)
@@ -210,6 +232,13 @@ extension LoopCore {
         if replicas.shards[shard].loan != nil {
             return holdBack(request, from: shard, for: requester, now: now)
         }
+        var terms = WriteTerms()
+        if services.cluster.hasHadRules,
+            let disposition = enterGate(
+                request, row, at: location, on: shard, for: requester, terms: &terms, now: now)
+        {
+            return disposition
+        }
         let found = replicas.shardedStream(
             in: request, row, at: location, on: shard, using: services)
         if let found {
@@ -242,15 +271,21 @@ extension LoopCore {
         if !isWrite, replicas.isPartlyApplied(shard), !view.isPaused, !view.lacksRoom,
             row == services.executor.table.row(of: .watch)
         {
-            return replicas.readAfterEntry(
+            let disposition = replicas.readAfterEntry(
                 request.bytes, at: location, on: shard, for: requester, using: &services)
+            if services.cluster.hasHadRules {
+                leaveGate(disposition, of: requester.session, on: shard)
+            }
+            return disposition
         }
         let disposition =
             isWrite
             ? replicas.write(
-                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+                request, row, at: location, on: shard, terms: terms, for: requester, now: now,
+                using: &services)
             : replicas.read(
                 request, row, at: location, on: shard, for: requester, now: now, using: &services)
+        if services.cluster.hasHadRules { leaveGate(disposition, of: requester.session, on: shard) }
         if isWrite, services.executor.table.rows[row].isBlocking, case .accepted? = disposition,
             services.executor.table.mayWait(request, row)
         {
@@ -352,9 +387,12 @@ extension LoopCore {
         if let error = services.sizeError(request, row: row) {
             return services.refuse(requester, error)
         }
-        if services.cluster.spreads(location.database), requester.sequence == nil,
+        if services.cluster.hasHadRules, location.database == SpreadRules.database,
+            requester.sequence == nil,
             !services.connections[requester.session].beginRequest(
-                isSpread: location.slot != SpreadRules.homeSlot)
+                on: location.slot == SpreadRules.homeSlot
+                    ? .home
+                    : services.executor.table.rows[row].mayRunScript ? .scriptAtOwner : .owner)
         {
             return .wait(.replies)
         }
@@ -529,10 +567,15 @@ extension LoopCore {
                 let requests = forwarding.requestsToResend(
                     of: index, channel, now: now, using: &services)
                 for record in requests {
-                    guard resend(record, of: index, now: now) else { break }
+                    guard resend(record, of: index, now: now),
+                        !forwarding.hasDetour(of: index, channel)
+                    else { break }
                 }
             }
             forwarding.endResending(of: index, using: &services)
+            if Swift.exchange(&forwarding.hasRerouted, with: false) {
+                services.outbox.post(.continueApplying, to: .loop(services.settings.loopIndex))
+            }
         }
     }
 

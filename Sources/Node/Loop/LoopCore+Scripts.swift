@@ -17,8 +17,10 @@ extension LoopCore {
         if services.connections[index].isPublishing { return .wait(.replies) }
         if let use = scriptUse(of: request, row, from: index, now: now), !use.hasText,
             let group = services.cluster.directory.shard(of: location.slot),
-            scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group),
-            let disposition = deliver([use], to: [location.slot], row: row, for: index, now: now)
+            scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group)
+                || services.cluster.hasSpreadKeys,
+            let disposition = deliver(
+                [use], to: slots(ofScriptAt: location), row: row, for: index, now: now)
         {
             return disposition
         }
@@ -27,6 +29,14 @@ extension LoopCore {
             for: requester, now: now)
         scriptCache.note(disposition, of: index)
         return disposition
+    }
+
+    /// A script on spread keys may take a detour to the home shard.
+    func slots(ofScriptAt location: KeyLocation) -> [SlotID] {
+        guard let home = location.database.slot, home != location.slot else {
+            return [location.slot]
+        }
+        return [location.slot, home]
     }
 
     /// The script that a client's request runs, if the ``ScriptCache`` may have it. A text is added to the cache.

@@ -1,3 +1,4 @@
+import Commands
 import Forwarding
 package import Journal
 import Lua
@@ -35,6 +36,10 @@ package struct LoopCore: ~Copyable {
     var scriptCache = ScriptCache()
     var subscribers = Subscribers()
     var relay = MessageRelay()
+    var keyGate = KeyGate()
+    /// While this loop leads the home shard of spread keys.
+    var borrower: KeyBorrower?
+    var courier = KeyBorrower.Courier()
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
     var migrator: ClientMigrator
@@ -168,7 +173,9 @@ package struct LoopCore: ~Copyable {
         resendRefused(now: now)
         resumeSuspended(now: now)
         // A client's next requests may have waited for a fan-out, or for a confirmation.
-        while gatherReplies(now: now) || exchangeMessages(now: now) {
+        while gatherReplies(now: now) || exchangeMessages(now: now)
+            || services.cluster.hasHadRules && advanceLoans(now: now)
+        {
             resendRefused(now: now)
             resumeSuspended(now: now)
         }
@@ -277,7 +284,16 @@ package struct LoopCore: ~Copyable {
     mutating func takeReplicaEvents(now: Moment) {
         for event in replicas.takeEvents() {
             switch event {
-            case .notDone(let ticket): requestNotDone(ticket, now: now)
+            case .notDone(let ticket, let isDetour):
+                requestNotDone(ticket, isDetour: isDetour, now: now)
+            case .detour(let ticket, let shard, let keys, let dropsChain):
+                if keyGate.allowsDetour(
+                    of: ticket, on: shard, keys: keys, dropsChain: dropsChain, now: now.boot)
+                {
+                    requestNotDone(ticket, isDetour: true, now: now)
+                } else {
+                    services.fail(ticket, CommandError.outOfCustody.text)
+                }
             case .waits(let ticket, let request, let number):
                 requestWaits(ticket, request ?? [], number, now: now)
             case .waited(let number, let followerCount?):
@@ -295,13 +311,15 @@ package struct LoopCore: ~Copyable {
     }
 
     /// A forwarded request was certainly not done.
-    private mutating func requestNotDone(_ ticket: ReplyTicket, now: Moment) {
+    private mutating func requestNotDone(_ ticket: ReplyTicket, isDetour: Bool, now: Moment) {
         guard let index = services.connections.session(ticket.session) else { return }
         if case .channel = services.connections[index].origin {
-            incoming.refuse(index, from: ForwardNumber(sequence: ticket.sequence), using: &services)
+            incoming.refuse(
+                index, from: ForwardNumber(sequence: ticket.sequence), isDetour: isDetour,
+                using: &services)
         } else if services.connections[index].blocking.isCancelledRequest(ticket.sequence) {
             services.withdraw(ticket)
-        } else if !forwarding.notDone(ticket, now: now, using: &services) {
+        } else if !forwarding.notDone(ticket, isDetour: isDetour, now: now, using: &services) {
             services.fail(ticket, "TRYAGAIN the shard changed its leader; nothing was done")
         }
     }

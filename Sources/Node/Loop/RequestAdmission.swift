@@ -66,7 +66,8 @@ extension RequestAdmission {
         guard services.connections[session].forwardsToPeers else { return true }
         let database = services.connections[session].database
         return database.isSharded
-            ? services.cluster.shardedStreams.isEmpty : !services.cluster.spreads(database)
+            ? services.cluster.shardedStreams.isEmpty
+            : !services.cluster.hasHadRules || database != .whole(0)
     }
 
     /// The same for a whole run, whatever its commands.

@@ -1,3 +1,4 @@
+import Replication
 import Commands
 import NodeProtocol
 import Primitives
@@ -73,9 +74,18 @@ extension LoopCore {
             return services.refuse(requester, replicas.haltError(of: shard, using: services))
         }
         if command == .backupWrite {
-            return replicas.write(
+            var terms = WriteTerms()
+            let isGated = services.cluster.hasHadRules && replicas.shards[shard].loan == nil
+            if isGated,
+                let disposition = enterGate(
+                    request, row, at: location, on: shard, for: requester, terms: &terms, now: now)
+            {
+                return disposition
+            }
+            let disposition = replicas.write(
                 request, row, at: location, on: shard, for: requester, now: now, using: &services)
-                ?? waitForLeader(group, for: requester, now: now)
+            if isGated { leaveGate(disposition, of: requester.session, on: shard) }
+            return disposition ?? waitForLeader(group, for: requester, now: now)
         }
         // A leader that doesn't know yet of the next one may lack what that one has acknowledged.
         let arrival = services.connections.arrival(
@@ -84,14 +94,9 @@ extension LoopCore {
             return waitForLeader(group, for: requester, now: now)
         }
         if command == .spreadCheck {
-            guard let cursor = request.integer(2).flatMap(UInt64.init(exactly:)),
-                let rules = SpreadRules(text: request.text(3))
-            else { return services.refuse(requester, .syntax) }
-            let machine = replicas.shards[shard].ownedMachine
-            services.executor.workInTurn += 1 << 20
+            let (machine, mover) = (replicas.shards[shard].ownedMachine, borrower?.mover)
             return services.answer(requester) {
-                machine.search(
-                    for: rules, at: location.slot, from: cursor, into: &$0.connections.writer)
+                SpreadCommand.check(machine, at: location.slot, mover, into: &$0.connections.writer)
             }
         }
         let reply = services.connections.beginReply(to: requester)

@@ -1,3 +1,4 @@
+import Topology
 import Commands
 import Primitives
 import RESP
@@ -218,6 +219,11 @@ extension LoopCore {
             )
         case .save: return CommandError("ERR Command not allowed inside a transaction")
         case .flushall, .flushdb, .dbsize, .keys, .scan, .randomkey:
+            if isStandaloneClient,
+                let rule = services.cluster.spreadRules.prefix(overlapping: Span())
+            {
+                return .unservable("'\(name)' can't be queued while keys are spread", rule: rule)
+            }
             return CommandError(
                 "ERR '\(name)' can't be queued here: it concerns several shards, and a transaction one"
             )
@@ -289,9 +295,10 @@ extension LoopCore {
             guard services.connections[index].transaction.isMade else { return .wait(.turn) }
         }
         if services.connections[index].transaction.needsScripts,
-            let slot = services.connections[index].transaction.destination?.slot,
+            let location = services.connections[index].transaction.destination,
             let disposition = deliver(
-                services.connections[index].transaction.neededScripts, to: [slot], row: row,
+                services.connections[index].transaction.neededScripts,
+                to: slots(ofScriptAt: location), row: row,
                 for: index, now: now)
         {
             return disposition
@@ -517,8 +524,10 @@ extension LoopCore {
         }
         return send(
             request, row, isWrite: services.executor.table.rows[row].kind.isWrite,
+            // A detour changes the slot of the channel, and not that in the request.
             at: KeyLocation(
-                slot: slot, database: services.connections[requester.session].database),
+                slot: services.connections[requester.session].shardSlot ?? slot,
+                database: services.connections[requester.session].database),
             for: requester, now: now)
     }
 

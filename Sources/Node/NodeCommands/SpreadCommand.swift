@@ -6,8 +6,21 @@ import Sessions
 import ShardState
 import Topology
 
-/// `SPREAD.SET`. The metadata accepts only a successor of its rules, which serializes concurrent changes.
+/// The requests of `martlet spread`.
 enum SpreadCommand {
+    /// Answers with the shard's rules and the end of the slot's range. From the home shard, the count of moved keys and a move's
+    /// obstacle follow.
+    static func check(
+        _ machine: StateMachine, at slot: SlotID, _ mover: KeyMover?, into reply: inout ReplyWriter
+    ) {
+        reply.array(4)
+        reply.bulk(machine.spreadRules.text)
+        reply.integer(Int(machine.slots.lastSlot(ofRangeWith: slot).rawValue))
+        reply.integer(mover?.movedCount ?? 0)
+        reply.bulk(mover?.obstacle ?? "")
+    }
+
+    /// The metadata accepts only a successor of its rules, which serializes concurrent changes.
     static func set(
         _ request: borrowing Request, from index: SessionIndex, _ eviction: EvictionRules,
         _ services: borrowing LoopServices
@@ -16,7 +29,8 @@ enum SpreadCommand {
         guard let rules = SpreadRules(text: request.text(1)) else {
             throw CommandError("ERR malformed rules: use martlet spread to change them")
         }
-        if rules.isChanging, rules.prefixes.isEmpty, eviction[SpreadRules.database].quota > 0 {
+        if rules.isActive, !services.cluster.hasSpreadKeys, eviction[SpreadRules.database].quota > 0
+        {
             throw CommandError(
                 "ERR database 0 has a quota in maxmemory-databases, of which keys without a rule would keep only half. "
                     + "Remove the quota, add the rule, and then set a suitable quota")

@@ -38,6 +38,6 @@ enum ApplyEvent {
     /// The key has more blocked writes than one command may serve.
     case waitersLeft(key: UInt64)
     case unblocked(UInt64, WaiterQueue.Waiter?, ReplyTicket?, WaitEnding)
-    /// A new term or a split has ended the wait.
+    /// A new term, a split or a change of custody has ended the wait.
     case dropped(UInt64, SlotID, ReplyTicket?)
 }

@@ -23,9 +23,24 @@ struct BlockedWrites {
         guard let wait = report.wait else { return }
         machine.forgetChanges(in: location.database)
         if local.audience.hasChangedKeys { local.audience.tellChangedKeys(by: nil) }
+        if wait.isDetour {
+            let dropsChain = machine.discovery.miss?.isReplicated == true
+            if dropsChain { machine.isChainBroken = true }
+            return detour(
+                ticket, tag: tag, keys: machine.discovery.keys, dropsChain: dropsChain, &host)
+        }
         let number = machine.waiters.add(request, row: row, wait, at: location, tag: tag, services)
         let place = WaitingPlace(shard: shard, number: number, isRead: false)
         services.onLoop { host.noteStart(of: wait, at: place, for: ticket, now: now, using: &$0) }
+    }
+
+    /// Reports a write that had no effect, and that its client's node must send to the home shard.
+    func detour(
+        _ ticket: ReplyTicket?, tag: RequestTag, keys: [[UInt8]], dropsChain: Bool,
+        _ host: inout some Host
+    ) {
+        if tag.isSet { local.receipts.addDropped(tag, at: index) }
+        if let ticket { host.add(.detour(ticket, shard, keys: keys, dropsChain: dropsChain)) }
     }
 
     /// Serves who waits for what a write has changed.
@@ -119,6 +134,13 @@ struct BlockedWrites {
     ) -> ChangedKeys? {
         guard let waiter = machine.waiters[number] else { return ChangedKeys() }
         let ticket = machine.waiters.ticket(of: number)
+        if machine.checksOwnership,
+            !services.executor.hasCustody(ofKept: waiter.request, on: machine, in: waiter.database)
+        {
+            dropWaiter(number)
+            report(.dropped(number, waiter.slot, ticket), &host, &services)
+            return ChangedKeys()
+        }
         context.begin(
             in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
         // It is a part of the write that serves it.
@@ -226,12 +248,20 @@ struct BlockedWrites {
             ) ?? [])
     }
 
-    /// Ends the waits for the selected slots. None of them was served, so their nodes ask again.
+    /// Ends the waits for the selected slots, and for keys without custody. None of them was served, so their nodes ask again.
     func drop(
         _ host: inout some Host, _ services: inout some Services, where isDropped: (SlotID) -> Bool
     ) {
         for number in machine.waiters.numbers {
-            guard let slot = machine.waiters[number]?.slot, isDropped(slot) else { continue }
+            guard let waiter = machine.waiters[number], case let slot = waiter.slot else {
+                continue
+            }
+            if !isDropped(slot),
+                services.executor.hasCustody(
+                    ofKept: waiter.request, on: machine, in: waiter.database)
+            {
+                continue
+            }
             let ticket = machine.waiters.ticket(of: number)
             dropWaiter(number)
             report(.dropped(number, slot, ticket), &host, &services)

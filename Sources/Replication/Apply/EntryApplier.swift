@@ -120,7 +120,10 @@ struct EntryApplier {
         let (row, ticket, tag) = (suspended.row, suspended.ticket, suspended.tag)
         let location = KeyLocation(slot: context.slot ?? SlotID(0), database: context.database)
         if let wait = context.report.wait {
-            if suspended.isRead {
+            if suspended.isRead, wait.isDetour {
+                blocked.detour(
+                    ticket, tag: .none, keys: machine.discovery.keys, dropsChain: false, &host)
+            } else if suspended.isRead {
                 let number = local.waitingReads.add(request, row: row, wait, at: location, services)
                 let place = WaitingPlace(shard: shard, number: number, isRead: true)
                 services.onLoop {
@@ -325,7 +328,7 @@ struct EntryApplier {
             applying.context.touchesKeys = services.touchesKeys(session)
             services.execute {
                 $0.write(
-                    plain: body, handsOut: handsOut, request, on: machine, &applying.context,
+                    plain: row, body, handsOut: handsOut, request, on: machine, &applying.context,
                     into: &$1)
             }
             if applying.context.report.isSuspended {
@@ -444,7 +447,7 @@ struct EntryApplier {
                     text: String(decoding: [UInt8](copying: bytes), as: UTF8.self))
             else { return applying.stopBeforeUnreadable() }
             guard machine.adopt(rules) else { break }
-            // A client that is blocked on a relocated key gets an error, because no write will reach it here.
+            // This drops the clients that are blocked on moving keys, because no write would reach them here.
             blocked.serve(
                 for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)
         case .eventClasses:
@@ -467,7 +470,12 @@ struct EntryApplier {
             blocked.endWait(number, ending, &applying.context, &host, &services)
         case .poison where services.settings.allowsDebug:
             preconditionFailure("entry \(index) of group \(group) is poison")
-        case .request, .joined, .flushDatabase, .poison:
+        case .chained where machine.isChainBroken:
+            blocked.detour(
+                applying.takeOperation(of: operations)?.ticket, tag: tag, keys: [],
+                dropsChain: true, &host)
+        case .request, .chainHead, .chained, .keyLoan, .joined, .flushDatabase, .poison:
+            if kind == .chainHead { machine.isChainBroken = false }
             let pending = applying.takeOperation(of: operations)
             writeCount += 1
             var isKnown = true
@@ -655,7 +663,8 @@ struct EntryApplier {
         services.executor.isForReceiptOnly = true
         services.read(row, request, on: machine, &context, for: nil)
         services.executor.isForReceiptOnly = false
-        guard !context.report.isSuspended, !services.writer.isTooLong else {
+        guard !context.report.isSuspended, !services.writer.isTooLong, context.report.wait == nil
+        else {
             services.executor.dropContinuation()
             return services.cancelReply(reply)
         }

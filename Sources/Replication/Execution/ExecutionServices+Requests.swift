@@ -80,7 +80,8 @@ extension ExecutionServices where Self: ~Copyable {
         }
         runTransaction(
             request, on: machine, &context, for: session,
-            comparesWatched: settings.fault != .watchedKeysComparedEarly, refusal: refusal)
+            isWrite: true, comparesWatched: settings.fault != .watchedKeysComparedEarly,
+            refusal: refusal)
         if executor.isForReceiptOnly { return }
         onLoop { $0.statistics.keyspaceHits += context.report.hits }
         onLoop { $0.statistics.keyspaceMisses += context.report.misses }
@@ -157,29 +158,33 @@ extension ExecutionServices where Self: ~Copyable {
     /// others run.
     private mutating func runTransaction(
         _ request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext,
-        for session: SessionIndex?, comparesWatched: Bool = true, refusal: CommandError? = nil
+        for session: SessionIndex?, isWrite: Bool = false, comparesWatched: Bool = true,
+        refusal: CommandError? = nil
     ) {
         context.mayWait = false
+        let hasRules = machine.checksOwnership && context.database == .whole(0)
+        defer { if hasRules { executor.endTransactionUndo(on: machine, &context) } }
         do throws(CommandError) {
             guard let queued = TransactionRequest.queued(in: request) else {
                 throw .unreadableTransaction
             }
             if executor.continuation.transaction == nil {
-                if machine.checksOwnership {
-                    try executor.checkOwnership(
+                var needsUndo = false
+                if hasRules {
+                    let hasScript = try executor.checkOwnership(
                         executor.table.row(of: .write), request, on: machine, &context)
-                }
-                let peek =
-                    settings.fault == .onceLookedUpEarly
-                    ? TransactionRequest.checkWatched : TransactionRequest.peek
-                if comparesWatched,
-                    try machine.dryRun(peek, request, &context, &writer)
-                {
-                    return
+                    needsUndo = isWrite && hasScript && machine.mayLackKeys
+                    if try SpreadWatch.peek(request, on: machine, &context, &writer) { return }
+                } else if comparesWatched {
+                    let peek =
+                        settings.fault == .onceLookedUpEarly
+                        ? TransactionRequest.checkWatched : TransactionRequest.peek
+                    if try machine.dryRun(peek, request, &context, &writer) { return }
                 }
                 // A repeated `ONCE` has got its replies by now.
                 if let refusal { throw refusal }
                 try checkConditions(queued, of: request, on: machine, &context)
+                if needsUndo { executor.beginTransactionUndo(on: machine, context) }
             }
             guard let once = try OnceCommand(of: request) else {
                 return run(queued, of: request, on: machine, &context, for: session)
@@ -210,7 +215,9 @@ extension ExecutionServices where Self: ~Copyable {
         let keep: WriteBody = { keyspace, request, context, reply throws(CommandError) in
             once.keep(reply.buffer.span.extracting(start...), to: request, in: &keyspace, &context)
         }
-        if !context.report.isSuspended {
+        if !context.report.isSuspended, context.report.wait == nil,
+            machine.transactionUndo?.hasAbortedScript != true
+        {
             try machine.write(keep, request, isHeard: machine.hasWaiters, &context, &writer)
         }
         writer.version = version
@@ -287,6 +294,9 @@ extension ExecutionServices where Self: ~Copyable {
                     writer.endElements(of: start)
                     return suspend(progress, replyFrom: replyStart, &context)
                 }
+                if machine.checksOwnership, endsEarly(on: machine, replyStart: start, &context) {
+                    return
+                }
                 progress.hits &+= context.report.hits
                 progress.misses &+= context.report.misses
                 progress.work &+= context.report.work
@@ -299,6 +309,27 @@ extension ExecutionServices where Self: ~Copyable {
         (context.report.hits, context.report.misses, context.report.work) = (
             progress.hits, progress.misses, progress.work
         )
+    }
+
+    /// Ends a transaction whose last command needs a detour, or has aborted its ``TransactionUndo``.
+    @inline(never)
+    private mutating func endsEarly(
+        on machine: StateMachine, replyStart: Int, _ context: inout ExecutionContext
+    ) -> Bool {
+        guard context.report.wait != nil || machine.transactionUndo?.hasAbortedScript == true else {
+            return false
+        }
+        let cause = [UInt8](copying: writer.buffer.span.extracting(writer.replyStart...))
+            .dropFirst().dropLast(2)
+        writer.endElements(of: replyStart)
+        writer.dropReply()
+        context.madeBeforeTransaction = nil
+        if context.report.wait == nil {
+            writer.error(
+                "EXECABORT Transaction discarded because of: \(String(decoding: cause, as: UTF8.self))"
+            )
+        }
+        return true
     }
 
     @inline(never)
@@ -361,7 +392,7 @@ extension ExecutionServices where Self: ~Copyable {
             // It is counted with ``CommandExecutor/workInTurn`` already.
             context.report.work = 0
         }
-        if context.report.isSuspended { return }
+        if context.report.isSuspended || context.report.wait != nil { return }
         spentByteCount += writer.replyByteCount
         if writer.isTooLong { replaceTooLongReply(isWrite: isWrite) }
         // Followers have no client.

@@ -146,7 +146,9 @@ extension StateMachine {
     fileprivate func part(ofQuota quota: Int, of database: DatabaseID) -> Int {
         guard quota > 0 else { return 0 }
         if let slot = database.slot {
-            let spread = database == .whole(0) && !spreadRules.prefixes.isEmpty ? quota / 2 : 0
+            let spread = database == .whole(0) && spreadRules.isActive ? quota / 2 : 0
+            // Keys that move home must not evict others there.
+            if spread > 0, isHome, spreadRules.goal.isEmpty { return quota }
             return part(ofQuota: spread, of: .sharded) + (slots.serves(slot) ? quota - spread : 0)
         }
         let count = slots.ranges.reduce(0) { $0 + Int($1.last.rawValue - $1.first.rawValue) + 1 }

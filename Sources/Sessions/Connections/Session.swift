@@ -16,6 +16,14 @@ package enum SessionOrigin: Equatable, Sendable {
     case split
 }
 
+/// The classes of requests in database 0 that keep their order among each other.
+package enum SpreadRoute: Sendable {
+    case home
+    case owner
+    /// A script or transaction, which may use undeclared keys of any shard.
+    case scriptAtOwner
+}
+
 /// Why a session's next request has to wait.
 package enum WaitReason: Equatable, Sendable {
     /// No leader is known for the shard, or it is not ready yet.
@@ -142,8 +150,8 @@ package struct Session: ~Copyable, Sendable {
     /// Whether requests were refused by the shards' leaders and not sent again yet: nothing new is taken meanwhile.
     package var hasRefusedRequests = false
 
-    /// Whether its last request in database 0 was for spread keys.
-    private var usesSpreadKeys = false
+    /// That of its last request in database 0; `nil` after a detour.
+    private var spreadRoute: SpreadRoute? = .home
     /// The number of the reply behind that to its last `PUBLISH`.
     package var publishedEnd: UInt64 = 0
     /// Whether a `PUBLISH` is unanswered, which the messages of a script or transaction could overtake.
@@ -249,13 +257,15 @@ package struct Session: ~Copyable, Sendable {
         client = changed
     }
 
-    /// Whether a client's next request in database 0 may start. Between the home shard and spread keys it waits for the earlier replies, so
-    /// that a job is never visible before the cache entry that was written for it.
-    package mutating func beginRequest(isSpread: Bool) -> Bool {
-        guard isSpread == usesSpreadKeys || hasNoPendingReplies || !hasSocket else { return false }
-        usesSpreadKeys = isSpread
+    /// Whether a client's next request in database 0 may start. On another route it waits for the earlier replies, so that a job is
+    /// never visible before the cache entry that was written for it.
+    package mutating func beginRequest(on route: SpreadRoute) -> Bool {
+        guard route == spreadRoute || hasNoPendingReplies || !hasSocket else { return false }
+        spreadRoute = route
         return true
     }
+
+    package mutating func noteDetour() { spreadRoute = nil }
 
     package mutating func beginForwardingToPeers() {
         precondition(

@@ -1,3 +1,4 @@
+import Topology
 import Commands
 import Primitives
 import ShardState
@@ -114,17 +115,27 @@ package struct Transaction: Sendable {
     /// - Parameters:
     ///   - keys: The keys.
     ///   - location: Where they are.
-    ///   - answer: That of ``TransactionRequest/watch``.
+    ///   - answer: That of ``TransactionRequest/watch``, or that of ``SpreadWatch``, which has an index for each key.
     package mutating func watch(_ keys: [[UInt8]], at location: KeyLocation, _ answer: Span<UInt8>)
     {
-        precondition(answer.count == 8 + keys.count, "\(answer.count) bytes for \(keys.count) keys")
-        var index: UInt64 = 0
-        for position in (0..<8).reversed() { index = index << 8 | UInt64(answer[position]) }
+        let sharesIndex = answer.count == 8 + keys.count
+        precondition(
+            sharesIndex || answer.count == 9 * keys.count,
+            "\(answer.count) bytes for \(keys.count) keys")
         for (number, key) in keys.enumerated() {
-            watched.append(watched: key, wasPresent: answer[8 + number] == 1, after: index)
+            watched.append(
+                watched: key, presence: answer[8 + (sharesIndex ? number : 9 * number)],
+                after: answer.littleEndian(UInt64.self, at: sharesIndex ? 0 : 9 * number))
         }
         watchedCount += keys.count
-        self.location = location
+        add(location)
+    }
+
+    /// Only spread keys may differ in their slots. The home shard borrows them.
+    @inline(always)
+    private mutating func add(_ other: KeyLocation) {
+        guard let slot = location?.slot else { return location = other }
+        if slot != other.slot { location?.slot = SpreadRules.homeSlot }
     }
 
     package mutating func unwatch() {
@@ -145,7 +156,7 @@ package struct Transaction: Sendable {
         commands.append(kind, request)
         if case .once = kind { isOnce = true }
         commandCount += 1
-        if isKeyless { scriptLocation = location } else { self.location = location }
+        if isKeyless { scriptLocation = location } else { add(location) }
         if isWrite {
             self.isWrite = true
             if !passesWritePause { isHeldByWritePause = true }

@@ -72,6 +72,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 18 verdict  UInt32 byte count · ``Verdict``
 /// 19 position  UInt32 byte count · UInt64 the shard's applied index; the connection is 0
 /// 20 receipt  UInt32 byte count · ``ReceiptPart``
+/// 22 detour  as 4, and those of database 0 are to go to its home shard at once (from level 15 on)
 /// ```
 ///
 /// From level 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -109,6 +110,7 @@ package enum ForwardFrame {
         case position = 19
         case receipt = 20
         case continuation = 21
+        case detour = 22
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -216,9 +218,10 @@ package enum ForwardFrame {
     }
 
     package static func append(
-        refusalFrom number: ForwardNumber, of channel: ChannelKey, to bytes: inout [UInt8]
+        refusalFrom number: ForwardNumber, isDetour: Bool = false, of channel: ChannelKey,
+        to bytes: inout [UInt8]
     ) {
-        append(.refusal, channel, to: &bytes)
+        append(isDetour ? .detour : .refusal, channel, to: &bytes)
         append(number, to: &bytes)
     }
 
@@ -315,6 +318,7 @@ package struct ForwardReader {
         case closed(ConnectionID)
         case reply(ChannelKey, ForwardNumber, before: UInt32, after: Int, bytes: Range<Int>)
         case refusal(ChannelKey, from: ForwardNumber)
+        case detour(ChannelKey, from: ForwardNumber)
         case waits(ChannelKey, ForwardNumber, waiter: UInt64, request: Range<Int>)
         case unblock(ChannelKey, ending: UInt8)
         case sharded(ChannelKey, key: Range<Int>, sharding: Range<Int>)
@@ -410,6 +414,7 @@ package struct ForwardReader {
             let after = Int(try reader.read(UInt32.self, "bytes after"))
             return .reply(channel, number, before: before, after: after, bytes: try readBytes())
         case .refusal: return .refusal(channel, from: try readNumber())
+        case .detour: return .detour(channel, from: try readNumber())
         case .waits:
             return .waits(
                 channel, try readNumber(),

@@ -342,10 +342,13 @@ package struct Outbox: Sendable {
     }
 
     /// Refuses all that a channel has asked from `number` on.
-    package mutating func sendRefusal(from number: ForwardNumber, to address: ChannelAddress) {
+    package mutating func sendRefusal(
+        from number: ForwardNumber, isDetour: Bool = false, to address: ChannelAddress
+    ) {
         beginReplies(to: address)
         ForwardFrame.append(
-            refusalFrom: number, of: address.key, to: &replies[address.origin, default: []])
+            refusalFrom: number, isDetour: isDetour, of: address.key,
+            to: &replies[address.origin, default: []])
     }
 
     /// Sends a verdict. Its long replies go ahead of it, as fast as the link takes them.

@@ -33,6 +33,8 @@ package struct ClusterView: Sendable {
     /// Those of ``directory``, parsed.
     package private(set) var spreadRules = SpreadRules()
     package private(set) var hasSpreadKeys = false
+    /// It stays on after the last rule is removed, because some node may still route by that rule.
+    package private(set) var hasHadRules = false
 
     package init(_ settings: LoopSettings) {
         plainDatabaseZero = settings.plainDatabaseZero
@@ -81,7 +83,7 @@ package struct ClusterView: Sendable {
         directory = state
         id = state.clusterID
         spreadRules = state.spreadRules
-        hasSpreadKeys = spreadRules.isActive
+        (hasSpreadKeys, hasHadRules) = (spreadRules.isActive, spreadRules.version > 0)
         if state.isCreated { plainDatabaseZero = state.plainDatabaseZero }
         _ = finishSplits()
         return true

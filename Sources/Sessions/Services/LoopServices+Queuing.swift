@@ -1,3 +1,4 @@
+import Topology
 import Commands
 import Primitives
 import RESP
@@ -43,13 +44,12 @@ extension LoopServices {
                 "ERR the \(keys) keys are in another database: all keys of a transaction are in one"
             )
         }
-        return connections[index].transaction.location == nil ? nil : crossSlot(for: index)
+        return connections[index].transaction.location == nil || !location.database.isSharded
+            ? nil : crossSlot(for: index)
     }
 
     package func crossSlot(for index: SessionIndex) -> CommandError {
-        guard connections[index].isStandaloneClient else { return .crossSlot }
-        return connections[index].database.isSharded
-            ? .crossSlotInShardedDatabase : .crossSlotOfSpreadKeys
+        connections[index].isStandaloneClient ? .crossSlotInShardedDatabase : .crossSlot
     }
 
     /// The slot of a client's queued or watched keys. A request without keys runs at `otherwise`.
@@ -58,9 +58,13 @@ extension LoopServices {
         of request: borrowing Request, row: Int, in database: DatabaseID, else otherwise: SlotID?,
         hint: SlotID?
     ) -> SlotVerdict {
-        cluster.spreads(database)
-            ? executor.table.rows[row].slot(of: request, by: cluster.spreadRules, else: otherwise)
-            : executor.table.rows[row].slot(of: request, in: database, else: otherwise, hint: hint)
+        guard cluster.spreads(database) else {
+            return executor.table.rows[row].slot(
+                of: request, in: database, else: otherwise, hint: hint)
+        }
+        let verdict = executor.table.rows[row].slot(
+            of: request, by: cluster.spreadRules, else: otherwise)
+        return verdict == .crossSlot ? .one(SpreadRules.homeSlot) : verdict
     }
 
     /// Why a transaction can't grow to that size, which is above `limits.max-write-size`.

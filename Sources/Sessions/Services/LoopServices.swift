@@ -79,8 +79,10 @@ package struct LoopServices: ~Copyable {
     private func sizeError(ofLarge byteCount: Int, wordCount: Int, row: Int, isQueued: Bool)
         -> CommandError?
     {
-        // Its messages are committed already.
-        if executor.table.heard[row].message == .relay { return nil }
+        // Its messages or values are committed already.
+        if executor.table.heard[row].message == .relay || executor.table.rows[row].loanStep != nil {
+            return nil
+        }
         // Only these are sent and logged in parts. All words are still parsed in one turn.
         let isInParts =
             isQueued

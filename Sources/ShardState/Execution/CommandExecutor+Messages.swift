@@ -139,7 +139,7 @@ extension CommandExecutor {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)
         }
         let misses = misses(of: row, request, on: machine, context)
-        let listener = context.isInScript ? nil : machine.local
+        let listener = context.isInScript || machine.transactionUndo != nil ? nil : machine.local
         // What earlier commands of a transaction have changed is kept for those who wait.
         var earlier = KeyChanges()
         var events: KeyEvents?
@@ -185,7 +185,8 @@ extension CommandExecutor {
     ) {
         let events = misses(of: row, request, on: machine, context)
         tell(
-            events, to: context.isInScript ? nil : machine.local, of: machine, in: context.database)
+            events, to: context.isInScript || machine.transactionUndo != nil ? nil : machine.local,
+            of: machine, in: context.database)
     }
 
     /// Without a listener the events are held.

@@ -1,3 +1,4 @@
+import Topology
 import Commands
 import Keyspace
 import Lua
@@ -21,6 +22,9 @@ extension CommandExecutor {
         }
         switch command {
         case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, context, &reply)
+        case .keyLoan(let step):
+            reply.bulk(try KeyLoanExecution.run(step, request, on: machine, &context))
+            releaseNotifications(of: machine, in: context.database)
         case .probe:
             ScriptDelivery.probe(request, &machine.scripts, present: context.present, &reply)
         case .keep:
@@ -69,6 +73,7 @@ extension CommandExecutor {
             resume(&script)
         } else {
             script.time = time(ofRead: isRead, on: machine, context)
+            if machine.checksOwnership { machine.discovery = KeyDiscovery() }
         }
         if !isResumed, script.canRollBack {
             // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
@@ -122,6 +127,10 @@ extension CommandExecutor {
             let transcript = lua.takeTranscript()
             if isOptional { throw abandon(script, on: machine, &context) }
             return suspend(script, transcript, on: machine, &context)
+        }
+        if machine.checksOwnership, machine.discovery.miss != nil {
+            context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+            return try detour(script, on: machine, &context, &reply)
         }
         if ending != .answered, context.isScriptRefused, let refusal = machine.scriptRefusal {
             end(script, isAborted: true, on: machine, &context)
@@ -205,6 +214,26 @@ extension CommandExecutor {
         }
     }
 
+    /// Rolls back a script that has used keys without custody.
+    @inline(never)
+    private mutating func detour(
+        _ script: ScriptRun, on machine: StateMachine, _ context: inout ExecutionContext,
+        _ reply: inout ReplyWriter
+    ) throws(CommandError) {
+        guard let miss = machine.discovery.miss else { return }
+        end(script, isAborted: true, on: machine, &context)
+        lua.messages.removeAll()
+        machine.lastToken = miss.lastToken
+        // The other replicas skip this script, and run the rest of the transaction.
+        if !miss.isReplicated, machine.transactionUndo != nil {
+            throw CommandError(
+                "CROSSSLOT in a transaction that writes, a read-only script must declare its keys in KEYS (see martlet spread)"
+            )
+        }
+        reply.dropReply()
+        context.report.wait = .detour
+    }
+
     /// Suspends a request whose script was rolled back at its allowance.
     @inline(never)
     private mutating func awaitGrant(_ context: inout ExecutionContext) {
@@ -250,10 +279,14 @@ extension CommandExecutor {
         context.scriptMemoryLeft = .max
         // Blocked clients draw from it, whichever of the calls were executed here.
         if script.canRollBack { context.seed = script.seed }
-        if isAborted, fault != .abortedScriptKeepsWrites {
-            machine.rollBack(script, in: context.database)
-        } else if script.checkpoint != nil {
-            machine.withKeyspace(of: context.database) { $0.commitUndo() }
+        if let checkpoint = script.checkpoint {
+            if machine.transactionUndo != nil {
+                machine.transactionUndo?.hasAbortedScript = isAborted
+            } else if isAborted, fault != .abortedScriptKeepsWrites {
+                machine.rollBack(to: checkpoint, in: context.database)
+            } else {
+                machine.withKeyspace(of: context.database) { $0.commitUndo() }
+            }
         }
         if script.canRollBack, isAborted || !script.mayWrite {
             context.resetGrowth(made: script.before.made, stored: script.before.stored)
@@ -267,8 +300,9 @@ extension CommandExecutor {
     }
 
     @inline(never)
-    private mutating func releaseNotifications(of machine: StateMachine, in database: DatabaseID) {
-        guard let local = machine.local, machine.interest.wantsEvents || machine.interest.wantsKeys
+    mutating func releaseNotifications(of machine: StateMachine, in database: DatabaseID) {
+        guard let local = machine.local, machine.transactionUndo == nil,
+            machine.interest.wantsEvents || machine.interest.wantsKeys
         else { return }
         machine.heldNotifications.release(to: &local.audience, in: database, work: &workInTurn)
     }
@@ -352,7 +386,11 @@ extension CommandExecutor {
                 throw CommandError("ERR Unknown Redis command called from script")
             }
             try check(request, row, from: &script, context, work: &workOfRights)
-            try call(request, row, from: &script, on: machine, &context, into: &reply)
+            if !machine.checksOwnership {
+                try call(request, row, from: &script, on: machine, &context, into: &reply)
+            } else {
+                try discover(request, row, from: &script, on: machine, &context, into: &reply)
+            }
             if script.isMeasured, !context.report.isSuspended {
                 calls.count(row, failed: reply.isError)
             }
@@ -384,6 +422,26 @@ extension CommandExecutor {
         }
         let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
         return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
+    }
+
+    /// Makes a call under ``KeyDiscovery``.
+    @inline(never)
+    private mutating func discover(
+        _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
+        on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        if !isPlainlyOwned(row, request, on: machine, in: context.database) {
+            let ownership = KeyOwnership(
+                request, row: row, at: context.slot, isInScript: true, on: machine, self)
+            let standIn = machine.discovery.note(
+                ownership, row: row, isWrite: table.rows[row].kind(onOneShard: true).isWrite,
+                mayWrite: script.mayWrite, lastToken: machine.lastToken)
+            if machine.discovery.isExhausted { machine.refuseScript(.outOfCustody, &context) }
+            if let standIn { return reply.raw(standIn) }
+        }
+        try call(request, row, from: &script, on: machine, &context, into: &reply)
+        if machine.discovery.awaitsReply { machine.discovery.keep(reply, row: row) }
     }
 
     /// - Throws: Why the script may not do that.
@@ -450,6 +508,7 @@ extension CommandExecutor {
         }
     }
 
+    @inline(always)
     private mutating func call(
         _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
         on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter

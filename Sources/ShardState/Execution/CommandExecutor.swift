@@ -139,7 +139,12 @@ package struct CommandExecutor: ~Copyable {
         machine.lastSlot = context.slot
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         do throws(CommandError) {
-            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
+            if machine.checksOwnership {
+                try checkOwnership(row, request, on: machine, &context)
+                if row == table.row(of: .watch), context.database == .whole(0) {
+                    return try SpreadWatch.watch(request, on: machine, &context, &reply)
+                }
+            }
             if let body = table.bodies[row].read {
                 try context.willWork(request.count &* workOfWord)
                 try machine.read(body, request, &context, &reply)
@@ -178,8 +183,10 @@ package struct CommandExecutor: ~Copyable {
         var seeds = readSeeds
         context.begin(in: location.database, slot: location.slot, seed: seeds.next())
         context.level = machine.level
+        if machine.checksOwnership, !hasCustody(row, request, on: machine, in: location.database) {
+            return false
+        }
         do throws(CommandError) {
-            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             try context.willWork(request.count &* workOfWord)
             try machine.read(body, request, &context, &reply)
         } catch {
@@ -236,14 +243,14 @@ package struct CommandExecutor: ~Copyable {
     /// The same for a ``DispatchTable/Row/isPlainWrite`` that nobody hears of, in a shard without sharded streams.
     @inline(__always)
     package func write(
-        plain body: WriteBody, handsOut: Bool, _ request: borrowing Request,
+        plain row: Int, _ body: WriteBody, handsOut: Bool, _ request: borrowing Request,
         on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
         let byteLimit = reply.byteLimit
         if handsOut { reply.byteLimit = reply.buffer.count + handedOutByteLimit }
         do throws(CommandError) {
-            if machine.checksOwnership { try checkOwnership(of: request[1], on: machine, context) }
+            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             try machine.write(body, request, isHeard: false, &context, &reply)
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
@@ -315,7 +322,7 @@ package struct CommandExecutor: ~Copyable {
             read(row, request, on: machine, &context, into: &reply)
             if context.report.isSuspended { dropContinuation() }
             return !context.report.sawUncertainDeadline && !reply.isTooLong
-                && !context.report.isSuspended
+                && !context.report.isSuspended && context.report.wait == nil
         }
         context.level = machine.level
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
@@ -325,7 +332,13 @@ package struct CommandExecutor: ~Copyable {
             if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
             // A repeated `ONCE` must be recognized here, also while memory is full.
             if !table.isTransaction(row) { try context.willWork(request.count &* workOfWord) }
-            isFinal = try machine.dryRun(body, request, &context, &reply)
+            isFinal =
+                if machine.checksOwnership, table.isTransaction(row), context.database == .whole(0)
+                {
+                    try SpreadWatch.peek(request, on: machine, &context, &reply)
+                } else {
+                    try machine.dryRun(body, request, &context, &reply)
+                }
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
             isFinal = !context.report.isSuspended

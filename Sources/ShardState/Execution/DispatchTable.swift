@@ -174,7 +174,7 @@ package struct DispatchTable: Sendable {
     package private(set) var commands: [Command] = []
     package private(set) var bodies: [Bodies] = []
     package private(set) var heard: [Heard] = []
-    /// Where the rows of ``PartitionRequests``, ``StoreRequests`` and ``MessageCommands/nodeRows`` are.
+    /// Where the rows of ``PartitionRequests``, ``StoreRequests``, ``MessageCommands/nodeRows`` and ``KeyLoanStep`` are.
     private var partitionRows = 0..<0
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
     private(set) var firstTransactionRow = 0
@@ -185,7 +185,9 @@ package struct DispatchTable: Sendable {
             rows[index].subcommands = Int16(range.lowerBound)..<Int16(range.upperBound)
         }
         let firstPartitionRow = rows.count
-        for row in PartitionRequests.rows + StoreRequests.rows + MessageCommands.nodeRows {
+        for row in PartitionRequests.rows + StoreRequests.rows + MessageCommands.nodeRows
+            + KeyLoanStep.rows
+        {
             append(row)
         }
         partitionRows = firstPartitionRow..<rows.count

@@ -44,6 +44,7 @@ extension StateMachine {
     /// Starts the undo log, before a script's first write.
     func beginUndo(for script: inout ScriptRun, in database: DatabaseID) {
         script.checkpoint = (loggedMessages.count, heldNotifications.eventCount)
+        guard transactionUndo == nil else { return _ = takeUndoGrowth(of: &script, in: database) }
         withKeyspace(of: database) { $0.beginUndo() }
     }
 
@@ -56,8 +57,7 @@ extension StateMachine {
 
     /// Takes back a script's writes, messages and keyspace events. Fencing tokens that it has drawn stay used.
     @inline(never)
-    func rollBack(_ script: ScriptRun, in database: DatabaseID) {
-        guard let checkpoint = script.checkpoint else { return }
+    func rollBack(to checkpoint: (messageCount: Int, eventCount: Int), in database: DatabaseID) {
         withKeyspace(of: database) { keyspace in
             let changes = exchange(&keyspace.changes, with: KeyChanges())
             keyspace.rollBack()

@@ -52,6 +52,12 @@ package enum EntryCommandKind: UInt8, Sendable {
     case relayed = 158
     /// Adopt the ``SpreadRules`` whose text takes the place of the request.
     case spreadRules = 160
+    /// A request whose script may be rolled back for spread keys that the shard lacks.
+    case chainHead = 162
+    /// A later request of that connection. It is dropped if a request since the head was rolled back for that reason.
+    case chained = 164
+    /// A ``KeyLoanStep``. Its entry is synced with any durability, because another shard acts on it.
+    case keyLoan = 166
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.
@@ -237,6 +243,17 @@ package enum EntryPayload {
             self.tagging = tagging
             self.request = request
         }
+    }
+
+    /// Whether an entry may have a ``KeyLoanStep``, which can also come in parts.
+    @inline(never)
+    package static func mayHaveKeyLoan(_ entry: LogEntry) -> Bool {
+        let payload = entry.payload
+        var offset = headerByteCount
+        while entry.kind == .command, let command = try? command(of: payload.span, at: &offset) {
+            if command.kind == .keyLoan || command.kind == .joined { return true }
+        }
+        return false
     }
 
     /// The bytes of each command of a kind.

@@ -35,7 +35,7 @@ package struct FlushFinder {
             let request = bytes.extracting(command.request)
             switch command.kind {
             case .flushDatabase: break
-            case .request where Self.isFlush(request): break
+            case .request, .chainHead, .chained: guard Self.isFlush(request) else { continue }
             case .joined:
                 let whole = parts.takeWhole()
                 guard Self.isFlush(whole.span) else { continue }

@@ -19,7 +19,7 @@ import Topology
 /// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 15 on the ``ScriptClock`` (Int64),
 /// the ``MessageOutbox`` and the ``RelayMarks``,
 /// from level 2 on what has come of a long request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
-/// From level 15 on, a byte 2 and the text of the ``SpreadRules`` may precede the counts, which begin with a 1.
+/// From level 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
 /// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
@@ -43,6 +43,7 @@ package struct ShardHead: ~Copyable {
     fileprivate var requestInParts = RequestInParts()
     fileprivate var scripts = ScriptStore()
     fileprivate var spreadRules = SpreadRules()
+    fileprivate var ledger = KeyLedger()
     fileprivate var subscriberCounts = SubscriberCounts()
 
     fileprivate init() {}
@@ -79,6 +80,7 @@ package struct ShardHead: ~Copyable {
                 throw DecodingFailure(what: "spread rules", offset: reader.offset)
             }
             (spreadRules, reader) = (rules, rest)
+            ledger = try KeyLedger(reading: &reader)
         }
         if !reader.isAtEnd { try subscriberCounts.update(reading: &reader) }
     }
@@ -239,7 +241,7 @@ package final class SnapshotFileReader {
         if let slots = state.head.slots {
             (machine.slots, machine.spreadRules) = (slots, state.head.spreadRules)
             swap(&machine.waiters, &state.head.waiters)
-            machine.lastToken = state.head.lastToken
+            (machine.lastToken, machine.ledger) = (state.head.lastToken, state.head.ledger)
             machine.scriptClock = state.head.scriptClock
             (machine.outbox, machine.relayMarks) = (state.head.outbox, state.head.relayMarks)
             machine.level = blocks.level

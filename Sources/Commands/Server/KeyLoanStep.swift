@@ -1,0 +1,28 @@
+import Primitives
+
+/// The requests with which the home shard borrows and moves spread keys (docs/internals/spread.md). Clients can't send them.
+package enum KeyLoanStep: String, CaseIterable, Sendable {
+    case begin
+    /// Does nothing, but is refused if the shard has no memory for database 0.
+    case room
+    case lend
+    case read
+    case take
+    case close
+    case `return`
+    case forget
+    case void
+    case hold
+    /// A page of the keys that have yet to move.
+    case scan
+
+    package var name: String { "loan-\(rawValue)" }
+
+    package static let rows: [Command] = allCases.map { step in
+        Command(
+            "\(step.name) header names values", "", since: "", group: .server, complexity: "O(N)",
+            flags: [.read, .hold, .scan].contains(step)
+                ? .readonly : step == .room ? [.write, .denyOOM] : .write,
+            level: ApplyLevel.spreadRules, does: .server(.long), body: .script(.keyLoan(step)))
+    }
+}

@@ -1,0 +1,73 @@
+import NodeProtocol
+import Commands
+import Primitives
+import RESP
+import Sessions
+import ShardState
+import Topology
+
+/// New routes for refused requests of database 0 (docs/internals/spread.md).
+extension Forwarding {
+    package func hasDetour(of session: SessionIndex, _ channel: Int) -> Bool {
+        clients[session].channels[channel].hasDetour
+    }
+
+    /// After a detour, gives all of a channel's refused requests to the home shard, so that they stay in order. A request that
+    /// was blocked follows the rules instead, because it can wait only where its keys live.
+    ///
+    /// - Returns: `false` if the only request has failed.
+    mutating func reroute(
+        _ refused: [Int], in channel: Int, of session: SessionIndex, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        let hasDetour = exchange(&clients[session].channels[channel].hasDetour, with: false)
+        for index in refused
+        where clients[session].requests[index].location.database == SpreadRules.database {
+            let record = clients[session].requests[index]
+            guard record.waitsSince != nil, refused.count == 1 else {
+                guard hasDetour else { continue }
+                clients[session].requests.restartWait(at: index, now: now.boot)
+                move(index, of: session, to: SpreadRules.homeSlot, using: &services)
+                continue
+            }
+            // This node or the shard has yet to learn the rules.
+            if hasDetour {
+                clients[session].channels[channel].retryAt = now.boot.advanced(milliseconds: 10)
+            }
+            let bytes = clients[session].requests.request(record)
+            var frame = RequestFrame()
+            // Only its former shard knows whether it was served.
+            guard record.formerWait == nil || hasDetour,
+                let row = services.executor.parseKept(bytes.span, into: &frame)
+            else { continue }
+            let request = Request(bytes: bytes.span, frame: frame)
+            let rules = services.cluster.spreadRules
+            guard record.formerWait == nil,
+                case .one(let slot) = services.executor.table.rows[row].slot(
+                    of: request, by: rules, else: nil)
+            else {
+                let error =
+                    record.formerWait == nil
+                    ? services.executor.refusal(ofBlocking: request, row, by: rules) : .unknownFate
+                fail(index, of: session, error, using: &services)
+                return false
+            }
+            move(index, of: session, to: slot, using: &services)
+        }
+        return true
+    }
+
+    private mutating func move(
+        _ record: Int, of session: SessionIndex, to slot: SlotID, using services: inout LoopServices
+    ) {
+        guard clients[session].requests[record].location.slot != slot else { return }
+        clients[session].requests.set(slot: slot, at: record)
+        services.connections[session].noteDetour()
+        hasRerouted = true
+        // A verdict assumes that an attempt's requests were sent in the order of their replies.
+        guard let group = services.cluster.directory.shard(of: slot),
+            let channel = clients[session].channel(to: group)
+        else { return }
+        clients[session].channels[channel].isOver = true
+    }
+}

@@ -1,0 +1,418 @@
+import Commands
+import Primitives
+import Sessions
+import ShardState
+import Topology
+
+/// Runs the loans of the home shard's leader (docs/internals/spread.md). It is lost with the leadership: the ledgers have what matters.
+///
+/// Invariants:
+/// - A key is in at most one loan that is not yet returned.
+/// - Once `take` is sent, only the closed ledger decides what the owners get back.
+/// - `forget` follows the acknowledged `return` of every key, and precedes the next `take`.
+struct KeyBorrower {
+    enum Call {
+        case begin
+        case lend(UInt64, keys: [[UInt8]], homeTime: Int64)
+        case homeRoom(UInt64)
+        case take(UInt64)
+        case close(UInt64)
+        case collect(UInt64, keys: [[UInt8]])
+        case giveBack(UInt64, keys: [[UInt8]], count: Int)
+        case forget(UInt64)
+        case void(GroupID)
+        case scan(round: Int)
+        case publish(round: Int)
+    }
+
+    /// What the event loop knows of the home shard.
+    struct Home {
+        let rules: SpreadRules
+        let slots: ServedSlots
+        let time: Int64
+        let isPaused: Bool
+    }
+
+    typealias Courier = ShardCourier<Call>
+
+    private struct Loan {
+        enum Phase { case lending, taking, open, closing, returning, forgetting }
+
+        let keys: [[UInt8]]
+        let startedAt: Instant
+        var phase = Phase.lending
+        /// The phase's unanswered calls.
+        var callCount = 0
+        /// When the phase's next call may be sent, or an open loan is closed at the latest.
+        var dueAt = Instant.zero
+        /// The ``KeyMover``'s part of the keys.
+        var batch: (round: Int, count: Int)?
+        var parcels: [(keys: [[UInt8]], parcel: KeyParcel)] = []
+        var byteCount = 0
+        /// The keys that are still to be read from their owners, or returned to them.
+        var remaining: [[UInt8]] = []
+        var mayBeTaken = false
+    }
+
+    /// The next loan starts when this one is returned, or after this time.
+    private static let overlapMilliseconds = 200
+    private static let openMilliseconds = 50
+    private static let retryMilliseconds = 50
+    private static let voidMilliseconds = 5000
+    /// Smaller differences between shard clocks are ignored, so that absolute deadlines normally stay exact.
+    private static let clockSlackMilliseconds: Int64 = 20
+
+    let term: Term
+    var wants = KeyWants()
+    private(set) var mover = KeyMover()
+    private var holds = LoanHolds()
+    private var loans = SortedMap<UInt64, Loan>()
+    /// `nil` until `begin` is answered.
+    private var lastID: UInt64?
+    /// `nil` while the call is unanswered.
+    private var beginAt: Instant? = .zero
+    private var voidAt = SortedMap<GroupID, Instant>()
+    private var nextCheckAt = Instant.zero
+    private var home: Home
+    private var outgoing: [(requests: [[[UInt8]]], slot: SlotID, call: Call)] = []
+
+    init(term: Term, _ home: Home) { (self.term, self.home) = (term, home) }
+
+    /// Whether the epoch has no ID left. A new borrower then begins the next one.
+    var isExhausted: Bool {
+        lastID.map { ($0 + 1).trailingZeroBitCount >= KeyLedger.numberBitCount } ?? false
+    }
+
+    mutating func takeCalls() -> [(requests: [[[UInt8]]], slot: SlotID, call: Call)] {
+        exchange(&outgoing, with: [])
+    }
+
+    /// Whether a `hold` may be answered.
+    mutating func hold(_ request: KeyLoanRequest, now: Instant) -> Bool {
+        holds.request(
+            request.id, milliseconds: Int(min(request.number, 60_000)),
+            isDrained: lastID != nil && loans.isEmpty,
+            isLoanWanted: isLoanWanted(now: now), now: now)
+    }
+
+    private func isLoanWanted(now: Instant) -> Bool {
+        !wants.isEmpty || !home.isPaused && !mover.batch(now: now).isEmpty
+    }
+
+    // MARK: Steps
+
+    mutating func advance(
+        _ home: Home, _ cluster: borrowing ClusterView, unanswered: @autoclosure () -> [Call],
+        now: Instant,
+        isReachable: (SlotID) -> Bool
+    ) {
+        self.home = home
+        guard let lastID else {
+            guard let due = beginAt, now >= due else { return }
+            beginAt = nil
+            return send([KeyLoanRequest(.begin)], .begin)
+        }
+        mover.follow(home.rules, now: now)
+        if now >= nextCheckAt {
+            nextCheckAt = now.advanced(milliseconds: Self.retryMilliseconds)
+            wants.removeSilent(now: now)
+            sendVoids(through: lastID, cluster, now: now)
+            // The other owners' keys shouldn't stay frozen while this one has no leader.
+            for case .lend(let id, let keys, _) in unanswered()
+            where loans[id]?.phase == .lending && !isReachable(Self.slot(of: keys[0])) {
+                beginReturn(of: id, now: now)
+            }
+        }
+        for id in loans.keys { advance(id, cluster, now: now) }
+        let isFree = loans.allSatisfy {
+            $1.phase == .forgetting
+                || now.milliseconds(since: $1.startedAt) >= Self.overlapMilliseconds
+        }
+        if isFree, isLoanWanted(now: now), holds.takeTurn(now: now) {
+            start(lastID + 1, cluster, now: now, isReachable: isReachable)
+        }
+        switch home.isPaused ? nil : mover.nextStep(now: now) {
+        case .scan(let slot, let cursor):
+            send([KeyLoanRequest(.scan, number: cursor)], to: slot, .scan(round: mover.round))
+        case .publish(let rules):
+            let words = ["SPREAD.SET", rules.text].map { Array($0.utf8) }
+            outgoing.append(([words], SpreadRules.homeSlot, .publish(round: mover.round)))
+        case nil: break
+        }
+    }
+
+    private mutating func start(
+        _ id: UInt64, _ cluster: borrowing ClusterView, now: Instant, isReachable: (SlotID) -> Bool
+    ) {
+        var (busy, keys) = (NameTable<Void>(), NameTable<Void>())
+        for loan in loans.values where loan.phase != .forgetting {
+            for key in loan.keys { busy.insert(key.span, ()) }
+        }
+        func isAvailable(_ key: [UInt8]) -> Bool {
+            busy.index(of: key.span) == nil && isReachable(SlotID(key: key.span))
+        }
+        let takesMore = wants.assign(to: id, keys: &keys, isAvailable: isAvailable)
+        var batch = takesMore && !home.isPaused ? mover.batch(now: now) : []
+        if !batch.allSatisfy(isAvailable) { batch = [] }
+        for key in batch { keys.insert(key.span, ()) }
+        guard !keys.isEmpty else { return }
+        lastID = id
+        var loan = Loan(keys: keys.items.map(\.name), startedAt: now)
+        if !batch.isEmpty {
+            mover.beginBatch()
+            loan.batch = (mover.round, batch.count)
+        }
+        if batch.contains(where: goesHome) {
+            send([KeyLoanRequest(.room)], .homeRoom(id))
+            loan.callCount += 1
+        }
+        for part in Self.parts(of: loan.keys, cluster) {
+            let steps = [
+                KeyLoanRequest(.room), KeyLoanRequest(.lend, id: id, names: part),
+                KeyLoanRequest(.read, id: id, names: part),
+            ]
+            send(steps, to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
+            loan.callCount += 1
+        }
+        loans[id] = loan
+    }
+
+    private mutating func advance(_ id: UInt64, _ cluster: borrowing ClusterView, now: Instant) {
+        guard var loan = loans[id], loan.callCount == 0 || loan.phase == .returning else { return }
+        let sentBefore = outgoing.count
+        switch loan.phase {
+        case .lending
+        where loan.byteCount > KeyLoanRequest.byteLimit
+            && (loan.batch == nil || wants.contains(loan: id)):
+            wants.noteTooLarge(id)
+            return beginReturn(of: id, now: now)
+        case .lending where !loan.remaining.isEmpty:
+            for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
+                send(
+                    [KeyLoanRequest(.read, id: id, number: 1, names: part)],
+                    to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
+            }
+        case .lending:
+            guard !loans.contains(where: { $1.phase == .forgetting }) else { return }
+            (loan.phase, loan.mayBeTaken) = (.taking, true)
+            let requests = exchange(&loan.parcels, with: []).map {
+                words(KeyLoanRequest(.take, id: id, names: $0.keys), $0.parcel)
+            }
+            outgoing.append((requests, SpreadRules.homeSlot, .take(id)))
+        case .open where !wants.contains(loan: id) || now >= loan.dueAt,
+            .closing where now >= loan.dueAt:
+            wants.release(id)
+            loan.phase = .closing
+            send([KeyLoanRequest(.close, id: id)], .close(id))
+        case .returning where !loan.remaining.isEmpty:
+            guard now >= loan.dueAt else { return }
+            for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
+                if loan.mayBeTaken {
+                    send(
+                        [KeyLoanRequest(.read, id: id, number: 1, names: part)],
+                        .collect(id, keys: part))
+                } else {
+                    giveBack(KeyParcel(unchangedCount: part.count), of: part, in: id)
+                }
+            }
+        case .returning where loan.callCount == 0, .forgetting where now >= loan.dueAt:
+            guard loan.mayBeTaken else { return loans[id] = nil }
+            if let batch = loan.batch.take(), batch.round == mover.round {
+                mover.endBatch(of: batch.count)
+            }
+            loan.phase = .forgetting
+            send([KeyLoanRequest(.forget, id: id)], .forget(id))
+        case .taking, .open, .closing, .returning, .forgetting: return
+        }
+        loan.callCount += outgoing.count - sentBefore
+        loans[id] = loan
+    }
+
+    private mutating func beginReturn(of id: UInt64, obstacle: String? = nil, now: Instant) {
+        if loans[id]?.mayBeTaken == false { failBatch(of: id, obstacle, now: now) }
+        guard var loan = loans[id] else { return }
+        assert(
+            loan.phase == (loan.mayBeTaken ? .closing : .lending),
+            "loan \(id) is returned while \(loan.phase)")
+        wants.release(id)
+        (loan.phase, loan.callCount, loan.dueAt) = (.returning, 0, now)
+        (loan.remaining, loan.parcels) = (loan.keys, [])
+        loans[id] = loan
+    }
+
+    private mutating func failBatch(of id: UInt64, _ obstacle: String? = nil, now: Instant) {
+        if loans[id]?.batch.take()?.round == mover.round { mover.fail(obstacle, now: now) }
+    }
+
+    private mutating func sendVoids(
+        through id: UInt64, _ cluster: borrowing ClusterView, now: Instant
+    ) {
+        for group in cluster.directory.shards.keys where now >= voidAt[group] ?? .zero {
+            guard let last = cluster.directory.slots(of: group).last?.upperBound,
+                !home.slots.serves(SlotID(last))
+            else { continue }
+            voidAt[group] = Instant(nanoseconds: .max)
+            send(
+                [KeyLoanRequest(.void, id: id, names: loans.keys.map(KeyLoanRequest.name))],
+                to: SlotID(last), .void(group))
+        }
+    }
+
+    // MARK: Replies
+
+    /// `time` is the home shard's clock.
+    mutating func receive(_ answers: [Courier.Answer], to call: Call, time: Int64, now: Instant) {
+        let retryAt = now.advanced(milliseconds: Self.retryMilliseconds)
+        let bytes = answers.last?.bytes
+        switch call {
+        case .begin:
+            guard let listing = bytes.flatMap({ try? KeyListing(decoding: $0) }) else {
+                return beginAt = retryAt
+            }
+            resume(listing)
+        case .lend(let id, let keys, let sentAt):
+            guard loans[id]?.phase == .lending else { return }
+            receive(answers, of: keys, in: id, between: sentAt...max(sentAt, time), now: now)
+        case .homeRoom(let id):
+            guard loans[id]?.phase == .lending else { return }
+            loans[id]?.callCount -= 1
+            if let error = Self.memoryError(in: answers) {
+                beginReturn(of: id, obstacle: error, now: now)
+            }
+        case .take(let id):
+            let isTaken = answers.allSatisfy { $0.error == nil }
+            if isTaken { wants.open(id) } else { failBatch(of: id, now: now) }
+            endCall(
+                of: id, dueAt: isTaken ? now.advanced(milliseconds: Self.openMilliseconds) : now)
+            loans[id]?.phase = .open
+        case .close(let id):
+            // A key has stayed for its size, or may have, so the scan must find it again.
+            if bytes?.isEmpty != true { mover.restartScan() }
+            if bytes == nil {
+                endCall(of: id, dueAt: retryAt)
+            } else {
+                beginReturn(of: id, now: now)
+            }
+        case .collect(let id, let keys):
+            if let parcel = bytes.flatMap({ try? KeyParcel(decoding: $0) }) {
+                return giveBack(parcel, of: keys, in: id)
+            }
+            loans[id]?.remaining += keys
+            endCall(of: id, dueAt: retryAt)
+        case .giveBack(let id, let keys, let count):
+            loans[id]?.remaining += keys.dropFirst(bytes == nil ? 0 : count)
+            endCall(of: id, dueAt: bytes == nil ? retryAt : now)
+        case .forget(let id):
+            if bytes == nil { endCall(of: id, dueAt: retryAt) } else { loans[id] = nil }
+        case .void(let group):
+            voidAt[group] =
+                bytes == nil ? retryAt : now.advanced(milliseconds: Self.voidMilliseconds)
+        case .scan(let round):
+            guard round == mover.round else { return }
+            guard let page = bytes.flatMap({ try? KeyListing(decoding: $0) }) else {
+                return mover.fail(now: now)
+            }
+            mover.receive(page, now: now)
+        case .publish(let round):
+            if bytes == nil, round == mover.round { mover.fail(now: now) }
+        }
+    }
+
+    /// Takes over the loans of earlier leaders, which `begin` has closed.
+    private mutating func resume(_ listing: KeyListing) {
+        lastID = listing.head << KeyLedger.numberBitCount
+        var closed = SortedMap<UInt64, [[UInt8]]>()
+        for (key, id) in listing.items { closed[id, default: []].append(key) }
+        for (id, keys) in closed {
+            loans[id] = Loan(
+                keys: keys, startedAt: .zero, phase: .returning, remaining: keys, mayBeTaken: true)
+        }
+    }
+
+    /// Takes an owner's replies to `room`, `lend` and `read`, or to a later `read`.
+    private mutating func receive(
+        _ answers: [Courier.Answer], of keys: [[UInt8]], in id: UInt64,
+        between times: ClosedRange<Int64>, now: Instant
+    ) {
+        guard var parcel = answers.last?.bytes.flatMap({ try? KeyParcel(decoding: $0) }) else {
+            return beginReturn(of: id, now: now)
+        }
+        if let error = Self.memoryError(in: answers) {
+            if loans[id]?.batch != nil, keys.contains(where: leavesHome) {
+                return beginReturn(of: id, obstacle: error, now: now)
+            }
+            var affected = NameTable<Void>()
+            for key in keys { affected.insert(key.span, ()) }
+            wants.note(CommandError(error), in: id) { affected.index(of: $0.span) != nil }
+        }
+        let shift = min(max(parcel.time, times.lowerBound), times.upperBound) - parcel.time
+        for index in parcel.items.indices where abs(shift) > Self.clockSlackMilliseconds {
+            parcel.items[index].shift = shift
+        }
+        if answers.count > 1 { loans[id]?.byteCount += parcel.totalByteCount }
+        loans[id]?.parcels.append((Array(keys.prefix(parcel.items.count)), parcel))
+        loans[id]?.remaining += keys.dropFirst(parcel.items.count)
+        loans[id]?.callCount -= 1
+    }
+
+    private mutating func endCall(of id: UInt64, dueAt: Instant) {
+        assert(loans[id]?.callCount ?? 0 > 0, "loan \(id) has no call")
+        loans[id]?.callCount -= 1
+        loans[id]?.dueAt = dueAt
+    }
+
+    // MARK: Requests
+
+    private mutating func giveBack(_ parcel: KeyParcel, of keys: [[UInt8]], in id: UInt64) {
+        let request = KeyLoanRequest(.return, id: id, names: Array(keys.prefix(parcel.items.count)))
+        outgoing.append(
+            (
+                [words(request, parcel)], Self.slot(of: keys[0]),
+                .giveBack(id, keys: keys, count: parcel.items.count)
+            ))
+    }
+
+    private mutating func send(
+        _ requests: [KeyLoanRequest], to slot: SlotID = SpreadRules.homeSlot, _ call: Call
+    ) {
+        outgoing.append((requests.map { words($0) }, slot, call))
+    }
+
+    private func words(_ request: KeyLoanRequest, _ parcel: KeyParcel? = nil) -> [[UInt8]] {
+        var request = request
+        (request.term, request.rulesVersion) = (term, home.rules.version)
+        return request.words(with: parcel)
+    }
+
+    private func goesHome(_ key: [UInt8]) -> Bool {
+        if case .moving(_, toHome: true) = home.rules.placement(of: key.span) {
+            true
+        } else {
+            false
+        }
+    }
+
+    private func leavesHome(_ key: [UInt8]) -> Bool {
+        if case .moving(_, toHome: false) = home.rules.placement(of: key.span) {
+            true
+        } else {
+            false
+        }
+    }
+
+    private static func slot(of key: [UInt8]) -> SlotID { SlotID(key: key.span) }
+
+    /// The keys by owner.
+    private static func parts(of keys: [[UInt8]], _ cluster: borrowing ClusterView) -> [[[UInt8]]] {
+        var parts = SortedMap<GroupID, [[UInt8]]>()
+        for key in keys {
+            parts[cluster.directory.shard(of: SlotID(key: key.span)) ?? .directory, default: []]
+                .append(key)
+        }
+        return parts.values.map(KeyFamily.ordered)
+    }
+
+    private static func memoryError(in answers: [Courier.Answer]) -> String? {
+        answers.first?.error.flatMap { $0.hasPrefix("OOM") ? $0 : nil }
+    }
+}

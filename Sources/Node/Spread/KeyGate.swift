@@ -1,0 +1,301 @@
+import Commands
+import Keyspace
+import NodeProtocol
+import Primitives
+import RESP
+import Replication
+import Sessions
+import ShardState
+import Topology
+
+/// Decides when a leader may admit a request, once database 0 has had rules (docs/internals/spread.md).
+///
+/// Invariant: an admitted request has custody of its named keys at its place in the log. So the gate counts the keys of unapplied
+/// loan steps as frozen, and admits nothing while rules or an earlier term's entries are unapplied.
+struct KeyGate {
+    enum Verdict {
+        /// ``KeyGate/noteAdmitted(of:on:_:_:)`` must follow, unless the request then has to wait.
+        case admit(WriteTerms)
+        /// For the session's own earlier request.
+        case waitForChain
+        case wait
+        case detour
+        case refuse(CommandError)
+        /// A step that would change nothing.
+        case acknowledge
+    }
+
+    private struct UnappliedStep {
+        let shard: ShardIndex
+        let keys: NameTable<Void>
+        /// `nil` while it is logged in parts.
+        var operation: UInt64?
+    }
+
+    /// What to record if the request that has just passed is admitted.
+    private enum Note {
+        case nothing
+        case step([[UInt8]])
+        case link(sequence: UInt64, fingerprint: UInt64, mayGrow: Bool)
+    }
+
+    /// How long a shard may lag behind the rules of a client's node.
+    private static let lagMilliseconds = 500
+
+    private var steps: [UnappliedStep] = []
+    private var chains = RequestChains()
+    private var note = Note.nothing
+    private var waits = SortedMap<SessionIndex, (since: Instant, seenAt: Instant)>()
+    private var nextSweepAt = Instant.zero
+
+    /// Whether a simple request may skip ``verdict(on:_:at:on:for:_:now:_:_:)``.
+    @inline(never)
+    mutating func isClear(
+        _ key: Span<UInt8>, in database: DatabaseID, of session: SessionIndex, on shard: ShardIndex,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Bool {
+        guard chains.chain(of: session, on: shard) == nil, waits.index(of: session) == nil else {
+            return false
+        }
+        guard database == SpreadRules.database else { return true }
+        guard Self.isCurrent(shard, replicas, services),
+            replicas.shards[shard].ownedMachine.custody(of: key) == .own
+        else { return false }
+        if steps.isEmpty { return true }
+        removeAppliedSteps(replicas)
+        return !steps.contains { $0.shard == shard && $0.keys.index(of: key) != nil }
+    }
+
+    /// The shard must be led here, and have its state.
+    mutating func verdict(
+        on request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester,
+        _ borrower: inout KeyBorrower?, now: Instant, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> Verdict {
+        let (session, command) = (requester.session, services.executor.table.rows[row])
+        let isChainable =
+            command.kind(onOneShard: true).isWrite && location.database == SpreadRules.database
+            && !command.isBlocking
+            && !replicas.isSentInParts(request.bytes.count, to: shard, using: services)
+        let isBehind =
+            replicas.isBehindOwnWrite(session, shard, services)
+            || replicas.mustWaitForLongRequest(session, isLong: false, on: shard)
+            || services.connections[session].roundReadCount > 0
+        var terms = WriteTerms()
+        note = .nothing
+        if !isBehind {
+            chains.end(of: session, on: shard)
+        } else if let chain = chains.chain(of: session, on: shard) {
+            guard chain.mayGrow, isChainable,
+                replicas.shards[shard].open.chainSession == session.rawValue
+            else { return .waitForChain }
+            terms.kind = .chained
+        }
+        guard location.database == SpreadRules.database else { return .admit(terms) }
+        guard Self.isCurrent(shard, replicas, services) else { return .wait }
+        removeAppliedSteps(replicas)
+        let changing = steps.filter { $0.shard == shard }.map(\.keys)
+        if let step = command.loanStep {
+            guard let loan = KeyLoanRequest(step, request) else { return .refuse(.syntax) }
+            return verdict(
+                on: loan, on: shard, hasUnappliedStep: !changing.isEmpty, &borrower, now: now,
+                replicas)
+        }
+
+        let machine = replicas.shards[shard].ownedMachine
+        let reference = services.connections.reference(to: session)
+        // A collision only borrows the wrong keys first.
+        let fingerprint =
+            Keyspace.hash(of: request.bytes.extracting(last: 512)) &+ UInt64(request.bytes.count)
+        let want =
+            machine.isHome
+            ? borrower?.wants.retry(reference, fingerprint: fingerprint, now: now) : nil
+        if let want, !want.isReady { return want.isTooLarge ? .refuse(.loanTooLarge) : .wait }
+        var ownership = KeyOwnership(
+            request, row: row, at: location.slot, on: machine, changing: changing, services.executor
+        )
+        if machine.isHome,
+            let lesson = chains.lesson(of: session, fingerprint: fingerprint, now: now)
+        {
+            guard lesson.runCount < RequestChains.runLimit else {
+                return .refuse(Self.endlessScript(lesson.keys, machine.spreadRules))
+            }
+            ownership.add(lesson.keys)
+        }
+        if ownership.hasForeignKey, !machine.isHome { return isBehind ? .waitForChain : .detour }
+        if let refusal = ownership.refusal { return .refuse(refusal) }
+        if ownership.lacksKeys {
+            guard machine.isHome else { return .wait }
+            guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
+                return .refuse(.loanTooLarge)
+            }
+            if !keys.isEmpty {
+                borrower?.wants.add(keys, for: reference, fingerprint: fingerprint, now: now)
+            }
+            return .wait
+        }
+        if ownership.usesAllKeys, ownership.hasBorrowedKey {
+            return .refuse(
+                .unservable(
+                    "a pattern of SORT can't be used with keys of other shards",
+                    rule: machine.spreadRules.prefixes.first))
+        }
+        if ownership.usesAllKeys, !changing.isEmpty || !machine.ledger.isEmpty { return .wait }
+        if ownership.isMisrouted, waitedMilliseconds(session, now: now) < Self.lagMilliseconds {
+            return .wait
+        }
+        if let cause = want?.memoryError {
+            if let error = services.executor.memoryError(row, request, cause: cause) {
+                return .refuse(error)
+            }
+            terms.isMemoryFull = true
+        }
+
+        guard terms.kind == .chained || ownership.hasScript && machine.mayLackKeys else {
+            return .admit(terms)
+        }
+        // A read behind the session's write gets no number of its own, by which its end could be awaited.
+        if isBehind, !command.kind(onOneShard: true).isWrite { return .waitForChain }
+        if isChainable, terms.kind == .request { terms.kind = .chainHead }
+        note = .link(
+            sequence: requester.sequence ?? services.connections[session].replies.next,
+            fingerprint: fingerprint,
+            mayGrow: isChainable && !services.executor.isReadOnlyScript(row, request, on: machine))
+        return .admit(terms)
+    }
+
+    private mutating func verdict(
+        on loan: KeyLoanRequest, on shard: ShardIndex, hasUnappliedStep: Bool,
+        _ borrower: inout KeyBorrower?, now: Instant,
+        _ replicas: borrowing Replicas
+    ) -> Verdict {
+        let machine = replicas.shards[shard].ownedMachine
+        guard !machine.isHome || loan.step == .hold || loan.term == replicas.shards[shard].view.term
+        else {
+            return .refuse(CommandError("TRYAGAIN the home shard has another leader"))
+        }
+        guard machine.spreadRules.version >= loan.rulesVersion else { return .wait }
+        switch loan.step {
+        case .lend, .take, .begin, .close:
+            guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
+            note = .step(
+                loan.step == .begin
+                    ? machine.ledger.keys(of: nil)
+                    : loan.step == .close ? machine.ledger.keys(of: loan.id) : loan.names)
+        case .void:
+            if !hasUnappliedStep, !machine.ledger.isAffected(by: loan) { return .acknowledge }
+        case .scan:
+            if loan.number == 0, hasUnappliedStep || !machine.ledger.isEmpty { return .wait }
+        case .hold: guard borrower?.hold(loan, now: now) == true else { return .wait }
+        case .room, .read, .return, .forget: break
+        }
+        var terms = WriteTerms()
+        terms.kind = .keyLoan
+        return .admit(terms)
+    }
+
+    /// The request of the last verdict was accepted.
+    mutating func noteAdmitted(
+        of session: SessionIndex, on shard: ShardIndex, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) {
+        switch exchange(&note, with: .nothing) {
+        case .nothing: break
+        case .step(let keys):
+            var table = NameTable<Void>()
+            for key in keys { table.insert(key.span, ()) }
+            let isInParts = replicas.shards[shard].hasLongSpreadRequest
+            steps.append(
+                UnappliedStep(
+                    shard: shard, keys: table,
+                    operation: isInParts ? nil : replicas.shards[shard].lastOperation))
+        case .link(let sequence, let fingerprint, let mayGrow):
+            chains.add(
+                sequence, fingerprint: fingerprint, mayGrow: mayGrow,
+                of: services.connections.reference(to: session), on: shard)
+        }
+    }
+
+    /// Whether a request that its shard has dropped can be resent. The home shard remembers the keys that it needs.
+    mutating func allowsDetour(
+        of ticket: ReplyTicket, on shard: ShardIndex, keys: [[UInt8]], dropsChain: Bool,
+        now: Instant
+    ) -> Bool {
+        guard chains.allowsDetour(of: ticket, on: shard, dropsChain: dropsChain) else {
+            return false
+        }
+        if !keys.isEmpty { chains.learn(keys, of: ticket, on: shard, now: now) }
+        return true
+    }
+
+    /// For how long the session's request has waited at the gate.
+    mutating func waitedMilliseconds(_ session: SessionIndex, now: Instant) -> Int {
+        let since =
+            waits[session].flatMap {
+                now.milliseconds(since: $0.seenAt) < Self.lagMilliseconds ? $0.since : nil
+            } ?? now
+        waits[session] = (since, now)
+        return now.milliseconds(since: since)
+    }
+
+    /// The session's request has left the gate. With `isResent`, it will come again.
+    mutating func endWait(of session: SessionIndex, isResent: Bool = false) {
+        waits[session] = nil
+        if !isResent { chains.spendLesson(of: session) }
+    }
+
+    mutating func sweep(
+        now: Instant, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) {
+        guard now >= nextSweepAt else { return }
+        nextSweepAt = now.advanced(milliseconds: 1000)
+        removeAppliedSteps(replicas)
+        waits.removeAll { now.milliseconds(since: $1.seenAt) >= Self.lagMilliseconds }
+        chains.removeOld(now: now) { services.connections.session($0) != nil }
+    }
+
+    private mutating func removeAppliedSteps(_ replicas: borrowing Replicas) {
+        for index in steps.indices.reversed() {
+            let shard = steps[index].shard
+            if steps[index].operation == nil, !replicas.shards[shard].hasLongSpreadRequest {
+                steps[index].operation = replicas.shards[shard].lastOperation
+            }
+            if !replicas.shards[shard].isLeader
+                || steps[index].operation ?? .max <= replicas.shards[shard].resolvedOperation
+            {
+                steps.remove(at: index)
+            }
+        }
+    }
+
+    /// Without disk space nothing more is applied, and reads must still be served.
+    private static func isCurrent(
+        _ shard: ShardIndex, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Bool {
+        replicas.shards[shard].appliedTerm == replicas.shards[shard].view.term
+            && replicas.shards[shard].ownedMachine.spreadRules.version
+                >= services.cluster.spreadRules.version
+            || replicas.shards[shard].view.lacksRoom
+    }
+
+    /// - Returns: `nil` if there are too many.
+    private static func keysToBorrow(_ keys: [[UInt8]], _ machine: StateMachine) -> [[UInt8]]? {
+        var (distinct, wanted): (NameTable<Void>, [[UInt8]]) = (NameTable(), [])
+        for key in keys where distinct.insert(key.span, ()).isNew {
+            guard distinct.count <= KeyLoanRequest.keyLimit else { return nil }
+            let placement = machine.spreadRules.placement(of: key.span)
+            if machine.owns(placement) { continue }
+            // A key can begin to move while its loan is under way.
+            wanted += KeyFamily.members(
+                of: key, includingDeadLetters: machine.spreadRules.isChanging)
+        }
+        return wanted
+    }
+
+    private static func endlessScript(_ keys: [[UInt8]], _ rules: SpreadRules) -> CommandError {
+        .unservable(
+            "the script needed other undeclared spread keys in each of \(RequestChains.runLimit) runs",
+            rule: keys.last.flatMap { rules.prefix(overlapping: $0.span) })
+    }
+}

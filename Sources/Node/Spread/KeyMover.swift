@@ -1,0 +1,106 @@
+import Commands
+import Primitives
+import ShardState
+import Topology
+
+/// Decides the next step of a move on the home shard's leader (docs/internals/spread.md). ``KeyBorrower`` performs it.
+///
+/// Invariant: the window advances only after a complete scan under its version, once every key that the scan found has moved.
+struct KeyMover {
+    enum Step {
+        case scan(SlotID, cursor: UInt64)
+        case publish(SpreadRules)
+    }
+
+    private static let batchByteCount: UInt64 = 512 << 10
+    private static let widths = 256...4096
+    /// Nodes get this long to learn of a change, before they would need its rules to find all keys.
+    private static let noticeMilliseconds = 500
+
+    private(set) var rules = SpreadRules()
+    /// Raised whenever the scan restarts, so that late results are ignored.
+    private(set) var round = 0
+    /// Since this leader has learned of the change.
+    private(set) var movedCount = 0
+    /// Why the move makes no progress.
+    private(set) var obstacle: String?
+    /// A slot of the shard that is being scanned; `nil` after the last one.
+    private var source: SlotID?
+    private var cursor: UInt64 = 0
+    private var found: [(key: [UInt8], number: UInt64)] = []
+    private var isWaiting = false
+    private var resumesAt = Instant.zero
+    private var width = widths.lowerBound
+    private var movedInWindow = 0
+
+    /// Follows the rules that the home shard has applied.
+    mutating func follow(_ applied: SpreadRules, now: Instant) {
+        guard applied.version != rules.version else { return }
+        if !rules.isChanging { (movedCount, width) = (0, Self.widths.lowerBound) }
+        (rules, obstacle, movedInWindow) = (applied, nil, 0)
+        restartScan()
+        resumesAt =
+            applied.window?.isEmpty == true
+            ? now.advanced(milliseconds: Self.noticeMilliseconds) : now
+    }
+
+    mutating func restartScan() {
+        (round, cursor, found, isWaiting) = (round + 1, 0, [], false)
+        source = rules.window?.isEmpty == false ? SpreadRules.homeSlot : nil
+    }
+
+    mutating func nextStep(now: Instant) -> Step? {
+        guard rules.isChanging, !isWaiting, found.isEmpty, now >= resumesAt else { return nil }
+        isWaiting = true
+        if let source { return .scan(source, cursor: cursor) }
+        // A narrow window delays fewer requests, and a wide one saves scans.
+        if movedInWindow < 2000 { width *= 2 } else if movedInWindow > 16000 { width /= 2 }
+        width = min(max(width, Self.widths.lowerBound), Self.widths.upperBound)
+        return .publish(rules.advanced(by: width))
+    }
+
+    mutating func receive(_ page: KeyListing, now: Instant) {
+        assert(isWaiting && found.isEmpty, "a page that was not asked for")
+        if let large = page.items.first(where: { $0.number > KeyLoanRequest.byteLimit }) {
+            let name = String(decoding: large.key.prefix(128), as: UTF8.self).debugDescription
+            return fail(
+                "key \(name) is larger than \(KeyLoanRequest.byteLimit >> 20) MiB", now: now)
+        }
+        (found, cursor, isWaiting) = (page.items, page.head, false)
+        guard cursor == 0, let window = rules.window else { return }
+        let next = max(Int(page.lastSlot) + 1, window.lowerBound)
+        source = rules.movesKeysHome && next < window.upperBound ? SlotID(UInt16(next)) : nil
+    }
+
+    /// Repeats the last step later.
+    mutating func fail(_ obstacle: String? = nil, now: Instant) {
+        (self.obstacle, isWaiting) = (obstacle, false)
+        resumesAt = now.advanced(milliseconds: obstacle == nil ? 50 : 1000)
+    }
+
+    /// The keys for the next loan. ``beginBatch()`` follows if they are taken.
+    func batch(now: Instant) -> [[UInt8]] {
+        guard !isWaiting, now >= resumesAt else { return [] }
+        var (count, byteCount) = (0, UInt64(0))
+        while count < found.count {
+            byteCount += found[count].number
+            if count > 0, byteCount > Self.batchByteCount,
+                KeyFamily.maySeparate(found[count - 1].key, found[count].key)
+            {
+                break
+            }
+            count += 1
+        }
+        return found[..<count].map(\.key)
+    }
+
+    mutating func beginBatch() { isWaiting = true }
+
+    mutating func endBatch(of count: Int) {
+        assert(isWaiting, "a batch that has not begun")
+        let keyCount = found[..<count].count { $0.number > 0 }
+        found.removeFirst(count)
+        (movedCount, movedInWindow) = (movedCount + keyCount, movedInWindow + keyCount)
+        (isWaiting, obstacle) = (false, nil)
+    }
+}

@@ -1,0 +1,125 @@
+import Commands
+import Forwarding
+import NodeProtocol
+import Primitives
+import RESP
+import Replication
+import Sessions
+import ShardState
+import Topology
+
+/// Performs the decisions of ``KeyGate`` and ``KeyBorrower``. Needed only if ``ClusterView/hasHadRules``.
+extension LoopCore {
+    /// - Returns: `nil` if the request may proceed under `terms`; ``leaveGate(_:of:on:)`` then follows.
+    @inline(never)
+    mutating func enterGate(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester,
+        terms: inout WriteTerms, now: Moment
+    ) -> Disposition? {
+        let (session, group) = (requester.session, replicas.shards[shard].group)
+        let disposition: Disposition
+        switch keyGate.verdict(
+            on: request, row, at: location, on: shard, for: requester, &borrower, now: now.boot,
+            replicas, services)
+        {
+        case .admit(let admitted):
+            terms = admitted
+            return nil
+        case .waitForChain: return .wait(.backlog(group))
+        case .wait:
+            let patience = services.leaderPatience(of: session)
+            guard keyGate.waitedMilliseconds(session, now: now.boot) >= patience,
+                !services.stalls.isRecovering(now: now.boot)
+            else {
+                return .wait(.backlog(group))
+            }
+            if refuseForwarded(requester) {
+                keyGate.endWait(of: session, isResent: true)
+                return .accepted
+            }
+            disposition = services.refuse(requester, .clusterDown)
+        // A restore chooses the slot again.
+        case .detour where services.executor.table.commands[row].sessionCommand == .backupWrite:
+            disposition = services.refuse(requester, .outOfCustody)
+        case .detour:
+            replicas.add(
+                .notDone(services.connections.reserveReply(for: requester), isDetour: true))
+            keyGate.endWait(of: session)
+            return .accepted
+        case .refuse(let error): disposition = services.refuse(requester, error)
+        case .acknowledge: disposition = services.acknowledge(requester)
+        }
+        leaveGate(disposition, of: session, on: shard)
+        return disposition
+    }
+
+    @inline(never)
+    mutating func leaveGate(
+        _ disposition: Disposition?, of session: SessionIndex, on shard: ShardIndex
+    ) {
+        switch disposition {
+        case .wait?, nil: return
+        case .accepted?, .acceptedThenWait?:
+            keyGate.noteAdmitted(of: session, on: shard, replicas, services)
+        case .executed?, .executedThenWait?, .refused?, .close?: break
+        }
+        keyGate.endWait(of: session)
+        if shard == replicas.shard(of: SpreadRules.homeSlot) { borrower?.wants.remove(session) }
+    }
+
+    /// Sends the next steps of loans and moves, and returns whether there were any.
+    @inline(never)
+    mutating func advanceLoans(now: Moment) -> Bool {
+        keyGate.sweep(now: now.boot, replicas, services)
+        advanceBorrower(now: now)
+        for (requests, slot, call) in borrower?.takeCalls() ?? [] {
+            courier.send(requests, to: slot, call, &services)
+        }
+        let (unsent, spent) = courier.takeWork()
+        close(carriers: spent)
+        for (carrier, isNew) in unsent where isNew { forwarding.open(carrier) }
+        for (carrier, _) in unsent { useInput(of: carrier, now: now) }
+        return !unsent.isEmpty
+    }
+
+    private mutating func advanceBorrower(now: Moment) {
+        let shard = replicas.shard(of: SpreadRules.homeSlot)
+        let view = shard.map { replicas.view(of: $0, now: now) }
+        if borrower != nil,
+            view?.isLeader != true || borrower?.term != view?.term || borrower?.isExhausted == true
+        {
+            borrower = nil
+            courier.abandonCalls()
+        }
+        guard let shard, let view, view.isLeader, replicas.shards[shard].appliedTerm == view.term,
+            let machine = replicas.shards[shard].machine, machine.checksOwnership
+        else { return }
+        let home = KeyBorrower.Home(
+            rules: machine.spreadRules, slots: machine.slots, time: view.present,
+            isPaused: replicas.writeGate.isPaused)
+        if borrower == nil { borrower = KeyBorrower(term: view.term, home) }
+        Self.advance(&borrower, home, courier, now: now, &replicas, services)
+    }
+
+    private static func advance(
+        _ borrower: inout KeyBorrower?, _ home: KeyBorrower.Home,
+        _ courier: borrowing KeyBorrower.Courier, now: Moment,
+        _ replicas: inout Replicas, _ services: borrowing LoopServices
+    ) {
+        borrower?.advance(home, services.cluster, unanswered: courier.tags, now: now.boot) { slot in
+            guard let group = services.cluster.directory.shard(of: slot) else { return false }
+            return replicas.target(
+                of: group, hostedAs: replicas.shard(of: slot), now: now, services) != nil
+        }
+    }
+
+    @inline(never)
+    mutating func receiveLoanReplies(of carrier: SessionIndex, now: Moment) {
+        guard let (call, answers) = courier.takeAnswers(of: carrier, &services),
+            let shard = replicas.shard(of: SpreadRules.homeSlot)
+        else { return }
+        let time = replicas.shards[shard].stamp(now: now)
+        borrower?.receive(answers, to: call, time: time, now: now.boot)
+    }
+}

@@ -1,0 +1,183 @@
+import Keyspace
+import Primitives
+
+/// A shard's replicated record of loans (docs/internals/spread.md): an owner's lent keys, or the home shard's borrowed ones.
+///
+/// Invariants: a key is in at most one loan, and no shard both lends and borrows.
+package struct KeyLedger {
+    struct Borrowed {
+        /// Which side had a value when the key was taken.
+        enum Source: UInt8 {
+            case neither = 0
+            case owner = 1
+            case home = 2
+        }
+
+        enum State: UInt8 {
+            case open = 0
+            /// The owner keeps what it has.
+            case unchanged = 1
+            /// The owner gets the home shard's value.
+            case changed = 2
+            /// The home shard keeps the key, and the owner deletes it.
+            case stays = 3
+        }
+
+        let loan: UInt64
+        let source: Source
+        var state = State.open
+        /// The value's version at its owner, and the owner's log index.
+        let ownerVersion: UInt32
+        let ownerIndex: UInt64
+        /// Its version here for as long as it is unchanged.
+        let version: UInt32
+        /// Milliseconds by which the home shard's clock was ahead of the owner's.
+        let shift: Int64
+    }
+
+    /// A loan's ID is its epoch, followed by a number of so many bits.
+    package static var numberBitCount: Int { 20 }
+
+    /// The loan of each lent key.
+    private(set) var lent = NameTable<UInt64>()
+    /// No loan up to this ID can begin any more.
+    private var floor: UInt64 = 0
+    private(set) var borrowed = NameTable<Borrowed>()
+    private(set) var epoch: UInt64 = 0
+    /// How many keys were ever borrowed.
+    private(set) var takenCount: UInt64 = 0
+
+    init() {}
+
+    package var isEmpty: Bool { lent.isEmpty && borrowed.isEmpty }
+    var hasOpenLoan: Bool { borrowed.items.contains { $0.value.state == .open } }
+
+    var frozenKeys: [[UInt8]] {
+        lent.items.map(\.name) + borrowed.items.filter { $0.value.state != .open }.map(\.name)
+    }
+
+    func custody(of key: Span<UInt8>) -> Custody? {
+        if lent.index(of: key) != nil { return .frozen }
+        return record(of: key).map { $0.state == .open ? .borrowed : .frozen }
+    }
+
+    // MARK: Owners
+
+    func isLent(_ key: Span<UInt8>, for loan: UInt64) -> Bool {
+        lent.index(of: key).map { lent[valueAt: $0] } == loan
+    }
+
+    /// Returns `false`, and changes nothing, if the loan is over or another one has a key.
+    mutating func lend(_ keys: [[UInt8]], for loan: UInt64) -> Bool {
+        precondition(borrowed.isEmpty, "the home shard lends keys")
+        guard loan > floor, keys.allSatisfy({ lent.index(of: $0.span) == nil }) else {
+            return false
+        }
+        for key in keys { lent.insert(key.span, loan) }
+        return true
+    }
+
+    mutating func release(_ key: Span<UInt8>) { lent.remove(key) }
+
+    mutating func refuseLoans(through loan: UInt64) { floor = max(floor, loan) }
+
+    /// The keys that a `void` releases.
+    func abandonedKeys(by void: KeyLoanRequest) -> [[UInt8]] {
+        lent.items.filter {
+            $0.value <= void.id && !void.names.contains(KeyLoanRequest.name(of: $0.value))
+        }.map(\.name)
+    }
+
+    package func isAffected(by void: KeyLoanRequest) -> Bool {
+        floor < void.epochStart || !abandonedKeys(by: void).isEmpty
+    }
+
+    /// Moves the keys of a split's child into its ledger.
+    mutating func split(off upper: ServedSlots) -> Self {
+        var child = Self()
+        (child.floor, child.lent) = (floor, lent)
+        child.lent.removeAll { !upper.serves(SlotID(key: $0.name.span)) }
+        lent.removeAll { upper.serves(SlotID(key: $0.name.span)) }
+        return child
+    }
+
+    // MARK: The home shard
+
+    func record(of key: Span<UInt8>) -> Borrowed? {
+        borrowed.index(of: key).map { borrowed[valueAt: $0] }
+    }
+
+    /// The borrowed keys of one loan, or of all.
+    package func keys(of loan: UInt64?) -> [[UInt8]] {
+        borrowed.items.filter { loan == nil || $0.value.loan == loan }.map(\.name)
+    }
+
+    /// The time keeps IDs increasing even if the shard was recovered from an outdated replica.
+    mutating func beginEpoch(now: Int64) { epoch = max(epoch + 1, UInt64(clamping: now)) }
+
+    mutating func take(_ key: Span<UInt8>, _ record: Borrowed) {
+        precondition(lent.isEmpty, "an owner borrows keys")
+        let isNew = borrowed.insert(key, record).isNew
+        precondition(isNew, "loan \(record.loan) takes a borrowed key")
+        takenCount += 1
+    }
+
+    mutating func close(_ key: Span<UInt8>, as state: Borrowed.State) {
+        guard let index = borrowed.index(of: key), borrowed[valueAt: index].state == .open else {
+            preconditionFailure("a key is closed outside an open loan")
+        }
+        borrowed[valueAt: index].state = state
+    }
+
+    mutating func forget(_ key: Span<UInt8>) { borrowed.remove(key) }
+
+    // MARK: Format
+
+    var stateHash: UInt64 {
+        var bytes: [UInt8] = []
+        encode(into: &bytes)
+        return Keyspace.hash(of: bytes.span)
+    }
+
+    func encode(into bytes: inout [UInt8]) {
+        for number in [floor, epoch, takenCount] { bytes.append(littleEndian: number) }
+        bytes.append(littleEndian: UInt32(lent.count))
+        for item in lent.items {
+            bytes.append(sized: item.name)
+            bytes.append(littleEndian: item.value)
+        }
+        bytes.append(littleEndian: UInt32(borrowed.count))
+        for item in borrowed.items {
+            bytes.append(sized: item.name)
+            bytes += [item.value.source.rawValue, item.value.state.rawValue]
+            bytes.append(littleEndian: item.value.loan)
+            bytes.append(littleEndian: item.value.ownerVersion)
+            bytes.append(littleEndian: item.value.ownerIndex)
+            bytes.append(littleEndian: item.value.version)
+            bytes.append(littleEndian: item.value.shift)
+        }
+    }
+
+    init(reading reader: inout ByteReader) throws(DecodingFailure) {
+        floor = try reader.read(UInt64.self, "floor of loans")
+        epoch = try reader.read(UInt64.self, "epoch of loans")
+        takenCount = try reader.read(UInt64.self, "count of taken keys")
+        for _ in 0..<(try reader.read(UInt32.self, "count of lent keys")) {
+            let (key, loan) = (try reader.readSized("key"), try reader.read(UInt64.self, "loan"))
+            lent.insert(key.span, loan)
+        }
+        for _ in 0..<(try reader.read(UInt32.self, "count of borrowed keys")) {
+            let key = try reader.readSized("key")
+            guard let source = Borrowed.Source(rawValue: try reader.read(UInt8.self, "source")),
+                let state = Borrowed.State(rawValue: try reader.read(UInt8.self, "state"))
+            else { throw DecodingFailure(what: "borrowed key", offset: reader.offset) }
+            let record = Borrowed(
+                loan: try reader.read(UInt64.self, "loan"), source: source, state: state,
+                ownerVersion: try reader.read(UInt32.self, "version"),
+                ownerIndex: try reader.read(UInt64.self, "index"),
+                version: try reader.read(UInt32.self, "version"),
+                shift: try reader.read(Int64.self, "shift"))
+            borrowed.insert(key.span, record)
+        }
+    }
+}

@@ -1,0 +1,328 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import Topology
+
+/// Executes one ``KeyLoanStep`` on a shard. A step changes nothing if it fails, and its reply is a string.
+struct KeyLoanExecution {
+    private static let pageByteCount = 1 << 20
+    private static let workOfKey = 512
+
+    private let loan: KeyLoanRequest
+    private let machine: StateMachine
+    private let database: NumberedDatabase
+
+    static func run(
+        _ step: KeyLoanStep, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) throws(CommandError) -> [UInt8] {
+        guard let loan = KeyLoanRequest(step, request) else { throw .syntax }
+        guard machine.spreadRules.version >= loan.rulesVersion else {
+            throw refusal("has older rules")
+        }
+        let keyCount =
+            [.begin, .close, .forget].contains(step)
+            ? machine.ledger.borrowed.count : loan.names.count
+        let work = request.bytes.count + keyCount * workOfKey
+        try context.willWork(work)
+        context.report.work += work
+        let execution = Self(loan: loan, machine: machine, database: machine.numberedDatabases[0])
+        switch step {
+        case .begin: return execution.begin(now: context.now).encoded
+        case .room: break
+        case .lend: try execution.lend()
+        case .read: return try execution.read(&context).encoded
+        case .take: try execution.take(try execution.parcel(in: request), context)
+        case .close: return execution.close(loan.id, now: context.now) ? [] : [1]
+        case .return: try execution.giveBack(try execution.parcel(in: request), context)
+        case .forget: try execution.forget(now: context.now)
+        case .void: execution.void()
+        case .hold:
+            guard loan.number == 0 || machine.ledger.isEmpty else { throw refusal("has a loan") }
+            return Array(String(machine.ledger.takenCount).utf8)
+        case .scan: return try execution.scan(&context).encoded
+        }
+        return []
+    }
+
+    // MARK: Owners
+
+    private func lend() throws(CommandError) {
+        try checkSlots()
+        guard machine.ledger.lend(loan.names, for: loan.id) else {
+            throw Self.refusal("can't lend the keys")
+        }
+        for key in loan.names { database.keyspace.suspendExpiry(of: key.span) }
+    }
+
+    private func giveBack(_ parcel: KeyParcel, _ context: borrowing ExecutionContext)
+        throws(CommandError)
+    {
+        try checkSlots()
+        machine.ledger.refuseLoans(through: loan.id)
+        machine.lastToken = max(machine.lastToken, parcel.lastToken)
+        database.keyspace.version = UInt32(truncatingIfNeeded: context.index)
+        var changed: [[UInt8]] = []
+        for (key, item) in zip(loan.names, parcel.items)
+        where machine.ledger.isLent(key.span, for: loan.id) {
+            release(key)
+            if item.isUnchanged { continue }
+            store(item, as: key, now: context.now)
+            changed.append(key)
+        }
+        announce(changed)
+    }
+
+    private func void() {
+        machine.ledger.refuseLoans(through: loan.epochStart)
+        machine.ledger.abandonedKeys(by: loan).forEach(release)
+    }
+
+    private func release(_ key: [UInt8]) {
+        machine.ledger.release(key.span)
+        database.keyspace.resumeExpiry(of: key.span)
+    }
+
+    private func checkSlots() throws(CommandError) {
+        guard !machine.isHome, loan.names.allSatisfy({ machine.slots.serves(SlotID(key: $0.span)) })
+        else {
+            throw Self.refusal("has split")
+        }
+    }
+
+    // MARK: The home shard
+
+    private func begin(now: Int64) -> KeyListing {
+        machine.ledger.beginEpoch(now: now)
+        _ = close(nil, now: now)
+        var listing = KeyListing()
+        listing.head = machine.ledger.epoch
+        listing.items = machine.ledger.borrowed.items.map { ($0.name, $0.value.loan) }
+        return listing
+    }
+
+    private func take(_ parcel: KeyParcel, _ context: borrowing ExecutionContext)
+        throws(CommandError)
+    {
+        guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.epoch,
+            loan.names.allSatisfy({ machine.ledger.record(of: $0.span) == nil })
+        else { throw Self.refusal("can't take the keys") }
+        machine.lastToken = max(machine.lastToken, parcel.lastToken)
+        // No later write gives this version, not even one of the same entry.
+        let version = UInt32(truncatingIfNeeded: context.index &- 1)
+        database.keyspace.version = version
+        for (key, item) in zip(loan.names, parcel.items) {
+            let isHere = database.keyspace.storedVersion(at: locate(key, now: context.now)) != nil
+            if !item.value.isEmpty { store(item, as: key, now: context.now) }
+            machine.ledger.take(
+                key.span,
+                KeyLedger.Borrowed(
+                    loan: loan.id, source: !item.value.isEmpty ? .owner : isHere ? .home : .neither,
+                    ownerVersion: item.version, ownerIndex: parcel.index, version: version,
+                    shift: item.shift))
+        }
+    }
+
+    /// - Returns: `false` if a key is too large to leave the home shard.
+    private func close(_ id: UInt64?, now: Int64) -> Bool {
+        let keys = machine.ledger.keys(of: id)
+        // Its whole slot stays with it, and so does its family.
+        let stuckSlots = keys.filter {
+            machine.ledger.record(of: $0.span)?.source == .home && !belongsHome($0)
+                && database.keyspace.transferredByteCount(at: locate($0, now: now))
+                    > KeyLoanRequest.byteLimit
+        }.map { SlotID(key: $0.span) }
+        for key in keys {
+            guard let record = machine.ledger.record(of: key.span), record.state == .open else {
+                continue
+            }
+            var stays =
+                belongsHome(key) && !(record.source == .owner && lacksDeadLetters(key, now: now))
+            if !stuckSlots.isEmpty,
+                case .moving(let slot, _) = machine.spreadRules.placement(of: key.span)
+            {
+                stays = stays || stuckSlots.contains(slot)
+            }
+            let place = locate(key, now: now)
+            let version = database.keyspace.storedVersion(at: place)
+            // An expiry that a request has seen here must hold on the owner's clock too.
+            let isUnchanged =
+                record.source == .owner
+                ? version == record.version && !place.hasEnded : version == nil
+            machine.ledger.close(key.span, as: stays ? .stays : isUnchanged ? .unchanged : .changed)
+            database.keyspace.suspendExpiry(of: key.span)
+        }
+        announce(keys)
+        return stuckSlots.isEmpty
+    }
+
+    /// Whether it is a stream that was borrowed alone, before the move began. The scan brings it home later.
+    private func lacksDeadLetters(_ key: [UInt8], now: Int64) -> Bool {
+        guard locate(key, now: now).type == .stream, let dead = Keyspace.deadLetterKey(of: key.span)
+        else { return false }
+        return machine.ledger.record(of: dead.span) == nil
+    }
+
+    private func belongsHome(_ key: [UInt8]) -> Bool {
+        machine.spreadRules.placement(of: key.span).destination == SpreadRules.homeSlot
+    }
+
+    private func forget(now: Int64) throws(CommandError) {
+        let keys = machine.ledger.keys(of: loan.id)
+        guard keys.allSatisfy({ machine.ledger.custody(of: $0.span) == .frozen }) else {
+            throw Self.refusal("has not closed the loan")
+        }
+        for key in keys {
+            if machine.ledger.record(of: key.span)?.state == .stays {
+                database.keyspace.resumeExpiry(of: key.span)
+            } else {
+                store(KeyParcel.Item(), as: key, now: now)
+            }
+            machine.ledger.forget(key.span)
+        }
+    }
+
+    // MARK: Both sides
+
+    private func read(_ context: inout ExecutionContext) throws(CommandError) -> KeyParcel {
+        var parcel = KeyParcel()
+        (parcel.index, parcel.time, parcel.lastToken) = (
+            context.index, context.present, machine.lastToken
+        )
+        var sent: [Int] = []
+        var byteCount = 0
+        for (position, key) in loan.names.enumerated() {
+            let (item, hasValue) = try outgoingItem(of: key)
+            if hasValue {
+                parcel.totalByteCount += database.keyspace.transferredByteCount(
+                    at: locate(key, now: context.now))
+            }
+            guard parcel.items.count == position,
+                parcel.totalByteCount <= Self.pageByteCount
+                    || loan.number == 1
+                        && (position == 0 || !KeyFamily.maySeparate(loan.names[position - 1], key))
+            else { continue }
+            parcel.items.append(item)
+            if hasValue { sent.append(position) }
+            byteCount = parcel.totalByteCount
+        }
+        try context.willWork(byteCount)
+        context.report.work += byteCount
+        for position in sent {
+            let place = locate(loan.names[position], now: context.now)
+            guard let version = database.keyspace.storedVersion(at: place) else { continue }
+            parcel.items[position].version = version
+            parcel.items[position].value = database.keyspace.encodeForTransfer(at: place)
+            // A key that is only read through loans must not look unused.
+            if place.isPresent {
+                database.keyspace.noteUse(at: place, time: context.present, seed: context.seed)
+            }
+        }
+        return parcel
+    }
+
+    private func outgoingItem(of key: [UInt8]) throws(CommandError) -> (
+        KeyParcel.Item, hasValue: Bool
+    ) {
+        guard machine.isHome else {
+            guard machine.ledger.isLent(key.span, for: loan.id) else {
+                throw Self.refusal("has not lent the keys")
+            }
+            return (KeyParcel.Item(), true)
+        }
+        guard let record = machine.ledger.record(of: key.span), record.loan == loan.id else {
+            return (KeyParcel.Item(isUnchanged: true), false)
+        }
+        switch record.state {
+        case .open: throw Self.refusal("has not closed the loan")
+        case .unchanged: return (KeyParcel.Item(isUnchanged: true), false)
+        case .changed: return (KeyParcel.Item(shift: -record.shift), true)
+        case .stays: return (KeyParcel.Item(isUnchanged: record.source != .owner), false)
+        }
+    }
+
+    /// Visits the table in segments of about 256 keys. In hash order, the keys would crowd one end of their destination's table, so
+    /// the segments' numbers are bit-reversed. A cursor has the count of bits in its upper half.
+    private func scan(_ context: inout ExecutionContext) throws(CommandError) -> KeyListing {
+        guard machine.spreadRules.version == loan.rulesVersion,
+            loan.number > 0 || machine.ledger.isEmpty
+        else {
+            throw Self.refusal("has newer rules, or a loan")
+        }
+        let (rules, slots, slot) = (
+            machine.spreadRules, machine.slots, context.slot ?? SpreadRules.homeSlot
+        )
+        let bits = min(
+            24,
+            loan.number > 0
+                ? Int(loan.number >> 32)
+                : Int.bitWidth - (database.keyspace.keyCount / 256).leadingZeroBitCount)
+        var listing = KeyListing()
+        listing.lastSlot = slots.lastSlot(ofRangeWith: slot).rawValue
+        var ordinal = Int(loan.number & 0xFFFF_FFFF)
+        let end = min(1 << bits, ordinal + 128)
+        while ordinal < end, listing.items.count < 1024 {
+            let segment = (0..<bits).reduce(0) { $0 << 1 | (ordinal >> $1) & 1 }
+            database.keyspace.forEachEntry(inSegment: segment, bits: bits) { key in
+                let placement = rules.placement(of: key)
+                return if case .moving = placement { !slots.serves(placement.destination) } else {
+                    false
+                }
+            } _: { key, byteCount, isStream in
+                let name = [UInt8](copying: key)
+                for member in KeyFamily.members(
+                    of: name, includingDeadLetters: isStream || KeyFamily.isDeadLetters(name))
+                {
+                    listing.items.append((member, member == name ? UInt64(byteCount) : 0))
+                }
+            }
+            ordinal += 1
+            context.report.work += 256 * 64
+        }
+        listing.head = ordinal < 1 << bits ? UInt64(bits << 32 | ordinal) : 0
+        return listing
+    }
+
+    private func parcel(in request: borrowing Request) throws(CommandError) -> KeyParcel {
+        guard let parcel = try? KeyParcel(decoding: request.copy(3)),
+            parcel.items.count == loan.names.count
+        else {
+            throw .syntax
+        }
+        return parcel
+    }
+
+    private func locate(_ key: [UInt8], now: Int64) -> Place {
+        database.keyspace.locate(key.span, now: now)
+    }
+
+    /// Causes no keyspace event: the request that changed the key has.
+    private func store(_ item: KeyParcel.Item, as key: [UInt8], now: Int64) {
+        database.keyspace.changes.areHeard = false
+        guard !item.value.isEmpty else {
+            var place = locate(key, now: now)
+            database.keyspace.remove(&place)
+            return
+        }
+        do {
+            try database.keyspace.receiveTransfer(
+                item.value, as: key.span, shift: item.shift, now: now)
+        } catch {
+            preconditionFailure("loan \(loan.id) has a value without a readable \(error.what)")
+        }
+    }
+
+    /// Wakes the clients that are blocked on the keys, and invalidates those that track them.
+    private func announce(_ keys: [[UInt8]]) {
+        guard machine.isHeard else { return }
+        var changes = KeyChanges()
+        for key in keys { changes.append(.value, of: key.span) }
+        if machine.hasWaiters { database.keyspace.changes.append(changes) }
+        if machine.interest.wantsKeys { machine.heldNotifications.add(changes) }
+    }
+
+    private static func refusal(_ cause: String) -> CommandError {
+        CommandError("TRYAGAIN the shard \(cause)")
+    }
+}

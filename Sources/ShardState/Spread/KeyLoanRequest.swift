@@ -1,0 +1,70 @@
+import Commands
+import Primitives
+import RESP
+
+/// A ``KeyLoanStep`` with its arguments. Its words are the step's name; `id`, `number`, `term` and `rulesVersion` as `UInt64`; the
+/// names, each behind its length; and a ``KeyParcel`` or nothing.
+package struct KeyLoanRequest {
+    /// The most bytes of values in one loan.
+    package static var byteLimit: Int { 256 << 20 }
+    /// The most keys that one request may borrow.
+    package static var keyLimit: Int { 100_000 }
+
+    package let step: KeyLoanStep
+    /// The loan; for `void` the last one so far, and for `hold` a number that is unique to the holder.
+    package var id: UInt64
+    /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
+    package var number: UInt64
+    /// The term in which the sender leads the home shard; 0 for `hold`.
+    package var term = Term.zero
+    /// The shard must have at least this version of the rules.
+    package var rulesVersion: UInt64 = 0
+    /// Keys; for `void`, the ``name(of:)`` each loan in progress.
+    package var names: [[UInt8]]
+
+    package init(_ step: KeyLoanStep, id: UInt64 = 0, number: UInt64 = 0, names: [[UInt8]] = []) {
+        (self.step, self.id, self.number, self.names) = (step, id, number, names)
+    }
+
+    /// Reads all but the parcel.
+    package init?(_ step: KeyLoanStep, _ request: borrowing Request) {
+        guard request.count == 4, request[1].count == 32 else { return nil }
+        let header = request[1]
+        self.init(
+            step, id: header.littleEndian(UInt64.self, at: 0),
+            number: header.littleEndian(UInt64.self, at: 8))
+        term = Term(header.littleEndian(UInt64.self, at: 16))
+        rulesVersion = header.littleEndian(UInt64.self, at: 24)
+        var reader = ByteReader(request.copy(2))
+        while !reader.isAtEnd {
+            guard let name = try? reader.readSized("name") else { return nil }
+            names.append(name)
+        }
+    }
+
+    package func words(with parcel: KeyParcel? = nil) -> [[UInt8]] {
+        var (header, list): ([UInt8], [UInt8]) = ([], [])
+        for field in [id, number, term.rawValue, rulesVersion] {
+            header.append(littleEndian: field)
+        }
+        for name in names { list.append(sized: name) }
+        return [Array(step.name.utf8), header, list, parcel?.encoded ?? []]
+    }
+
+    package static func name(of loan: UInt64) -> [UInt8] { Array(String(loan).utf8) }
+
+    /// Below every ID of the loan's epoch.
+    var epochStart: UInt64 { (id >> KeyLedger.numberBitCount) << KeyLedger.numberBitCount }
+}
+
+extension DispatchTable.Row {
+    package var loanStep: KeyLoanStep? {
+        if case .keyLoan(let step)? = script { step } else { nil }
+    }
+}
+
+extension CommandError {
+    package static let loanTooLarge = CommandError(
+        "ERR a request across shards may use \(KeyLoanRequest.keyLimit) spread keys and \(KeyLoanRequest.byteLimit >> 20) MiB of values. "
+            + "Split it, give its keys one hash tag, or remove their rule with martlet spread")
+}

@@ -1,0 +1,170 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import Topology
+
+/// Finds out whether a shard has custody of everything that a request of database 0 names.
+package struct KeyOwnership {
+    /// The keys that are not ``Custody/own``; they may repeat.
+    package private(set) var otherKeys: [[UInt8]] = []
+    package private(set) var hasBorrowedKey = false
+    package private(set) var hasFrozenKey = false
+    package private(set) var hasForeignKey = false
+    /// Whether it uses keys without naming them, so that the shard must have no loan.
+    package private(set) var usesAllKeys = false
+    /// Whether a node without rules expects the whole database here, although it is spread.
+    package private(set) var isMisrouted = false
+    package private(set) var hasScript = false
+    /// Why no loan can help.
+    package private(set) var refusal: CommandError?
+
+    private let machine: StateMachine
+    private let slot: SlotID
+    private let changing: [NameTable<Void>]
+
+    /// `changing` has the keys of unapplied loan steps, which count as frozen.
+    package init(
+        _ request: borrowing Request, row: Int, at slot: SlotID?, isInScript: Bool = false,
+        on machine: StateMachine, changing: [NameTable<Void>] = [],
+        _ executor: borrowing CommandExecutor
+    ) {
+        (self.machine, self.slot, self.changing) = (machine, slot ?? SpreadRules.homeSlot, changing)
+        if row >= executor.table.firstTransactionRow {
+            add(transaction: request, row: row, executor)
+        } else {
+            add(request, row: row, isAtomic: isInScript, executor)
+        }
+    }
+
+    package var lacksKeys: Bool { hasFrozenKey || hasForeignKey }
+
+    private mutating func add(
+        _ request: borrowing Request, row: Int, isAtomic: Bool,
+        _ executor: borrowing CommandExecutor
+    ) {
+        let command = executor.table.rows[row]
+        if command.shardKind != nil {
+            let name = executor.table.commands[row].sessionCommand
+            return name == .backupWrite
+                ? add(request[2]) : add(keyless: name, request, isAtomic: isAtomic)
+        }
+        if command.keys.isFirstArgument, request.count > 1 {
+            add(request[1], isStream: command.isOfStreams)
+        } else {
+            for index in command.keys.indices(in: request) ?? [] {
+                add(request[index], isStream: command.isOfStreams)
+            }
+        }
+        if command.mayRunScript {
+            hasScript = true
+        } else if request.count > 3, !command.isBrief,
+            executor.table.commands[row].behavior.reach == .anyKeys,
+            executor.table.commands[row].categories.contains(.list)
+        {
+            addSortPatterns(request)
+        }
+    }
+
+    private mutating func add(_ key: Span<UInt8>, isStream: Bool = false) {
+        switch changing.contains(where: { $0.index(of: key) != nil })
+            ? .frozen : machine.custody(of: key)
+        {
+        case .own: return
+        case .borrowed: hasBorrowedKey = true
+        case .frozen: hasFrozenKey = true
+        case .foreign: hasForeignKey = true
+        }
+        otherKeys.append([UInt8](copying: key))
+        if isStream, let dead = Keyspace.deadLetterKey(of: key) { add(dead.span) }
+    }
+
+    /// Adds keys that an earlier run of the request has revealed.
+    package mutating func add(_ keys: [[UInt8]]) {
+        for key in keys { add(key.span) }
+    }
+
+    private mutating func add(
+        transaction request: borrowing Request, row: Int, _ executor: borrowing CommandExecutor
+    ) {
+        guard executor.table.isTransaction(row) else {
+            for index in 2..<request.count { add(request[index]) }
+            return
+        }
+        guard let queued = TransactionRequest.queued(in: request) else { return }
+        for index in 2..<queued.lowerBound {
+            add(request[index].extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount))
+        }
+        var frame = RequestFrame()
+        for index in queued {
+            switch TransactionRequest.Queued(request[index]) {
+            case .command?, .condition?, .once?: break
+            case .reply?, .denied?, nil: continue
+            }
+            let word = request[index]
+            let bytes = word.extracting(droppingFirst: 1)
+            guard let row = executor.parseKept(bytes, into: &frame),
+                executor.table.isOfClients(row),
+                executor.table.rows[row].acceptsCount(frame.count)
+            else { continue }
+            add(Request(bytes: bytes, frame: frame), row: row, isAtomic: true, executor)
+        }
+    }
+
+    /// A node that asks all shards names the last slot of each. With the home slot, it expects the whole database to be here.
+    private mutating func add(
+        keyless command: SessionCommand?, _ request: borrowing Request, isAtomic: Bool
+    ) {
+        guard isAtomic, !machine.spreadRules.areAllKeysHome else {
+            usesAllKeys = true
+            isMisrouted = slot == SpreadRules.homeSlot && !machine.spreadRules.areAllKeysHome
+            if isAtomic, !machine.isHome { hasForeignKey = true }
+            return
+        }
+        var pattern = command == .keys ? request.copy(1) : []
+        for index in stride(from: 3, to: request.count, by: 2)
+        where command == .scan && request[index - 1].equalsIgnoringCase(text: "match") {
+            pattern = request.copy(index)
+        }
+        let start = Array(pattern.prefix { !#"*?[\"#.utf8.contains($0) })
+        add(
+            keysBeginning: start.span,
+            "a script or transaction can't scan, count or flush spread keys")
+    }
+
+    private mutating func addSortPatterns(_ request: borrowing Request) {
+        for index in 3..<request.count
+        where request[index - 1].equalsIgnoringCase(text: "by")
+            || request[index - 1].equalsIgnoringCase(text: "get")
+        {
+            let pattern = request[index]
+            guard let star = pattern.indices.first(where: { pattern[$0] == UInt8(ascii: "*") })
+            else { continue }
+            add(
+                keysBeginning: pattern.extracting(first: star),
+                "a pattern of SORT can't name spread keys of other shards")
+        }
+    }
+
+    private mutating func add(keysBeginning start: Span<UInt8>, _ objection: String) {
+        switch machine.spreadRules.placement(ofKeysBeginning: start) {
+        case .home?: if !machine.isHome { hasForeignKey = true }
+        case let placement? where machine.owns(placement): usesAllKeys = true
+        case .spread?, .moving?, nil:
+            refusal = .unservable(objection, rule: machine.spreadRules.prefix(overlapping: start))
+        }
+    }
+}
+
+extension CommandError {
+    /// The refusal of a request that a rule makes impossible.
+    package static func unservable(_ objection: String, rule: String?) -> Self {
+        CommandError(
+            "CROSSSLOT \(objection). Nothing was written. To allow it, run martlet spread --remove '\(rule ?? "PREFIX")'"
+        )
+    }
+
+    package static let outOfCustody = CommandError(
+        "TRYAGAIN the request's keys are changing shards, and nothing was done. If this persists, run martlet spread"
+    )
+}

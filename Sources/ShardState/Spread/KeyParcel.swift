@@ -1,0 +1,58 @@
+import Primitives
+
+/// The values of a request's keys, in their order, on their way to another shard. The reply to `read` may cover only the first keys.
+package struct KeyParcel {
+    package struct Item {
+        /// Whether the receiver keeps what it has.
+        var isUnchanged = false
+        var version: UInt32 = 0
+        /// Milliseconds that the receiver adds to deadlines.
+        package var shift: Int64 = 0
+        /// Empty if the key is absent.
+        var value: [UInt8] = []
+    }
+
+    /// The sender's log index, clock and last fencing token.
+    var index: UInt64 = 0
+    package internal(set) var time: Int64 = 0
+    var lastToken: UInt64 = 0
+    /// The size of all requested values, including those that were left out.
+    package internal(set) var totalByteCount = 0
+    package var items: [Item] = []
+
+    package init(unchangedCount: Int = 0) {
+        items = Array(repeating: Item(isUnchanged: true), count: unchangedCount)
+    }
+
+    package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        index = try reader.read(UInt64.self, "index")
+        time = try reader.read(Int64.self, "time")
+        lastToken = try reader.read(UInt64.self, "token")
+        totalByteCount = Int(try reader.read(Int64.self, "size"))
+        while !reader.isAtEnd {
+            items.append(
+                Item(
+                    isUnchanged: try reader.read(UInt8.self, "kind") == 1,
+                    version: try reader.read(UInt32.self, "version"),
+                    shift: try reader.read(Int64.self, "shift"),
+                    value: try reader.readSized("value")))
+        }
+    }
+
+    var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(items.reduce(32) { $0 + 17 + $1.value.count })
+        bytes.append(littleEndian: index)
+        bytes.append(littleEndian: time)
+        bytes.append(littleEndian: lastToken)
+        bytes.append(littleEndian: Int64(totalByteCount))
+        for item in items {
+            bytes.append(item.isUnchanged ? 1 : 0)
+            bytes.append(littleEndian: item.version)
+            bytes.append(littleEndian: item.shift)
+            bytes.append(sized: item.value)
+        }
+        return bytes
+    }
+}

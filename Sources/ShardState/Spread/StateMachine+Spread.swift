@@ -1,0 +1,56 @@
+import Keyspace
+import Primitives
+import Topology
+
+/// What a shard may do with a key of database 0.
+package enum Custody {
+    case own
+    /// In an open loan: the home shard may use it.
+    case borrowed
+    /// Lent, or in a closed loan.
+    case frozen
+    case foreign
+}
+
+extension StateMachine {
+    package var isHome: Bool { slots.serves(SpreadRules.homeSlot) }
+
+    /// Whether a script in database 0 may come upon a key without custody.
+    package var mayLackKeys: Bool {
+        checksOwnership && (spreadRules.isActive || !isHome || !ledger.isEmpty)
+    }
+
+    package func custody(of key: Span<UInt8>) -> Custody {
+        if !ledger.isEmpty, let custody = ledger.custody(of: key) { return custody }
+        return owns(spreadRules.placement(of: key)) || PartitionKey.isOne(key) ? .own : .foreign
+    }
+
+    /// Whether no other shard can have such a key, except in a loan.
+    package func owns(_ placement: SpreadRules.Placement) -> Bool {
+        switch placement {
+        case .home: isHome
+        case .spread(let slot): slots.serves(slot)
+        case .moving(let slot, _): isHome && slots.serves(slot)
+        }
+    }
+
+    /// Applies logged rules, and returns whether they were new.
+    package func adopt(_ rules: SpreadRules) -> Bool {
+        guard rules.version > spreadRules.version else { return false }
+        spreadRules = rules
+        // A client may have cached a key, or its absence, that another shard will change.
+        if interest.wantsKeys { local?.audience.tellFlush(of: SpreadRules.database) }
+        return true
+    }
+
+    /// To be called when database 0 was built from a snapshot or a split.
+    func suspendExpiryOfFrozenKeys() {
+        for key in ledger.frozenKeys { numberedDatabases[0].keyspace.suspendExpiry(of: key.span) }
+    }
+}
+
+extension ServedSlots {
+    package func lastSlot(ofRangeWith slot: SlotID) -> SlotID {
+        ranges.first { $0.last >= slot }?.last ?? slot
+    }
+}
