@@ -27,7 +27,7 @@ package struct BackupSummary: Equatable, Sendable {
     /// Bytes of the large value of each database whose pieces come.
     fileprivate var largeByteCounts = SortedMap<DatabaseID, Int>()
 
-    package struct Key: Equatable, Sendable {
+    package struct Key: Hashable, Sendable {
         package var database: DatabaseID
         package var name: [UInt8]
     }

@@ -124,6 +124,7 @@ final class ClusterCaller: ShardSource {
     }
 
     func slot(of key: Span<UInt8>, in database: DatabaseID) -> SlotID {
+        if PartitionKey.isOne(key) { return SlotID(key: key) }
         if database == SpreadRules.database { return spreadRules.slot(of: key) }
         return database.slot ?? SlotID(key: key)
     }

@@ -7,7 +7,7 @@ package import Primitives
 package struct KeySelection: Sendable {
     private var databases: [DatabaseID]
     private var patterns: [GlobPattern] = []
-    private var streams: Set<ShardedStreamOrigin> = []
+    private var streams: [DatabaseID: Set<ShardedStreamOrigin>] = [:]
 
     /// An empty list selects all.
     package init(databases: [DatabaseID], patterns: [String]) throws(BackupFailure) {
@@ -26,6 +26,7 @@ package struct KeySelection: Sendable {
     /// Checks the whole backup and summarizes the selected keys. Call it before ``contains(_:in:)``.
     package mutating func survey(_ input: BackupInput) throws(BackupFailure) -> BackupSummary {
         var rows: [BackupSummary.Row] = []
+        var streamNames: Set<[UInt8]> = []
         var summary = try BackupContents.read(input) { header in
             if DatabaseZero.kind(in: header.parameters) == .sharded, databases.contains(.whole(0)) {
                 databases.append(.sharded)
@@ -34,29 +35,33 @@ package struct KeySelection: Sendable {
             guard piece.isFirst, matches(piece.key, in: database) else { return }
             if let stream = Self.stream(of: piece) {
                 guard Self.isStreamName(piece) else { return }
-                streams.insert(stream)
+                streams[database, default: []].insert(stream)
+                streamNames.insert(piece.key)
             }
             if !isEverything { rows.count(piece.type.name, in: database) }
         }
         guard !isEverything else { return summary }
         summary.rows = rows
         summary.tooLarge.removeAll { key in
-            Self.stream(ofPartition: key.name).map { !streams.contains($0) } ?? !matches(
-                key.name, in: key.database)
+            Self.stream(ofPartition: key.name).map { streams[key.database]?.contains($0) != true }
+                ?? !matches(
+                    key.name, in: key.database)
         }
-        summary.incompleteStreams.removeAll { !matches($0, in: .sharded) }
+        summary.incompleteStreams.removeAll { !streamNames.contains($0) }
         summary.leftoverPartitionCount = 0
         return summary
     }
 
     var hasShardedStreams: Bool { !streams.isEmpty }
+    var hasNumberedStreams: Bool { streams.keys.contains { !$0.isSharded } }
 
     func contains(_ piece: SnapshotPieces.Piece, in database: DatabaseID) -> Bool {
-        Self.stream(of: piece).map(streams.contains) ?? matches(piece.key, in: database)
+        Self.stream(of: piece).map(streams[database, default: []].contains)
+            ?? matches(piece.key, in: database)
     }
 
-    mutating func remove(stream name: SnapshotPieces.Piece) {
-        if let stream = Self.stream(of: name) { streams.remove(stream) }
+    mutating func remove(stream name: SnapshotPieces.Piece, in database: DatabaseID) {
+        if let stream = Self.stream(of: name) { streams[database]?.remove(stream) }
     }
 
     /// Whether the piece is the key by which clients know a sharded stream.

@@ -52,23 +52,30 @@ final class KeyWriter {
     }
 
     /// Writes the key of a sharded stream, and returns whether the cluster has this incarnation of the stream afterwards.
-    func claim(stream piece: SnapshotPieces.Piece) throws(BackupFailure) -> Bool {
+    func claim(stream piece: SnapshotPieces.Piece, in database: DatabaseID) throws(BackupFailure)
+        -> Bool
+    {
         precondition(caller.keepsExisting, "an unconditional restore replaces any stream")
         let result = try caller.writeIfAbsent(
-            Self.claim(of: piece), slot: SlotID(key: piece.key.span))
+            Self.claim(of: piece, in: database), slot: caller.slot(of: piece.key.span, in: database)
+        )
         progress.keyCount += 1
         return result == .written || result == .sameStream
     }
 
     /// Whether a claimed stream has survived. `STREAM.SET` takes missing partitions for an interrupted `DEL`, and starts a new stream.
-    func isIntact(stream piece: SnapshotPieces.Piece) throws(BackupFailure) -> Bool {
+    func isIntact(stream piece: SnapshotPieces.Piece, in database: DatabaseID) throws(BackupFailure)
+        -> Bool
+    {
         let result = try caller.writeIfAbsent(
-            Self.claim(of: piece), slot: SlotID(key: piece.key.span), isCounted: false)
+            Self.claim(of: piece, in: database),
+            slot: caller.slot(of: piece.key.span, in: database), isCounted: false)
         return result == .sameStream || result == .expired
     }
 
-    private static func claim(of piece: SnapshotPieces.Piece) -> [[UInt8]] {
-        WritePipeline.beginning(for: .sharded) + [piece.key, Array("0".utf8), piece.records]
+    private static func claim(of piece: SnapshotPieces.Piece, in database: DatabaseID) -> [[UInt8]]
+    {
+        WritePipeline.beginning(for: database) + [piece.key, Array("0".utf8), piece.records]
             + words("LAST NX 0")
     }
 

@@ -94,7 +94,12 @@ package enum Restorer {
             throw .refused(reason)
         }
         let (hadKeys, now) = try check(caller, against: checked, existing: options.existing)
-        if caller.keepsExisting { try checkConditionalWrites(caller) }
+        if caller.keepsExisting {
+            try checkConditionalWrites(caller, for: "--keep-existing")
+        } else if selection.hasNumberedStreams {
+            // Both came with the same feature version.
+            try checkConditionalWrites(caller, for: "a sharded stream in a numbered database")
+        }
         if checked.rows.hasCollections {
             try caller.checkCollections(else: "nothing was restored: the backup")
         }
@@ -132,17 +137,19 @@ package enum Restorer {
             caller.keepsExisting
             ? "Fix the cause, and run the same command again." : KeyWriter.consequence
         var reportedByteCount = 0
+        func target(of database: DatabaseID) -> DatabaseID {
+            options.isSharded && database == .whole(0) ? .sharded : database
+        }
         func write(_ piece: SnapshotPieces.Piece, of database: DatabaseID) throws(BackupFailure) {
             guard !options.isKeysOnly || selection.contains(piece, in: database),
                 !checked.tooLarge.contains(BackupSummary.Key(database: database, name: piece.key))
             else { return }
-            let target = options.isSharded && database == .whole(0) ? .sharded : database
-            try writer.write(piece, from: database, to: target)
+            try writer.write(piece, from: database, to: target(of: database))
             guard writer.progress.byteCount - reportedByteCount >= reportByteCount else { return }
             reportedByteCount = writer.progress.byteCount
             report(writer.progress)
         }
-        var claimed: [SnapshotPieces.Piece] = []
+        var claimed: [(SnapshotPieces.Piece, DatabaseID)] = []
         var replaced: [String] = []
         try explaining("The restore is not complete. \(consequence)") { () throws(BackupFailure) in
             for pass in Pass.all(
@@ -155,15 +162,15 @@ package enum Restorer {
                     }
                     guard pass == .streamNames else { return try write(piece, of: database) }
                     guard selection.contains(piece, in: database) else { return }
-                    if try writer.claim(stream: piece) {
-                        claimed.append(piece)
+                    if try writer.claim(stream: piece, in: target(of: database)) {
+                        claimed.append((piece, target(of: database)))
                     } else {
-                        selection.remove(stream: piece)
+                        selection.remove(stream: piece, in: database)
                     }
                 }
                 try caller.waitForAll()
-                for piece in claimed where pass == .partitions {
-                    if try !writer.isIntact(stream: piece) {
+                for (piece, database) in claimed where pass == .partitions {
+                    if try !writer.isIntact(stream: piece, in: database) {
                         replaced.append(quoted(key: piece.key))
                     }
                 }
@@ -213,14 +220,16 @@ package enum Restorer {
     }
 
     /// Sends each shard a part that follows no other, which changes nothing.
-    private static func checkConditionalWrites(_ caller: ClusterCaller) throws(BackupFailure) {
+    private static func checkConditionalWrites(_ caller: ClusterCaller, for subject: String)
+        throws(BackupFailure)
+    {
         try caller.forEachShard { slot throws(BackupFailure) in
             let key = Array("{".utf8) + slot.shortestTag + Array("}".utf8)
             let reply = try caller.ask(
                 WritePipeline.beginning(for: .sharded) + [key] + words("1 x NX 0"), slot: slot)
             if case .error(let error) = reply, error.hasPrefix("ERR syntax") {
                 throw .unavailable(
-                    "nothing was restored: --keep-existing needs feature version \(ApplyLevel.conditionalRestore). Finish upgrading the cluster first"
+                    "nothing was restored: \(subject) needs feature version \(ApplyLevel.conditionalRestore). Finish upgrading the cluster first"
                 )
             }
             return try caller.shardFacts(of: slot)

@@ -4,15 +4,15 @@ import Primitives
 /// Finds out whether a backup has all partitions of its sharded streams, and no others: one that was made or deleted
 /// meanwhile is in some shards' snapshots only.
 struct ShardedStreams {
-    private var names: [(name: [UInt8], sharding: StreamSharding)] = []
-    private var partitions: Set<[UInt8]> = []
+    private var names: [(name: [UInt8], database: DatabaseID, sharding: StreamSharding)] = []
+    private var partitions: Set<BackupSummary.Key> = []
 
     mutating func take(_ piece: SnapshotPieces.Piece, in database: DatabaseID) {
-        guard database.isSharded, piece.isFirst else { return }
+        guard piece.isFirst else { return }
         if PartitionKey.holdsEntries(piece.key.span) {
-            partitions.insert(piece.key)
+            partitions.insert(BackupSummary.Key(database: database, name: piece.key))
         } else if piece.type == .sharding, let sharding = Self.sharding(in: piece) {
-            names.append((piece.key, sharding))
+            names.append((piece.key, database, sharding))
         }
     }
 
@@ -29,11 +29,13 @@ struct ShardedStreams {
     func compare() -> (incomplete: [[UInt8]], leftoverCount: Int) {
         var rest = partitions
         var incomplete: [[UInt8]] = []
-        for (name, sharding) in names where !sharding.holdsDeadLetters {
+        for (name, database, sharding) in names where !sharding.holdsDeadLetters {
             var isComplete = true
             for number in 0..<sharding.partitionCount {
                 let key = sharding.key(of: number, home: SlotID(key: name.span))
-                if rest.remove(key) == nil { isComplete = false }
+                if rest.remove(BackupSummary.Key(database: database, name: key)) == nil {
+                    isComplete = false
+                }
             }
             // One that is being made gets them when that is done again.
             if sharding.isReady, !isComplete { incomplete.append(name) }

@@ -263,14 +263,17 @@ package struct Forwarding: ~Copyable {
                 services.connections.noteWaiting(
                     session, for: clients[session].requests[record].sequence,
                     into: &services.outbox)
-            case .sharded(let channel, let key, let sharding):
+            case .sharded(let channel, let database, let key, let sharding):
                 let bytes = frame.body.span
-                guard let sharding = StreamSharding(bytes.extracting(sharding)) else {
+                if let sharding = StreamSharding(bytes.extracting(sharding)) {
+                    services.cluster.shardedStreams.learn(
+                        [UInt8](copying: bytes.extracting(key)), in: database, sharding)
+                } else if key.isEmpty, !database.isSharded {
+                    services.cluster.shardedStreams.noteRefusedFlush(of: database)
+                } else {
                     services.statistics.badFrames += 1
                     continue
                 }
-                services.cluster.shardedStreams.learn(
-                    [UInt8](copying: bytes.extracting(key)), sharding)
                 if let session = client(channel, services),
                     let channel = clients[session].channel(to: channel.group)
                 {

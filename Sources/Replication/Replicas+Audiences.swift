@@ -103,8 +103,10 @@ extension Replicas {
         ) { key in
             // The entries of a sharded stream are in other shards.
             guard let machine else { return !hadShardedStreams }
-            return machine.keyspace.shardedStreamCount == 0
-                || machine.keyspace.locate(key, now: stamp).type != .sharding
+            return !machine.hasShardedStreams
+                || DatabaseID.all.allSatisfy {
+                    machine.sharding(of: key, in: $0, now: stamp) == nil
+                }
         }
         return true
     }

@@ -31,7 +31,7 @@ extension Replicas {
     package mutating func servesAnyKey(_ shard: ShardIndex, now: Moment) -> Bool {
         if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
         return shards[shard].view.isLeader && !shards[shard].view.isHalted
-            && shards[shard].machine?.keyspace.shardedStreamCount == 0
+            && shards[shard].machine?.hasShardedStreams == false
     }
 
     @inline(never)

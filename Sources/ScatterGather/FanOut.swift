@@ -31,6 +31,26 @@ package struct FanOut {
 
     var client: SessionReference { ticket.session }
 
+    /// The database of the subrequests of a ``PartitionStep``.
+    var database: DatabaseID {
+        switch retry {
+        case .afterShardSplit(_, _, let database): database
+        case .asOrdinaryKey(_, _, let location): location.database
+        case nil: .sharded
+        }
+    }
+
+    func plan(_ parts: [PartitionRequest], _ merger: ReplyMerger, _ cluster: borrowing ClusterView)
+        -> ScatterPlan
+    {
+        var parts = parts
+        for index in parts.indices where parts[index].isForName {
+            let name = parts[index].words[1]
+            parts[index].slot = cluster.slot(of: name.span, in: database)
+        }
+        return ScatterPlan(parts, in: database, merger)
+    }
+
     /// Makes `plan` the current round, and its subrequests the carrier's input.
     mutating func load(
         _ plan: ScatterPlan, into carrier: SessionIndex, using services: inout LoopServices
@@ -104,7 +124,7 @@ package struct FanOut {
             command, Request(bytes: bytes.span, frame: frame), in: database, using: &services)
     }
 
-    /// The remaining work of `SCRIPT`, `FUNCTION` or `PUBSUB`, if a shard has split since the last plan.
+    /// The remaining work of `SCRIPT`, `FUNCTION`, `PUBSUB` or `FLUSHDB`, if a shard has split since the last plan.
     mutating func stepAfterShardSplit(
         answering reply: Reply, _ services: borrowing LoopServices
     ) -> PartitionStep? {
@@ -115,6 +135,9 @@ package struct FanOut {
         let request = Request(bytes: bytes.span, frame: frame)
         let (command, slots) = (services.executor.table.commands[row], services.cluster.shardSlots)
         if command.sessionCommand == .pubsub { return try? Census(request).step(services) }
+        if command.sessionCommand == .flushdb {
+            return services.cluster.flush(withPartitions: database)
+        }
         return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
     }
 
@@ -125,7 +148,7 @@ package struct FanOut {
             let row = services.executor.parseKept(bytes.span, into: &frame)
         else { preconditionFailure("a request that was kept can't be read") }
         let request = Request(bytes: bytes.span, frame: frame)
-        services.cluster.shardedStreams.forget(request[keyIndex])
+        services.cluster.shardedStreams.forget(request[keyIndex], in: location.database)
         if services.executor.table.mayWait(request, row) { noteBlocked(using: &services) }
         return ScatterPlan((0..<request.count).map { request.copy($0) }, at: [location], .same)
     }

@@ -66,6 +66,11 @@ package struct ScatterGather: ~Copyable {
             && entries[client.index].rounds.contains { entries[$0].carried[0].client == client }
     }
 
+    /// Whether the client has a round or a pipelined subrequest in flight.
+    package func hasFanOut(of client: SessionReference) -> Bool {
+        hasRound(of: client) || pipeline(of: client).map { !entries[$0].carried.isEmpty } == true
+    }
+
     // MARK: Scattering
 
     /// Sends one round of subrequests. Consuming the plan leaves the carrier as the only owner of its input buffer.
@@ -98,14 +103,15 @@ package struct ScatterGather: ~Copyable {
             let next = then([], now.boot.wholeMilliseconds)
             return take(next, for: fanOut, now: now, using: &services)
         case .ask(let requests, _):
-            let plan = ScatterPlan(requests, .step(step))
+            let plan = fanOut.plan(requests, .step(step), services.cluster)
             return scatter(plan, for: fanOut, now: now, using: &services)
         case .awaitOne(let requests, _):
             guard services.connections.session(fanOut.client) != nil else { return nil }
             // A session can block on only one request.
             fanOut.carriers = requests.map {
                 let carrier = services.connections.open(.split, now: now)
-                return fanOut.load(ScatterPlan([$0], .step(step)), into: carrier, using: &services)
+                let plan = fanOut.plan([$0], .step(step), services.cluster)
+                return fanOut.load(plan, into: carrier, using: &services)
             }
             addRound(fanOut)
             fanOut.noteBlocked(using: &services)
@@ -119,7 +125,8 @@ package struct ScatterGather: ~Copyable {
             fanOut.answer(using: &services) { $0.write(reply) }
             return nil
         case .end(let request):
-            return scatter(ScatterPlan([request], .same), for: fanOut, now: now, using: &services)
+            let plan = fanOut.plan([request], .same, services.cluster)
+            return scatter(plan, for: fanOut, now: now, using: &services)
         case .startAgain:
             let plan = fanOut.planForOrdinaryKey(using: &services)
             return scatter(plan, for: fanOut, now: now, using: &services)
@@ -139,16 +146,29 @@ package struct ScatterGather: ~Copyable {
         entries[fanOut.client.index].pipeline = carrier
         entries[carrier].pipelineClient = fanOut.client
         fanOut.configure(carrier, version: fanOut.ticket.version, using: &services)
+        services.connections[carrier].database = fanOut.database
         entries[carrier].carried.append(fanOut)
         return .append(words, to: carrier, isNew: known == nil)
     }
 
     /// Why a command on a sharded stream can't take its first step yet: it would overtake its client's earlier commands.
     package func waitReason(
-        before step: PartitionStep, of requester: Requester, _ connections: borrowing Connections
+        before step: PartitionStep, in database: DatabaseID = .sharded, of requester: Requester,
+        _ connections: borrowing Connections
     ) -> WaitReason? {
         let client = connections.reference(to: requester.session)
-        if case .pass = step { return hasRound(of: client) ? .replies : nil }
+        if case .pass = step {
+            if hasRound(of: client) { return .replies }
+            let carried = pipeline(of: client).map { entries[$0].carried } ?? []
+            // A pipeline's carrier is in one database at a time.
+            if let last = carried.last, last.database != database {
+                return requester.sequence == nil ? .replies : .turn
+            }
+            // In a numbered database, an entry must not appear before the client's earlier writes to other keys.
+            guard !database.isSharded, requester.sequence == nil else { return nil }
+            let oldest = carried.first?.ticket.sequence ?? connections[client.index].replies.next
+            return connections[client.index].replies.head < oldest ? .replies : nil
+        }
         if requester.sequence == nil {
             return connections[client.index].hasNoPendingReplies ? nil : .replies
         }

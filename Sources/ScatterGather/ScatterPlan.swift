@@ -21,8 +21,12 @@ package struct ScatterPlan {
         for _ in locations { requests.append(request: words) }
     }
 
-    package init(_ parts: [PartitionRequest], _ merger: ReplyMerger) {
-        (locations, self.merger) = (parts.map { KeyLocation(sharded: $0.slot) }, merger)
+    package init(
+        _ parts: [PartitionRequest], in database: DatabaseID = .sharded, _ merger: ReplyMerger
+    ) {
+        (locations, self.merger) = (
+            parts.map { KeyLocation(slot: $0.slot, database: database) }, merger
+        )
         for part in parts { requests.append(request: part.words) }
     }
 
@@ -142,6 +146,22 @@ extension ClusterView {
         directory.shards.keys.compactMap { group in
             directory.slots(of: group).last.map { SlotID($0.upperBound) }
         }
+    }
+
+    /// Flushes a numbered database on all shards. Its home shard accepts that at any slot but the database's own.
+    package func flush(withPartitions database: DatabaseID) -> PartitionStep {
+        guard let own = database.slot, let home = directory.shard(of: own),
+            let slot = directory.slots(of: home).flatMap({ $0.suffix(2) }).last(where: {
+                $0 != own.rawValue
+            })
+        else {
+            return .answer(
+                .error(
+                    "ERR the database's shard has only one slot: DEL its sharded streams before FLUSHDB"
+                ))
+        }
+        return .flush(
+            home: SlotID(slot), after: shardSlots.filter { directory.shard(of: $0) != home })
     }
 
     /// The range of slots around `slot` that its shard has.

@@ -267,7 +267,8 @@ extension StateMachine {
     }
 }
 
-/// One of the databases 0 to 15. One shard holds all of its keys, except those that ``SpreadRules`` match.
+/// One of the databases 0 to 15. One shard holds all of its keys, except those that ``SpreadRules`` match and the partitions of
+/// sharded streams.
 ///
 /// A class so that a replica can hold many in an array though a ``Keyspace`` can't be copied.
 package final class NumberedDatabase {

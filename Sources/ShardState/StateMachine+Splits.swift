@@ -8,17 +8,19 @@ package struct Heir {
     package var cursor: Keyspace.SplitCursor
     /// Set until the child has its spread keys of database 0.
     package var spreadKeys: WholeSplit?
+    var partitions = PartitionSplit()
 }
 
 /// Dividing a shard's state (docs/decisions/0053).
 extension StateMachine {
-    /// Gives up the slots from `slot` on, with their whole databases. The keys of the others may be read meanwhile.
+    /// Gives up the slots from `slot` on, with their whole databases. No key is served until the split ends.
     package func beginSplit(at slot: SlotID, hashSecret: UInt64) {
         let child = StateMachine(kind: .shard)
         let (lower, upper) = slots.halves(at: slot)
         child.compactLimits = compactLimits
         child.makeReady(hashSecret: hashSecret, slots: upper)
         slots = lower
+        let partitions = PartitionSplit(of: self)
         for number in numberedDatabases.indices
         where DatabaseID.whole(number).slot.map(upper.serves) == true {
             swap(&numberedDatabases[number].keyspace, &child.numberedDatabases[number].keyspace)
@@ -26,6 +28,7 @@ extension StateMachine {
         // Nothing is evicted or sampled until the counts are right again.
         local?.memory.databases.removeAll()
         heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
+        heir?.partitions = partitions
         if spreadRules.isActive || !ledger.isEmpty { heir?.spreadKeys = WholeSplit() }
         (child.spreadRules, child.ledger) = (spreadRules, ledger.split(off: upper))
     }
@@ -36,6 +39,10 @@ extension StateMachine {
     package func continueSplit(keyCount: Int) -> Bool {
         guard var heir else { return true }
         defer { self.heir = heir }
+        guard heir.partitions.isDone else {
+            heir.partitions.advance(self, heir.machine, keyCount: keyCount)
+            return false
+        }
         if let split = heir.spreadKeys {
             let (rules, upper, isHome) = (spreadRules, heir.machine.slots, isHome)
             let isDone = split.advance(
@@ -43,7 +50,7 @@ extension StateMachine {
                 into: &heir.machine.numberedDatabases[0].keyspace, limit: keyCount
             ) {
                 upper.serves(
-                    !isHome || StagingKey.matches($0)
+                    !isHome || PartitionKey.isOne($0)
                         ? SlotID(key: $0) : rules.placement(of: $0).destination)
             }
             if isDone { heir.spreadKeys = nil }
@@ -67,6 +74,7 @@ extension StateMachine {
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
+        child.noteShardedStreams()
     }
 
     /// Drops the heir, if there is one; the memory is freed later, in slices.
@@ -90,13 +98,20 @@ extension StateMachine {
             for range in half.ranges {
                 sum += keyspace.estimatedByteCount(of: range.slots, from: &generator)
             }
-            for database in DatabaseID.all where database.slot.map(half.serves) == true {
-                if database == SpreadRules.database, spreadRules.isActive { continue }
-                sum += memoryByteCount(of: database)
+            for (number, database) in numberedDatabases.enumerated() {
+                if number == 0, spreadRules.isActive { continue }
+                let isHome = DatabaseID.whole(number).slot.map(half.serves) == true
+                if database.keyspace.partitionCount > 0 {
+                    sum += database.keyspace.estimatedByteCount(from: &generator) {
+                        PartitionKey.isOne($0) ? half.serves(SlotID(key: $0)) : isHome
+                    }
+                } else if isHome {
+                    sum += database.keyspace.memoryByteCount
+                }
             }
             if spreadRules.isActive {
                 sum += numberedDatabases[0].keyspace.estimatedByteCount(from: &generator) {
-                    half.serves(spreadRules.slot(of: $0))
+                    half.serves(PartitionKey.isOne($0) ? SlotID(key: $0) : spreadRules.slot(of: $0))
                 }
             }
             return sum

@@ -46,8 +46,33 @@ package final class StateMachine {
         guard !slots.ranges.isEmpty else { return }
         heldDatabases = numberedDatabases.indices.filter {
             DatabaseID.whole($0).slot.map(slots.serves) == true || $0 == 0 && checksOwnership
+                || numberedDatabases[$0].keyspace.partitionCount > 0
         }
         .map { numberedDatabases[$0] }
+    }
+
+    /// False if no database has the name of a sharded stream, which ordinary requests then needn't look for.
+    package private(set) var mayHaveShardedStreams = false
+
+    /// Must follow whatever may have added a sharded stream's name or partition to the database.
+    @inline(never)
+    func noteShardedStreams(in database: DatabaseID) {
+        guard let number = database.number else {
+            if keyspace.shardedStreamCount > 0 { mayHaveShardedStreams = true }
+            return
+        }
+        let numbered = numberedDatabases[number]
+        if numbered.keyspace.shardedStreamCount > 0 { mayHaveShardedStreams = true }
+        if numbered.keyspace.partitionCount > 0, !heldDatabases.contains(where: { $0 === numbered })
+        {
+            findHeldDatabases()
+        }
+    }
+
+    /// The same after all databases were replaced.
+    func noteShardedStreams() {
+        mayHaveShardedStreams = false
+        for database in DatabaseID.all { noteShardedStreams(in: database) }
     }
 
     /// Those of ``numberedDatabases`` that can have anything: memory is counted in each tick.

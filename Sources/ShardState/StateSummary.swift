@@ -26,7 +26,7 @@ package struct StateSummary {
         memoryByteCount = machine.memoryByteCount
         (garbageCount, garbageByteCount) = (machine.garbageCount, machine.garbageByteCount)
         (requestCount, changeCount) = (machine.readCount &+ machine.writeCount, machine.changeCount)
-        hasShardedStreams = machine.keyspace.shardedStreamCount > 0
+        hasShardedStreams = machine.hasShardedStreams
         databaseByteCounts =
             machine.kind == .shard ? DatabaseID.all.map(machine.memoryByteCount(of:)) : []
         sharded = DatabaseCounts(machine.keyspace, countsTimedHashes: countsTimedHashes)

@@ -127,10 +127,10 @@ enum FrameFuzz {
             case .unblock(let key, let ending):
                 guard let ending = WaitEnding(rawValue: ending) else { return }
                 ForwardFrame.append(unblock: ending, key, to: &bytes)
-            case .sharded(let channel, let key, let sharding):
+            case .sharded(let channel, let database, let key, let sharding):
                 ForwardFrame.append(
                     sharding: [UInt8](copying: body.span.extracting(sharding)),
-                    of: body.span.extracting(key), channel, to: &bytes)
+                    of: body.span.extracting(key), in: database, channel, to: &bytes)
             case .part(let key, let range):
                 ForwardFrame.append(part: body.span.extracting(range), key, to: &bytes)
             }

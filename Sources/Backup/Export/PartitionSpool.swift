@@ -1,5 +1,6 @@
 import EventLoop
 import Keyspace
+import Primitives
 
 /// Keeps the partitions of sharded streams in a temporary file until all shards are read. A copy of an earlier spool continues from
 /// there.
@@ -13,23 +14,32 @@ struct PartitionSpool {
     private let directory: String
     private var storage: Storage?
     private var byteCount = 0
-    private var extents: [[UInt8]: [Range<Int>]] = [:]
+    private var extents: [BackupSummary.Key: [Range<Int>]] = [:]
 
     init(directory: String) { self.directory = directory }
 
     /// The partitions that were not taken.
-    var keys: [[UInt8]] { extents.keys.sorted { $0.lexicographicallyPrecedes($1) } }
+    var keys: [BackupSummary.Key] {
+        extents.keys.sorted { $0.name.lexicographicallyPrecedes($1.name) }
+    }
 
-    mutating func append(_ piece: SnapshotPieces.Piece) throws(BackupFailure) {
+    mutating func append(_ piece: SnapshotPieces.Piece, in database: DatabaseID)
+        throws(BackupFailure)
+    {
         if storage == nil { storage = Storage(try BackupOutput.temporaryFile(in: directory)) }
         try onDisk { () throws(SystemError) in try storage?.file.write(piece.records, at: byteCount)
         }
-        extents[piece.key, default: []].append(byteCount..<byteCount + piece.records.count)
+        let key = BackupSummary.Key(database: database, name: piece.key)
+        extents[key, default: []].append(byteCount..<byteCount + piece.records.count)
         byteCount += piece.records.count
     }
 
-    mutating func take(_ key: [UInt8]) throws(BackupFailure) -> DecodedKey? {
-        guard let storage, let ranges = extents.removeValue(forKey: key) else { return nil }
+    mutating func take(_ key: [UInt8], in database: DatabaseID) throws(BackupFailure) -> DecodedKey?
+    {
+        guard let storage,
+            let ranges = extents.removeValue(
+                forKey: BackupSummary.Key(database: database, name: key))
+        else { return nil }
         let partition = DecodedKey(name: key)
         for range in ranges {
             let records = try onDisk { () throws(SystemError) in

@@ -6,6 +6,7 @@ import Primitives
 struct SnapshotConverter {
     private struct ShardedStream {
         let name: [UInt8]
+        let database: DatabaseID
         let deadline: Int64
         let sharding: StreamSharding
     }
@@ -33,8 +34,8 @@ struct SnapshotConverter {
 
     mutating func take(_ piece: SnapshotPieces.Piece, in database: DatabaseID) throws(BackupFailure)
     {
-        if database.isSharded, piece.type == .stream, PartitionKey.isOne(piece.key.span) {
-            return try partitions.append(piece)
+        if piece.type == .stream, PartitionKey.isOne(piece.key.span) {
+            return try partitions.append(piece, in: database)
         }
         let key = (piece.isFirst ? nil : incomplete[database]) ?? DecodedKey(name: piece.key)
         try key.append(piece.records)
@@ -44,7 +45,9 @@ struct SnapshotConverter {
             let place = key.locate(now: .min)
             if let sharding = Self.sharding(at: place, in: key.keyspace) {
                 return shardedStreams.append(
-                    ShardedStream(name: key.name, deadline: place.deadline, sharding: sharding))
+                    ShardedStream(
+                        name: key.name, database: database, deadline: place.deadline,
+                        sharding: sharding))
             }
         }
         try write(key, in: database)
@@ -58,7 +61,7 @@ struct SnapshotConverter {
         var losses = [RDBLoss.partitioning]
         for number in 0..<sharding.partitionCount {
             if let partition = try partitions.take(
-                sharding.key(of: number, home: SlotID(key: name.span)))
+                sharding.key(of: number, home: SlotID(key: name.span)), in: stream.database)
             {
                 losses += options.format.adapt(&partition.stream, now: now)
                 found.append(partition)
@@ -67,13 +70,15 @@ struct SnapshotConverter {
             }
         }
         let merged = StreamMerge(partitions: found).key(named: name, deadline: stream.deadline)
-        try write(merged, in: .sharded, losses: losses)
+        try write(merged, in: stream.database, losses: losses)
         return true
     }
 
     /// Ends the file with the function libraries of `source`.
     mutating func end(with source: BackupSummary) {
-        for key in partitions.keys { summary.record([.orphanedPartition], of: key, in: .sharded) }
+        for key in partitions.keys {
+            summary.record([.orphanedPartition], of: key.name, in: key.database)
+        }
         summary.record(source)
         encoder.end(libraries: source.libraries.payload)
     }

@@ -422,7 +422,9 @@ extension LoopCore {
         if case .answer(.error(let text)) = step {
             return services.refuse(requester, CommandError(text))
         }
-        if let reason = gathers.waitReason(before: step, of: requester, services.connections) {
+        if let reason = gathers.waitReason(
+            before: step, in: location.database, of: requester, services.connections)
+        {
             return .wait(reason)
         }
         if case .pass = step {
@@ -433,6 +435,27 @@ extension LoopCore {
         }
         let retry = FanOut.Retry.asOrdinaryKey(
             [UInt8](copying: request.bytes), keyIndex: keyIndex, at: location)
+        return scatter(step, row: row, retry: retry, for: requester, now: now)
+    }
+
+    /// Runs `FLUSHDB` of a numbered database on all shards, because they have partitions of its sharded streams.
+    mutating func flushPartitions(
+        _ request: borrowing Request, _ row: Int, of database: DatabaseID, for requester: Requester,
+        now: Moment
+    ) -> Disposition {
+        do { try DatabaseCommands.checkFlushMode(request) } catch {
+            return services.refuse(requester, error)
+        }
+        let step = services.cluster.flush(withPartitions: database)
+        if let reason = gathers.waitReason(before: step, of: requester, services.connections) {
+            return .wait(reason)
+        }
+        // ``sendFlush(_:_:at:for:now:)`` has logged a request that is being resent.
+        if requester.sequence == nil {
+            services.logFlush(.flushdb, by: requester.session, now: now)
+        }
+        services.cluster.shardedStreams.forgetAll(in: database)
+        let retry = retryAfterShardSplit(request, in: database)
         return scatter(step, row: row, retry: retry, for: requester, now: now)
     }
 

@@ -88,10 +88,12 @@ extension LoopCore {
     ) -> Disposition {
         let (index, found) = (requester.session, row)
         let database = services.connections[index].database
-        let shardSlot = services.connections[index].shardSlot
-        if request.count > 1, PartitionKey.isOne(request[1]), services.connections[index].hasSocket
-        {
-            return services.refuse(requester, .keyOfPartition)
+        var shardSlot = services.connections[index].shardSlot
+        if request.count > 1, PartitionKey.isOne(request[1]) {
+            if services.connections[index].hasSocket {
+                return services.refuse(requester, .keyOfPartition)
+            }
+            if !database.isSharded, shardSlot == nil { shardSlot = SlotID(key: request[1]) }
         }
         if services.connections[index].transaction.isOpen,
             let disposition = queue(
@@ -180,10 +182,17 @@ extension LoopCore {
             guard !isOfLoan || services.cluster.hasHadRules else {
                 return waitForLeader(.directory, for: requester, now: now)
             }
+            var location = KeyLocation(
+                slot: slot, database: isOfLoan ? SpreadRules.database : .sharded)
+            let database = services.connections[requester.session].database
+            if !isOfLoan, !database.isSharded,
+                let chosen = services.connections[requester.session].shardSlot
+            {
+                location = KeyLocation(slot: chosen, database: database)
+            }
             return send(
                 request, found, isWrite: services.executor.table.rows[found].kind.isWrite,
-                at: KeyLocation(slot: slot, database: isOfLoan ? SpreadRules.database : .sharded),
-                for: requester, now: now)
+                at: location, for: requester, now: now)
         }
         if UnknownCommand.isWebRequest(request[0]) {
             return closeBrowser(requester.session, now: now)
@@ -239,17 +248,19 @@ extension LoopCore {
         {
             return disposition
         }
-        let found = replicas.shardedStream(
-            in: request, row, at: location, on: shard, using: services)
-        if let found {
-            if let disposition = useSharding(
-                found.sharding, request, row, keyIndex: found.keyIndex, at: location,
-                for: requester, now: now)
-            {
-                return disposition
+        if replicas.shards[shard].ownedMachine.mayHaveShardedStreams,
+            let disposition = divertToPartitions(
+                request, row, at: location, on: shard, for: requester, now: now)
+        {
+            if case .wait = disposition { return disposition }
+            // It has no place in this shard's log.
+            if services.cluster.hasHadRules {
+                leaveGate(.executed, of: requester.session, on: shard)
             }
-        } else if !services.connections[requester.session].isStandaloneClient,
-            isToBeSharded(request, row, at: location)
+            return disposition
+        }
+        if !services.connections[requester.session].isStandaloneClient, location.database.isSharded,
+            isToBeSharded(request, row)
         {
             return askPartitions(
                 request, row, of: nil, keyIndex: 1, at: location, for: requester, now: now)
@@ -296,13 +307,53 @@ extension LoopCore {
             ?? waitForLeader(replicas.shards[shard].group, for: requester, now: now)
     }
 
-    private func isToBeSharded(
-        _ request: borrowing Request, _ row: Int, at location: KeyLocation
-    ) -> Bool {
-        guard location.database.isSharded,
-            case .streamSet = services.executor.table.rows[row].shardedUse
-        else { return false }
+    private func isToBeSharded(_ request: borrowing Request, _ row: Int) -> Bool {
+        guard case .streamSet = services.executor.table.rows[row].shardedUse else { return false }
         return ShardedStream.isToBeMade(request)
+    }
+
+    /// Handles a request that a shard's leader can't execute alone, because of a sharded stream. Returns `nil` for any other.
+    @inline(never)
+    private mutating func divertToPartitions(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment
+    ) -> Disposition? {
+        if let found = replicas.shardedStream(
+            in: request, row, at: location, on: shard, using: services)
+        {
+            return useSharding(
+                found.sharding, request, row, keyIndex: found.keyIndex, at: location,
+                for: requester, now: now)
+        }
+        guard services.executor.table.rows[row].isFlush,
+            replicas.shards[shard].ownedMachine.flushStrandsPartitions(
+                of: location.database, at: location.slot)
+        else { return nil }
+        guard case .channel(let address) = services.connections[requester.session].origin else {
+            return flushPartitions(request, row, of: location.database, for: requester, now: now)
+        }
+        return handBack(requester, to: address, sharding: [], of: Span(), in: location.database)
+    }
+
+    /// Refuses a forwarded request, and tells its client's node to ask the partitions.
+    private mutating func handBack(
+        _ requester: Requester, to address: ChannelAddress, sharding: [UInt8], of key: Span<UInt8>,
+        in database: DatabaseID
+    ) -> Disposition {
+        let node = address.origin.node
+        guard
+            database.isSharded || services.cluster.directory.nodes[node] != nil
+                || services.cluster.knows(ApplyLevel.numberedStreams, node)
+        else {
+            return services.refuse(
+                requester,
+                CommandError(
+                    "ERR upgrade the proxy: it can't use or flush the sharded streams of a numbered database"
+                ))
+        }
+        services.outbox.sendSharding(sharding, of: key, in: database, to: address)
+        _ = refuseForwarded(requester)
+        return .accepted
     }
 
     /// The leader of a sharded stream's key has got a request for it. A standalone client's node then asks the partitions
@@ -320,12 +371,13 @@ extension LoopCore {
             || use == .delete && services.connections[requester.session].pinnedAttempt != 0,
             case .channel(let address) = services.connections[requester.session].origin
         {
-            services.outbox.sendSharding(sharding.bytes, of: request[keyIndex], to: address)
-            _ = refuseForwarded(requester)
-            return .accepted
+            return handBack(
+                requester, to: address, sharding: sharding.bytes, of: request[keyIndex],
+                in: location.database)
         }
         if sharding.isReady, services.connections[requester.session].isStandaloneClient {
-            services.cluster.shardedStreams.learn(request.copy(keyIndex), sharding)
+            services.cluster.shardedStreams.learn(
+                request.copy(keyIndex), in: location.database, sharding)
         }
         return askPartitions(
             request, row, of: sharding, keyIndex: keyIndex, at: location, for: requester, now: now)
@@ -342,16 +394,33 @@ extension LoopCore {
         {
             return .wait(.turn)
         }
-        guard location.database.isSharded else { return nil }
+        guard
+            services.cluster.shardedStreams.hasAny(in: location.database)
+                || isToBeSharded(request, row)
+        else { return nil }
+        return sendIfSharded(
+            request, row, isWrite: isWrite, at: location, of: group, for: requester, now: now)
+    }
+
+    @inline(never)
+    private mutating func sendIfSharded(
+        _ request: borrowing Request, _ row: Int, isWrite: Bool, at location: KeyLocation,
+        of group: GroupID, for requester: Requester, now: Moment
+    ) -> Disposition? {
+        let database = location.database
         var known: (keyIndex: Int, sharding: StreamSharding?)?
-        if isToBeSharded(request, row, at: location) {
+        if isToBeSharded(request, row) {
+            guard
+                database.isSharded || services.cluster.directory.level >= ApplyLevel.numberedStreams
+            else {
+                return waitForLevel(ApplyLevel.numberedStreams, of: row, for: requester, now: now)
+            }
             known = (1, nil)
-        } else if !services.cluster.shardedStreams.isEmpty,
-            !services.executor.table.isOfPartitions(row)
+        } else if !services.executor.table.isOfPartitions(row),
+            services.executor.table.rows[row].shardedUse != .home
         {
-            if case .home = services.executor.table.rows[row].shardedUse { return nil }
             for index in services.executor.table.rows[row].keys.indices(in: request) ?? [] {
-                guard let sharding = services.cluster.shardedStreams[request[index]],
+                guard let sharding = services.cluster.shardedStreams[request[index], in: database],
                     sharding.isReady || services.executor.table.rows[row].shardedUse == .delete
                 else {
                     continue
@@ -359,16 +428,30 @@ extension LoopCore {
                 known = (index, sharding)
             }
         }
-        guard let known else { return nil }
+        let isFlush =
+            services.executor.table.rows[row].isFlush && location.slot == database.slot
+            && services.cluster.shardedStreams.mustScatterFlush(of: database)
+        guard known != nil || isFlush else {
+            // In a numbered database, no request overtakes the client's earlier stream commands.
+            guard !database.isSharded,
+                gathers.hasFanOut(of: services.connections.reference(to: requester.session))
+            else { return nil }
+            return .wait(requester.sequence == nil ? .replies : .turn)
+        }
         // What the client has sent to the key's leader before the node knew is about to come back, and is done first.
         if requester.sequence == nil,
             forwarding.hasSent(of: requester.session, to: location.slot, using: &services)
         {
             return .wait(.replies)
         }
-        let disposition = askPartitions(
-            request, row, of: known.sharding, keyIndex: known.keyIndex, at: location,
-            for: requester, now: now)
+        let disposition =
+            if let known {
+                askPartitions(
+                    request, row, of: known.sharding, keyIndex: known.keyIndex, at: location,
+                    for: requester, now: now)
+            } else {
+                flushPartitions(request, row, of: database, for: requester, now: now)
+            }
         // Those behind it, which were refused too, are sent again after it.
         if case .accepted = disposition, requester.sequence != nil {
             forwarding.noteRequestHere(

@@ -65,9 +65,8 @@ extension RequestAdmission {
         // Only general routing looks for the keys of known sharded streams, and for spread keys.
         guard services.connections[session].forwardsToPeers else { return true }
         let database = services.connections[session].database
-        return database.isSharded
-            ? services.cluster.shardedStreams.isEmpty
-            : !services.cluster.hasHadRules || database != .whole(0)
+        return !services.cluster.shardedStreams.hasAny(in: database)
+            && (!services.cluster.hasHadRules || database != .whole(0))
     }
 
     /// The same for a whole run, whatever its commands.

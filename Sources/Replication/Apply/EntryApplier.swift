@@ -315,7 +315,7 @@ struct EntryApplier {
             parsed.byteCount <= briefByteCount,
             !hasClients || operations[applying.operation].isWrite,
             !machine.isHeard || services.settings.fault == .runWakesNobody,
-            machine.keyspace.shardedStreamCount == 0,
+            !machine.hasShardedStreams,
             machine.slots.serves(next.command.location.slot)
         {
             ahead.skip(1)

@@ -142,13 +142,17 @@ extension StateMachine {
     }
 
     /// How much of a database's quota this shard has: of the sharded keyspace, as much as it has of the slots. With spread
-    /// keys, half is divided in that way, and the home shard has the rest.
+    /// keys, half is divided in that way, and the home shard has the rest. Without, a shard that only has partitions of sharded
+    /// streams gets its share of the slots on top, so that creating a stream never evicts keys.
     fileprivate func part(ofQuota quota: Int, of database: DatabaseID) -> Int {
         guard quota > 0 else { return 0 }
         if let slot = database.slot {
             let spread = database == .whole(0) && spreadRules.isActive ? quota / 2 : 0
             // Keys that move home must not evict others there.
             if spread > 0, isHome, spreadRules.goal.isEmpty { return quota }
+            if spread == 0, !slots.serves(slot), keyCount(of: database) > 0 {
+                return part(ofQuota: quota, of: .sharded)
+            }
             return part(ofQuota: spread, of: .sharded) + (slots.serves(slot) ? quota - spread : 0)
         }
         let count = slots.ranges.reduce(0) { $0 + Int($1.last.rawValue - $1.first.rawValue) + 1 }

@@ -73,6 +73,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 19 position  UInt32 byte count · UInt64 the shard's applied index; the connection is 0
 /// 20 receipt  UInt32 byte count · ``ReceiptPart``
 /// 22 detour  as 4, and those of database 0 are to go to its home shard at once (from level 15 on)
+/// 23 numbered stream  UInt8 database · the rest as 9 (from apply level 15 on). Without a key: `FLUSHDB` must go to all shards
 /// ```
 ///
 /// From level 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -111,6 +112,7 @@ package enum ForwardFrame {
         case receipt = 20
         case continuation = 21
         case detour = 22
+        case numberedStream = 23
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -226,9 +228,11 @@ package enum ForwardFrame {
     }
 
     package static func append(
-        sharding: [UInt8], of key: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
+        sharding: [UInt8], of key: Span<UInt8>, in database: DatabaseID, _ channel: ChannelKey,
+        to bytes: inout [UInt8]
     ) {
-        append(.sharded, channel, to: &bytes)
+        append(database.isSharded ? .sharded : .numberedStream, channel, to: &bytes)
+        if !database.isSharded { bytes.append(database.rawValue) }
         bytes.append(littleEndian: UInt32(key.count))
         bytes.append(copying: key)
         bytes.append(sized: sharding)
@@ -321,7 +325,7 @@ package struct ForwardReader {
         case detour(ChannelKey, from: ForwardNumber)
         case waits(ChannelKey, ForwardNumber, waiter: UInt64, request: Range<Int>)
         case unblock(ChannelKey, ending: UInt8)
-        case sharded(ChannelKey, key: Range<Int>, sharding: Range<Int>)
+        case sharded(ChannelKey, DatabaseID, key: Range<Int>, sharding: Range<Int>)
         case part(ChannelKey, bytes: Range<Int>)
         case wishes(ChunkPlace)
         case news(ChunkPlace)
@@ -421,7 +425,13 @@ package struct ForwardReader {
                 waiter: try reader.read(UInt64.self, "number of a waiter"),
                 request: try readBytes())
         case .unblock: return .unblock(channel, ending: try reader.read(UInt8.self, "ending"))
-        case .sharded: return .sharded(channel, key: try readBytes(), sharding: try readBytes())
+        case .sharded:
+            return .sharded(channel, .sharded, key: try readBytes(), sharding: try readBytes())
+        case .numberedStream:
+            guard let database = DatabaseID(rawValue: try reader.read(UInt8.self, "database")),
+                !database.isSharded
+            else { throw DecodingFailure(what: "database", offset: reader.offset - 1) }
+            return .sharded(channel, database, key: try readBytes(), sharding: try readBytes())
         case .part: return .part(channel, bytes: try readBytes())
         case .wishes, .news:
             let chunk = ChunkPlace(

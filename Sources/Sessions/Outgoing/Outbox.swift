@@ -403,11 +403,13 @@ package struct Outbox: Sendable {
 
     /// Tells a client's node that a key is that of a sharded stream, whose partitions it is to ask itself.
     package mutating func sendSharding(
-        _ sharding: [UInt8], of key: Span<UInt8>, to address: ChannelAddress
+        _ sharding: [UInt8], of key: Span<UInt8>, in database: DatabaseID,
+        to address: ChannelAddress
     ) {
         beginReplies(to: address)
         ForwardFrame.append(
-            sharding: sharding, of: key, address.key, to: &replies[address.origin, default: []])
+            sharding: sharding, of: key, in: database, address.key,
+            to: &replies[address.origin, default: []])
     }
 
     // MARK: Feeds

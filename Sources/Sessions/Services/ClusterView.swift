@@ -1,4 +1,5 @@
 import Gossip
+import Keyspace
 import NodeProtocol
 import Primitives
 import ShardState
@@ -142,6 +143,7 @@ package struct ClusterView: Sendable {
     package func spreads(_ database: DatabaseID) -> Bool { hasSpreadKeys && database == .whole(0) }
 
     package func slot(of key: Span<UInt8>, in database: DatabaseID) -> SlotID {
+        if PartitionKey.isOne(key) { return SlotID(key: key) }
         if spreads(database) { return spreadRules.slot(of: key) }
         return database.slot ?? SlotID(key: key)
     }

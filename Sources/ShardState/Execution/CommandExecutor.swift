@@ -191,6 +191,10 @@ package struct CommandExecutor: ~Copyable {
             try machine.read(body, request, &context, &reply)
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
+            // A follower leaves a sharded stream to general routing.
+            let found = shardedStream(
+                in: request, row: row, of: machine, in: location.database, now: context.now)
+            if found != nil { return false }
         }
         if context.report.isSuspended || context.report.sawUncertainDeadline || reply.isTooLong {
             return false
@@ -226,9 +230,9 @@ package struct CommandExecutor: ~Copyable {
                 return try run(script, request, isRead: false, on: machine, &context, into: &reply)
             }
             try context.willWork(request.count &* workOfWord)
-            let found = shardedStream(
-                in: request, row: row, of: machine, in: context.database, now: context.now)
-            if let found { throw context.foundShardedStream(request[found.keyIndex]) }
+            if machine.mayHaveShardedStreams {
+                try protectShardedStreams(from: request, row: row, on: machine, context)
+            }
             if machine.isHeard {
                 try writeHeard(row, request, on: machine, &context, into: &reply)
             } else {
@@ -237,7 +241,32 @@ package struct CommandExecutor: ~Copyable {
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
         }
-        if table.rows[row].coordinates { machine.lastToken = context.shard.lastToken }
+        if table.rows[row].coordinates {
+            machine.lastToken = context.shard.lastToken
+            // Names and partitions come from `STREAM.SET`'s subrequests and from `BACKUP.WRITE`.
+            if table.isOfPartitions(row) || table.rows[row].shardKind != nil {
+                machine.noteShardedStreams(in: context.database)
+            }
+        }
+    }
+
+    /// Refuses a write that would change a sharded stream's name without its partitions.
+    @inline(never)
+    private func protectShardedStreams(
+        from request: borrowing Request, row: Int, on machine: StateMachine,
+        _ context: borrowing ExecutionContext
+    ) throws(CommandError) {
+        let found = findShardedStream(
+            in: request, row: row, of: machine, in: context.database, now: context.now)
+        if let found { throw context.foundShardedStream(request[found.keyIndex]) }
+        guard table.rows[row].isFlush,
+            machine.flushStrandsPartitions(of: context.database, at: context.slot)
+        else { return }
+        throw CommandError(
+            context.mayWait
+                ? "TRYAGAIN a sharded stream was created meanwhile; the database was not flushed"
+                : "CROSSSLOT a script or transaction can't flush a database that has a sharded stream"
+        )
     }
 
     /// The same for a ``DispatchTable/Row/isPlainWrite`` that nobody hears of, in a shard without sharded streams.
@@ -270,20 +299,21 @@ package struct CommandExecutor: ~Copyable {
         in request: borrowing Request, row: Int, of machine: StateMachine, in database: DatabaseID,
         now: Int64
     ) -> (keyIndex: Int, sharding: StreamSharding)? {
-        guard machine.keyspace.shardedStreamCount > 0, database.isSharded else { return nil }
-        return findShardedStream(in: request, row: row, of: machine, now: now)
+        guard machine.mayHaveShardedStreams else { return nil }
+        return findShardedStream(in: request, row: row, of: machine, in: database, now: now)
     }
 
     @inline(never)
     private func findShardedStream(
-        in request: borrowing Request, row: Int, of machine: StateMachine, now: Int64
+        in request: borrowing Request, row: Int, of machine: StateMachine, in database: DatabaseID,
+        now: Int64
     ) -> (keyIndex: Int, sharding: StreamSharding)? {
-        guard !table.isOfPartitions(row) else { return nil }
+        guard machine.hasShardedStreams, !table.isOfPartitions(row) else { return nil }
+        if table.rows[row].keys.isFirstArgument, request.count > 1 {
+            return machine.sharding(of: request[1], in: database, now: now).map { (1, $0) }
+        }
         for index in table.rows[row].keys.indices(in: request) ?? [] {
-            let place = machine.keyspace.locate(request[index], now: now)
-            if place.type == .sharding,
-                let sharding = StreamSharding(machine.keyspace.bytes(at: place))
-            {
+            if let sharding = machine.sharding(of: request[index], in: database, now: now) {
                 return (index, sharding)
             }
         }

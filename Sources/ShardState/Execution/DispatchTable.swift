@@ -80,6 +80,7 @@ package struct DispatchTable: Sendable {
         package var alwaysBlocks = false
         /// One flag for both, so that routing tests other commands only once.
         package var isScriptOrFlush = false
+        package var isFlush: Bool { isScriptOrFlush && !mayRunScript }
         /// Whether it is `PUBLISH` or `SPUBLISH`.
         package var isMessage = false
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.

@@ -256,6 +256,7 @@ package final class SnapshotFileReader {
                     database.empty(hashSecret: state.hashSecret)
                 }
             }
+            if machine.kind == .shard { machine.noteShardedStreams() }
         }
     }
 

@@ -18,6 +18,8 @@ package struct DatabaseMask: Sendable {
         return bytes
     }
 
+    package var isEmpty: Bool { bits == 0 }
+
     package func contains(_ database: DatabaseID) -> Bool { bits >> database.rawValue & 1 != 0 }
 
     package mutating func insert(_ database: DatabaseID) { bits |= 1 << database.rawValue }

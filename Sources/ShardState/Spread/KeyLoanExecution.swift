@@ -159,7 +159,8 @@ struct KeyLoanExecution {
 
     /// Whether it is a stream that was borrowed alone, before the move began. The scan brings it home later.
     private func lacksDeadLetters(_ key: [UInt8], now: Int64) -> Bool {
-        guard locate(key, now: now).type == .stream, let dead = Keyspace.deadLetterKey(of: key.span)
+        let type = locate(key, now: now).type
+        guard type == .stream || type == .sharding, let dead = Keyspace.deadLetterKey(of: key.span)
         else { return false }
         return machine.ledger.record(of: dead.span) == nil
     }
@@ -311,6 +312,7 @@ struct KeyLoanExecution {
         } catch {
             preconditionFailure("loan \(loan.id) has a value without a readable \(error.what)")
         }
+        machine.noteShardedStreams(in: SpreadRules.database)
     }
 
     /// Wakes the clients that are blocked on the keys, and invalidates those that track them.
