@@ -120,6 +120,20 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case waitersStayWithParent
     /// A split leaves the spread keys of database 0 in the parent.
     case spreadKeysStayWithParent
+    /// An owner serves a key that it has lent.
+    case lentKeyServed
+    /// A void releases the keys of loans in progress.
+    case voidReleasesLiveLoan
+    /// Snapshots leave out the lent and borrowed keys.
+    case snapshotMissesLedger
+    /// A split's child forgets which of its keys are lent.
+    case childMissesLedger
+    /// A chained request runs although its head took a detour.
+    case chainOutlivesDetour
+    /// A move's window advances before its last key has moved.
+    case windowAdvancesEarly
+    /// WATCH ignores a borrowed key's version at its owner.
+    case watchIgnoresOwner
     /// The wait of a closed connection ends with the next tick, behind later writes.
     case closedWaiterServed
     /// Writes are not held for a cancelled blocking request that isn't applied yet.

@@ -20,7 +20,9 @@ extension Replicas {
             return recover(
                 retired: recovered.group, recovered.replica, quarantine, using: &services)
         }
-        let machine = StateMachine(kind: recovered.group == .directory ? .directory : .shard)
+        let machine = StateMachine(
+            kind: recovered.group == .directory ? .directory : .shard,
+            fault: services.settings.fault)
         var stored: StoredSnapshot?
         let parent = recovered.snapshot.flatMap { self.parent(of: recovered.group, bornAt: $0) }
         if let snapshot = recovered.snapshot, let parent {
@@ -142,7 +144,8 @@ extension Replicas {
         add(
             Shard(
                 group: group, replica: replica, raft: raft,
-                machine: StateMachine(kind: group == .directory ? .directory : .shard),
+                machine: StateMachine(
+                    kind: group == .directory ? .directory : .shard, fault: services.settings.fault),
                 appliedConfiguration: configuration), now: now)
     }
 

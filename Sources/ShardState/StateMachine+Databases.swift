@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
 
 /// What concerns all databases of a shard.
@@ -203,7 +204,7 @@ extension StateMachine {
             if checksOwnership {
                 bytes.append(ShardHead.spreadRulesMark)
                 bytes.append(sized: spreadRules.text)
-                ledger.encode(into: &bytes)
+                (fault == .snapshotMissesLedger ? ledger.withoutLoans : ledger).encode(into: &bytes)
             }
             if hasCounts { subscriberCounts.encode(into: &bytes) }
             return bytes

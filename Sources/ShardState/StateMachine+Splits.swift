@@ -1,4 +1,5 @@
 import Keyspace
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -31,6 +32,7 @@ extension StateMachine {
         heir?.partitions = partitions
         if spreadRules.isActive || !ledger.isEmpty { heir?.spreadKeys = WholeSplit() }
         (child.spreadRules, child.ledger) = (spreadRules, ledger.split(off: upper))
+        if fault == .childMissesLedger { child.ledger = child.ledger.withoutLoans }
     }
 
     /// Goes on for about so many keys.

@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 import Topology
@@ -40,6 +41,8 @@ package final class StateMachine {
     package internal(set) var transactionUndo: TransactionUndo?
     /// Whether the entry's ``EntryCommandKind/chained`` requests are dropped, up to its next ``EntryCommandKind/chainHead``.
     package var isChainBroken = false
+    /// The planted bug, for the code of loans.
+    let fault: NodeFault?
 
     private func findHeldDatabases() {
         // A replica that is given up serves none, and still has their memory to free.
@@ -166,7 +169,8 @@ package final class StateMachine {
     /// Whether the state is empty until a snapshot is loaded from disk.
     package private(set) var isLoading = false
 
-    package init(kind: Kind) {
+    package init(kind: Kind, fault: NodeFault? = nil) {
+        self.fault = fault
         self.kind = kind
         keyspace = Keyspace(hashSecret: 0)
         numberedDatabases = kind == .directory ? [] : NumberedDatabase.all

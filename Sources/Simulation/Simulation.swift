@@ -1,3 +1,4 @@
+import Topology
 import Workloads
 
 /// Runs a seed: a whole life of a cluster, from empty folders to the end of its troubles.
@@ -51,7 +52,9 @@ package enum Simulation {
         report.counts =
             world.messages?.counts ?? world.drillClients?.counts ?? world.workload.counts
         report.counts += world.cache?.counts ?? OperationCounts()
-        if plan.isAboutSplits {
+        if plan.hasSpreadKeys {
+            report.spreadMarks = world.allSpreadMarks
+        } else if plan.isAboutSplits {
             report.splitMarks = world.splitMarks
         } else {
             report.evictionMarks = world.cache?.marks
@@ -85,10 +88,6 @@ package enum Simulation {
             return drills.run()
         }
         var begun = formedAt
-        if world.plan.hasSpreadKeys {
-            world.spreadKeys()
-            begun = world.now
-        }
         if let cache = world.cache, let memory = world.plan.memory {
             world.fill(cache, memory)
             begun = world.now
@@ -126,6 +125,11 @@ package enum Simulation {
         if let cache = world.cache, let memory = world.plan.memory {
             world.lowerLimit(of: cache, memory)
         }
+        guard
+            world.wait(
+                until: { !world.directory.spreadRules.isChanging },
+                "keys are still moving: \(world.directory.spreadRules.text)")
+        else { return }
         finish(world)
     }
 
@@ -173,7 +177,7 @@ package enum Simulation {
         }
         // Keys still expire, so that there may always be an entry on its way.
         let limit = world.now + convergenceBound
-        while let divergence = world.divergence() ?? world.unraisedLevel,
+        while let divergence = world.divergence() ?? world.unraisedLevel ?? world.spreadDivergence,
             world.violations.isEmpty
         {
             if world.now > limit { return world.violate(divergence) }
@@ -224,6 +228,7 @@ extension World {
         scheduleUpgrades()
         scheduleGrowth()
         scheduleSplits()
+        scheduleSpreading()
         if family == nil { changeScriptWorkLimit() }
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)

@@ -12,6 +12,8 @@ package struct SimulationBatch: Sendable {
     package static let representativeGrowthCount = 24
     /// The same for seeds about splits.
     package static let representativeSplitCount = 32
+    /// The same for seeds with spread keys.
+    package static let representativeSpreadCount = 8
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
@@ -30,6 +32,8 @@ package struct SimulationBatch: Sendable {
     package private(set) var splitSeedCount = 0
     package private(set) var splitMarks = SplitMarks()
     private var drillSeedCount = 0
+    private var spreadSeedCount = 0
+    private var spreadMarks = SpreadMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -71,6 +75,10 @@ package struct SimulationBatch: Sendable {
             splitSeedCount += 1
             splitMarks += reached
         }
+        if let reached = report.spreadMarks {
+            spreadSeedCount += 1
+            spreadMarks += reached
+        }
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -99,6 +107,8 @@ package struct SimulationBatch: Sendable {
         splitSeedCount += other.splitSeedCount
         splitMarks += other.splitMarks
         drillSeedCount += other.drillSeedCount
+        spreadSeedCount += other.spreadSeedCount
+        spreadMarks += other.spreadMarks
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -113,6 +123,7 @@ package struct SimulationBatch: Sendable {
         let ofEviction = evictionSeedCount == 0 ? [] : ["judged: " + evictionMarks.summary]
         let ofGrowth = growthSeedCount == 0 ? [] : ["judged: " + growthMarks.summary]
         let ofSplits = splitSeedCount == 0 ? [] : ["judged: " + splitMarks.summary]
+        let ofSpread = spreadSeedCount == 0 ? [] : ["judged: " + spreadMarks.summary]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
@@ -120,7 +131,7 @@ package struct SimulationBatch: Sendable {
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ] + ofMessages + ofEviction + ofGrowth + ofSplits
+        ] + ofMessages + ofEviction + ofGrowth + ofSplits + ofSpread
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -145,9 +156,12 @@ package struct SimulationBatch: Sendable {
         if splitSeedCount >= Self.representativeSplitCount {
             faults += splitMarks.missing.map { "no seed reached: \($0)" }
         }
+        if spreadSeedCount >= Self.representativeSpreadCount {
+            faults += spreadMarks.missing.map { "no seed reached: \($0)" }
+        }
         let ordinaryCount =
             seedCount - messageSeedCount - evictionSeedCount - growthSeedCount - splitSeedCount
-            - drillSeedCount
+            - drillSeedCount - spreadSeedCount
         guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
@@ -186,6 +200,7 @@ package struct SeedReport: Equatable, Sendable {
     /// Only of a seed that is about growth.
     package var growthMarks: GrowthMarks?
     package var splitMarks: SplitMarks?
+    package var spreadMarks: SpreadMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
     package var eventCount = 0

@@ -20,7 +20,7 @@ struct SimulateCommand: ParsableCommand {
             \(SimulationPlan.firstSplitSeed) on shards split, from \(SimulationPlan.firstDrillSeed) on \
             blocked clients disconnect and nodes with different settings hang, and from \
             \(SimulationPlan.firstScriptSeed) on scripts store the reply of every command. From \
-            \(SimulationPlan.firstSpreadSeed) on, shards with spread keys split.
+            \(SimulationPlan.firstSpreadSeed) on, spread keys are lent and moved.
             """)
 
     @Option(

@@ -10,6 +10,7 @@ import Replication
 import Sessions
 package import ShardState
 package import Telemetry
+import Topology
 
 /// A look at a hosted group, for the simulator's checkers and for reports.
 package struct GroupInspection: Equatable, Sendable {
@@ -161,6 +162,30 @@ extension LoopCore {
         replicas.shardIndexes[group].flatMap {
             replicas.shards[$0].machine?.keyspace.locate(key.span, now: .min).isPresent
         }
+    }
+
+    /// Whether a replica's ledger has a loan, and how many keys it has ever borrowed.
+    package func loans(of group: GroupID) -> (isInProgress: Bool, takenCount: Int)? {
+        guard let index = replicas.shardIndexes[group], let machine = replicas.shards[index].machine
+        else { return nil }
+        return (!machine.ledger.isEmpty, Int(machine.ledger.takenCount))
+    }
+
+    /// How a replica differs from an idle one under these rules. Walks all of database 0.
+    package func deviation(of group: GroupID, fromSpreadRules text: String) -> String? {
+        guard let index = replicas.shardIndexes[group], let machine = replicas.shards[index].machine
+        else { return nil }
+        guard machine.spreadRules.text == text else {
+            return "has the rules \(machine.spreadRules.text)"
+        }
+        guard machine.ledger.isEmpty else { return "has a loan" }
+        var stray: [UInt8]?
+        machine.numberedDatabases[0].keyspace.forEachEntry(inSegment: 0, bits: 0) {
+            !machine.slots.serves(machine.spreadRules.slot(of: $0))
+        } _: { key, _, _ in
+            stray = [UInt8](copying: key)
+        }
+        return stray.map { "has the key \(String(decoding: $0, as: UTF8.self))" }
     }
 
     /// The lowest apply level that another node must know to be of use to this one, and this one to others.

@@ -1,4 +1,5 @@
 import Commands
+import NodeProtocol
 import Primitives
 import Sessions
 import ShardState
@@ -31,6 +32,7 @@ struct KeyBorrower {
         let slots: ServedSlots
         let time: Int64
         let isPaused: Bool
+        let fault: NodeFault?
     }
 
     typealias Courier = ShardCourier<Call>
@@ -247,13 +249,14 @@ struct KeyBorrower {
     private mutating func sendVoids(
         through id: UInt64, _ cluster: borrowing ClusterView, now: Instant
     ) {
+        let spared = home.fault == .voidReleasesLiveLoan ? [] : loans.keys
         for group in cluster.directory.shards.keys where now >= voidAt[group] ?? .zero {
             guard let last = cluster.directory.slots(of: group).last?.upperBound,
                 !home.slots.serves(SlotID(last))
             else { continue }
             voidAt[group] = Instant(nanoseconds: .max)
             send(
-                [KeyLoanRequest(.void, id: id, names: loans.keys.map(KeyLoanRequest.name))],
+                [KeyLoanRequest(.void, id: id, names: spared.map(KeyLoanRequest.name))],
                 to: SlotID(last), .void(group))
         }
     }
@@ -309,9 +312,10 @@ struct KeyBorrower {
                 bytes == nil ? retryAt : now.advanced(milliseconds: Self.voidMilliseconds)
         case .scan(let round):
             guard round == mover.round else { return }
-            guard let page = bytes.flatMap({ try? KeyListing(decoding: $0) }) else {
+            guard var page = bytes.flatMap({ try? KeyListing(decoding: $0) }) else {
                 return mover.fail(now: now)
             }
+            if home.fault == .windowAdvancesEarly { _ = page.items.popLast() }
             mover.receive(page, now: now)
         case .publish(let round):
             if bytes == nil, round == mover.round { mover.fail(now: now) }

@@ -97,7 +97,7 @@ extension LoopCore {
         else { return }
         let home = KeyBorrower.Home(
             rules: machine.spreadRules, slots: machine.slots, time: view.present,
-            isPaused: replicas.writeGate.isPaused)
+            isPaused: replicas.writeGate.isPaused, fault: services.settings.fault)
         if borrower == nil { borrower = KeyBorrower(term: view.term, home) }
         Self.advance(&borrower, home, courier, now: now, &replicas, services)
     }

@@ -470,7 +470,8 @@ struct EntryApplier {
             blocked.endWait(number, ending, &applying.context, &host, &services)
         case .poison where services.settings.allowsDebug:
             preconditionFailure("entry \(index) of group \(group) is poison")
-        case .chained where machine.isChainBroken:
+        case .chained
+        where machine.isChainBroken && services.settings.fault != .chainOutlivesDetour:
             blocked.detour(
                 applying.takeOperation(of: operations)?.ticket, tag: tag, keys: [],
                 dropsChain: true, &host)

@@ -45,12 +45,19 @@ package struct KeyLedger {
     private(set) var borrowed = NameTable<Borrowed>()
     private(set) var epoch: UInt64 = 0
     /// How many keys were ever borrowed.
-    private(set) var takenCount: UInt64 = 0
+    package private(set) var takenCount: UInt64 = 0
 
     init() {}
 
     package var isEmpty: Bool { lent.isEmpty && borrowed.isEmpty }
     var hasOpenLoan: Bool { borrowed.items.contains { $0.value.state == .open } }
+
+    /// For planted bugs.
+    var withoutLoans: Self {
+        var copy = self
+        (copy.lent, copy.borrowed) = (NameTable(), NameTable())
+        return copy
+    }
 
     var frozenKeys: [[UInt8]] {
         lent.items.map(\.name) + borrowed.items.filter { $0.value.state != .open }.map(\.name)

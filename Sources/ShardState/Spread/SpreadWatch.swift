@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import NodeProtocol
 import Primitives
 import RESP
 import Topology
@@ -71,8 +72,9 @@ package enum SpreadWatch {
         }
         if database.keyspace.hasChangedUnseen(at: place) { return true }
         return database.keyspace.storedVersion(at: place) != record.version
-            || Keyspace.mayHaveChanged(
-                record.ownerVersion, after: index, through: record.ownerIndex + 1)
+            || machine.fault != .watchIgnoresOwner
+                && Keyspace.mayHaveChanged(
+                    record.ownerVersion, after: index, through: record.ownerIndex + 1)
     }
 
     private static func ownersRecord(of key: Span<UInt8>, _ machine: StateMachine) -> KeyLedger

@@ -1,4 +1,5 @@
 import Keyspace
+import NodeProtocol
 import Primitives
 import Topology
 
@@ -21,7 +22,10 @@ extension StateMachine {
     }
 
     package func custody(of key: Span<UInt8>) -> Custody {
-        if !ledger.isEmpty, let custody = ledger.custody(of: key) { return custody }
+        if !ledger.isEmpty, let custody = ledger.custody(of: key), fault != .lentKeyServed || isHome
+        {
+            return custody
+        }
         return owns(spreadRules.placement(of: key)) || PartitionKey.isOne(key) ? .own : .foreign
     }
 

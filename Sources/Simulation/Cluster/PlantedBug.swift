@@ -73,6 +73,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case parentSnapshotEarly = "parent-snapshot-early"
     case waitersStayWithParent = "waiters-stay-with-parent"
     case spreadKeysStayWithParent = "spread-keys-stay-with-parent"
+    case lentKeyServed = "lent-key-served"
+    case voidReleasesLiveLoan = "void-releases-live-loan"
+    case snapshotMissesLedger = "snapshot-misses-ledger"
+    case childMissesLedger = "child-misses-ledger"
+    case chainOutlivesDetour = "chain-outlives-detour"
+    case windowAdvancesEarly = "window-advances-early"
+    case watchIgnoresOwner = "watch-ignores-owner"
     case childHeardLate = "child-heard-late"
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
@@ -135,7 +142,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         if ofDrills.contains(self) || ofFailovers.contains(self) {
             return SimulationPlan.firstDrillSeed
         }
-        if self == .spreadKeysStayWithParent { return SimulationPlan.firstSpreadSeed }
+        let ofSpreadKeys: [Self] = [
+            .spreadKeysStayWithParent, .lentKeyServed, .voidReleasesLiveLoan, .snapshotMissesLedger,
+            .childMissesLedger, .chainOutlivesDetour, .windowAdvancesEarly, .watchIgnoresOwner,
+        ]
+        if ofSpreadKeys.contains(self) { return SimulationPlan.firstSpreadSeed }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
         if ofEviction.contains(self) { return SimulationPlan.firstEvictionSeed }
         return ofMessages.contains(self) ? SimulationPlan.firstMessageSeed : 1
@@ -225,6 +236,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .childFromDirectory: "a shard's old log is applied to the slots that it has today"
         case .parentSnapshotEarly: "a shard drops its log before its child has a snapshot"
         case .spreadKeysStayWithParent: "a split leaves the spread keys in the parent"
+        case .lentKeyServed: "an owner serves a key that it has lent"
+        case .voidReleasesLiveLoan: "a void releases the keys of loans in progress"
+        case .snapshotMissesLedger: "snapshots leave out the lent and borrowed keys"
+        case .childMissesLedger: "a split's child forgets which of its keys are lent"
+        case .chainOutlivesDetour: "a chained request runs although its head took a detour"
+        case .windowAdvancesEarly: "a move's window advances before its last key has moved"
+        case .watchIgnoresOwner: "WATCH ignores a borrowed key's version at its owner"
         case .waitersStayWithParent: "requests go on waiting in a shard whose child has their keys"
         case .childHeardLate: "subscribers miss the first messages of a child"
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
@@ -339,6 +357,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .childFromDirectory: .node(.childFromDirectory)
         case .parentSnapshotEarly: .node(.parentSnapshotEarly)
         case .spreadKeysStayWithParent: .node(.spreadKeysStayWithParent)
+        case .lentKeyServed: .node(.lentKeyServed)
+        case .voidReleasesLiveLoan: .node(.voidReleasesLiveLoan)
+        case .snapshotMissesLedger: .node(.snapshotMissesLedger)
+        case .childMissesLedger: .node(.childMissesLedger)
+        case .chainOutlivesDetour: .node(.chainOutlivesDetour)
+        case .windowAdvancesEarly: .node(.windowAdvancesEarly)
+        case .watchIgnoresOwner: .node(.watchIgnoresOwner)
         case .waitersStayWithParent: .node(.waitersStayWithParent)
         case .childHeardLate: .node(.childHeardLate)
         case .closedWaiterServed: .node(.closedWaiterServed)

@@ -101,12 +101,14 @@ package struct SimulationPlan: Sendable {
     package static let firstDrillSeed: UInt64 = 5_000_001
     /// From this seed on, the drill is ``ScriptDrill``.
     package static let firstScriptSeed: UInt64 = 6_000_001
-    /// From this seed on, shards split while database 0 has spread keys.
+    /// From this seed on, keys of database 0 are lent and moved while shards split.
     package static let firstSpreadSeed: UInt64 = 7_000_001
 
     package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
     package var isDrill: Bool { seed >= Self.firstDrillSeed && !hasSpreadKeys }
     package var hasSpreadKeys: Bool { seed >= Self.firstSpreadSeed }
+    /// Whether nothing fails in a run with spread keys. Shards still split, and leaderships are transferred.
+    var isCalm: Bool { hasSpreadKeys && seed % 4 == 3 }
     package var isAboutScripts: Bool { seed >= Self.firstScriptSeed && isDrill }
 
     /// See ``LoopSettings/compactsRuns``. Only the general path's frames let a run be compared with one without fast paths.
@@ -204,6 +206,7 @@ package struct SimulationPlan: Sendable {
             adaptToDrills(&generator)
         } else if isAboutSplits {
             adaptToSplits(&generator)
+            if hasSpreadKeys { adaptToSpreadKeys() }
         } else if seed >= Self.firstGrowthSeed {
             adaptToGrowth(&generator)
         } else if seed >= Self.firstEvictionSeed {
@@ -237,9 +240,6 @@ package struct SimulationPlan: Sendable {
     /// Of eight runs four are usual ones, two are about messages, one is about eviction, and in one the planner splits shards.
     private mutating func adaptToSplits(_ generator: inout SeededGenerator) {
         shardCount = generator.number(in: 1...3)
-        if hasSpreadKeys {
-            (plainDatabaseZero, upgrades, troublesFounding) = (.whole(0), [], false)
-        }
         switch seed % 8 {
         case 1... where hasSpreadKeys: break
         case 2, 6: adaptToMessages(&generator)
@@ -259,6 +259,17 @@ package struct SimulationPlan: Sendable {
         splits = (0..<(isAboutMessages ? 3 : 6)).map { _ in
             (generator.choice(of: SplitTrouble.allCases), generator.time(in: 0...end))
         }
+    }
+
+    private mutating func adaptToSpreadKeys() {
+        (plainDatabaseZero, upgrades, troublesFounding) = (.whole(0), [], false)
+        // That write needs a client of the cluster port.
+        endsWithSilentLinks = false
+        partitionKinds = [.transactions, .several, .transactions] + partitionKinds
+        guard isCalm else { return }
+        (kinds, faults, machineStops, lossOfMajority) = ([], [], [], nil)
+        splits = splits.map { (.none, $0.time) }
+        diskSpeed.stallPercent = 0
     }
 
     /// A run of a small cluster with more shards, to which machines come later.
@@ -367,7 +378,7 @@ package struct SimulationPlan: Sendable {
 
 extension SimulationPlan: CustomStringConvertible {
     package var description: String {
-        let splitting = hasSpreadKeys ? ", shards with spread keys split" : ", shards split"
+        let splitting = hasSpreadKeys ? ", spread keys are lent and moved" : ", shards split"
         let drills = isAboutScripts ? "script drill" : "drills"
         let names = isDrill ? drills : kinds.map { "\($0)" }.joined(separator: ", ")
         let timeouts =

@@ -207,6 +207,7 @@ extension World {
             if isInDoubt == isDirectoryInDoubt ? state.epoch > directory.epoch : !isInDoubt {
                 checkPlacement(from: directory, to: state)
                 checkSlots(from: directory, to: state)
+                noteSpreadRules(from: directory, to: state)
                 (directory, isDirectoryInDoubt) = (state, isInDoubt)
             }
             if state.isFormed {

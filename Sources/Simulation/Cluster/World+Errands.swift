@@ -11,6 +11,7 @@ extension World {
         schedule(.errand, after: random.exponentialTime(mean: .milliseconds(900)))
         switch random.below(12) {
         case 0..<3: moveSomeLeadership()
+        case _ where plan.isCalm: break
         case 3..<5: changeMembers()
         case 5: quarantineSomeReplicas()
         case 6: replaceSomeNode()
@@ -71,26 +72,6 @@ extension World {
             node: node, mark: ParameterChangeMark(process: now, number: 1),
             values: [ParameterValue("script-work-limit", "\(limit)")])
         for index in nodes.indices { post(.proposeDirectory(.setParameters(change)), to: index) }
-    }
-
-    /// Spreads about two thirds of the keys that the workload is about to create in database 0.
-    func spreadKeys() {
-        let text = "2 0 =p1 =p3 =p4 =p5 =p7"
-        for attempt in 1...100 as ClosedRange<UInt64> where directory.spreadRules.text != text {
-            if let node = directory.nodes.keys.first, directory.level >= ApplyLevel.spreadRules {
-                let change = ParameterChange(
-                    node: node, mark: ParameterChangeMark(process: 1, number: attempt),
-                    values: [ParameterValue(SpreadRules.parameter, text)])
-                for index in nodes.indices {
-                    post(.proposeDirectory(.setParameters(change)), to: index)
-                }
-            }
-            run(until: now + .milliseconds(200))
-        }
-        guard directory.spreadRules.text == text else {
-            return violate("the spread rules were not set")
-        }
-        run(until: now + .seconds(5))
     }
 
     func post(_ message: CoreMessage, to node: Int) {

@@ -78,6 +78,8 @@ extension World {
         case .growth(let event): perform(event)
         case .keep(let node): request(.keep(node))
         case .beginSplit(let trouble): beginSplit(meeting: trouble)
+        case .changeSpreadRules: changeSpreadRules()
+        case .interruptLoan(let atHome): interruptLoan(atHome: atHome)
         case .awaitSplit(let shard, let trouble, let count, let end):
             awaitSplit(of: shard, trouble, count: count, until: end)
         case .loseReplica(let group):
@@ -113,7 +115,8 @@ extension World {
         case .damage(let kind, let remaining): damageDisks(kind, remaining: remaining)
         case .restoreCopy(let node, let id, let other): restoreCopy(node, id, cutOff: other)
         case .restore, .calm, .resume, .speed, .mendDisks, .giveUpCopy, .endOfBurst, .install,
-            .growth, .keep, .beginSplit, .awaitSplit, .loseReplica:
+            .growth, .keep, .beginSplit, .awaitSplit, .loseReplica, .changeSpreadRules,
+            .interruptLoan:
             preconditionFailure("\(step) is no trouble")
         }
     }

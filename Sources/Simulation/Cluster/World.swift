@@ -69,6 +69,7 @@ final class World {
     var marks = Marks()
     var growthMarks = GrowthMarks()
     var splitMarks = SplitMarks()
+    var spreadMarks = SpreadMarks()
     /// Stretches of time in which the durability mode allows acknowledged writes to be lost.
     var allowedLosses: [ClosedRange<UInt64>] = []
     /// When all machines of a majority booted with wall clocks that had been stepped.
@@ -144,7 +145,8 @@ final class World {
             clientCount: baseClientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
             seed: random.next(), memory: plan.memory,
-            databaseCount: plan.hasSpreadKeys ? 1 : DatabaseID.wholeCount)
+            hasSpreadKeys: plan.hasSpreadKeys)
+        workload.expectsCustody = plan.isCalm
         if let memory = plan.memory {
             memoryBound = MemoryBound(memory)
             cache = CacheWorkload(

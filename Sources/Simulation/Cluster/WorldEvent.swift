@@ -74,6 +74,8 @@ enum FaultStep: Sendable {
     case awaitSplit(GroupID, SplitTrouble, count: Int, until: UInt64)
     /// Some replica of the group is quarantined.
     case loseReplica(of: GroupID)
+    case changeSpreadRules
+    case interruptLoan(atHome: Bool)
 }
 
 /// One cut on the path from one host to another.

@@ -1,6 +1,6 @@
 /// One command on the keys of a partition, in the form that both the client and the model read.
 ///
-/// A partition is one to three keys that share a slot and that no other partition touches, so that
+/// A partition is one to three keys that no other partition touches, so that
 /// each partition's history can be judged by itself. `key` is a place among its keys.
 package enum Operation: Codable, Equatable, Sendable {
     // Strings.

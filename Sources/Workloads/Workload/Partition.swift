@@ -46,8 +46,8 @@ package enum PartitionKind: UInt8, CaseIterable, Sendable {
 /// A few keys that live for a part of a seed, and what the clients did to them.
 package struct Partition: Sendable {
     package let kind: PartitionKind
-    /// All with the same hash tag.
-    package let names: [[UInt8]]
+    /// All with the same hash tag, unless keys are spread.
+    package internal(set) var names: [[UInt8]]
     package let slot: SlotID
     package let database: DatabaseID
     /// Whether it is a work queue that gives out only so many entries in a period.

@@ -70,8 +70,11 @@ package struct Workload: Sendable {
     /// Where keys may be evicted, which those of partitions must not be.
     private let memory: MemoryPlan?
     private let keyPrefix: String
-    /// Standalone clients use the databases below this number.
-    private let databaseCount: Int
+    /// Whether all clients use database 0 of the standalone port, and send ``SpreadRequest``s.
+    private let hasSpreadKeys: Bool
+    package private(set) var spreadMarks = SpreadMarks()
+    /// Whether it is a fault if a request is refused because its keys are changing shards.
+    package var expectsCustody = false
     /// What database 0 of plain clients is; `nil` if all clients use the cluster listener.
     private let plainDatabaseZero: DatabaseID?
     /// Whether ``endings`` are kept.
@@ -83,10 +86,10 @@ package struct Workload: Sendable {
         clientCount: Int, nodes: [Address], activeCount: Int, kinds: [PartitionKind],
         plainDatabaseZero: DatabaseID?, seed: UInt64, keyPrefix: String = "p",
         keepsEndings: Bool = false, memory: MemoryPlan? = nil,
-        databaseCount: Int = DatabaseID.wholeCount
+        hasSpreadKeys: Bool = false
     ) {
         self.kinds = kinds
-        (self.memory, self.databaseCount) = (memory, databaseCount)
+        (self.memory, self.hasSpreadKeys) = (memory, hasSpreadKeys)
         self.keyPrefix = keyPrefix
         self.keepsEndings = keepsEndings
         self.plainDatabaseZero = plainDatabaseZero
@@ -98,12 +101,16 @@ package struct Workload: Sendable {
     }
 
     /// Whether a client, or a place for a partition, is one of those for the plain listener.
-    package func isPlain(_ number: Int) -> Bool { plainDatabaseZero != nil && number % 2 == 1 }
+    package func isPlain(_ number: Int) -> Bool {
+        hasSpreadKeys || plainDatabaseZero != nil && number % 2 == 1
+    }
 
     /// A client that may ask for the keys of a partition.
     package func client(of partition: Int, _ number: Int) -> Int {
         let isSharded = partitions[partition].database.isSharded
-        if isSharded, plainDatabaseZero?.isSharded ?? true { return number % clients.count }
+        if hasSpreadKeys || isSharded && plainDatabaseZero?.isSharded ?? true {
+            return number % clients.count
+        }
         let half = number % (clients.count / 2)
         return 2 * half + (isSharded ? 0 : 1)
     }
@@ -218,7 +225,9 @@ package struct Workload: Sendable {
         // Each order of pushes is another state, which makes a long history hard to judge.
         let operationCount = generator.number(in: kind == .list ? 15...25 : 30...60)
         var database =
-            isPlain(place) ? database(generator.below(databaseCount)) : DatabaseID.sharded
+            isPlain(place)
+            ? database(hasSpreadKeys ? 0 : generator.below(DatabaseID.wholeCount))
+            : DatabaseID.sharded
         // Only where keys are sharded can streams be.
         if kind == .sharded, plainDatabaseZero?.isSharded ?? true { database = .sharded }
         if kind == .sharded, !database.isSharded { kind = .queue }
@@ -229,6 +238,10 @@ package struct Workload: Sendable {
             Partition(
                 number: number, kind: kind, operationCount: operationCount, database: database,
                 prefix: keyPrefix))
+        if hasSpreadKeys {
+            partitions[number].names = SpreadRequest.names(
+                count: partitions[number].names.count, number: number, &generator)
+        }
         return number
     }
 
@@ -257,6 +270,9 @@ package struct Workload: Sendable {
                 operation = partitions[partition].nextOperation(
                     generator: &generator, serial: &serial, client: client)
             }
+            if hasSpreadKeys {
+                operation = SpreadRequest.servable(operation, names: partitions[partition].names)
+            }
             attempts.append(Attempt(partition: partition, operation: operation))
             // Readers stay with the keys that were written before they began.
             if !pace.isReading { partitions[partition].remainingCount -= 1 }
@@ -272,7 +288,7 @@ package struct Workload: Sendable {
 
     private mutating func place(for client: Int) -> Int {
         let seesAll = isPlain(client) ? plainDatabaseZero?.isSharded : plainDatabaseZero == nil
-        if seesAll ?? false { return generator.below(active.count) }
+        if hasSpreadKeys || seesAll ?? false { return generator.below(active.count) }
         return 2 * generator.below(active.count / 2) + (isPlain(client) ? 1 : 0)
     }
 
@@ -375,14 +391,18 @@ package struct Workload: Sendable {
                 attempt.watchNumber ?? clients[client].watchNumber == clients[client].watchNumber
             else { continue }
             select(partitions[partition].database, client, &bytes)
+            let names = partitions[partition].names
+            if hasSpreadKeys {
+                attempt.request = SpreadRequest(operation, names: names, &generator)
+            }
             prepare(operation, of: &attempt, client, &bytes)
-            bytes.append(request: operation.arguments(names: partitions[partition].names))
+            bytes.append(request: attempt.request?.arguments ?? operation.arguments(names: names))
             attempt.entry = partitions[partition].history.count
             attempt.node = clients[client].node ?? 0
             partitions[partition].history.append(
                 HistoryEntry(
                     client: client, operation: operation, invoked: now,
-                    predecessor: clients[client].previous[partition]))
+                    predecessor: clients[client].predecessor(of: attempt)))
             clients[client].previous[partition] = attempt.entry
             clients[client].sent.append(attempt)
         }
@@ -427,8 +447,10 @@ package struct Workload: Sendable {
     private mutating func prepare(
         _ operation: Operation, of attempt: inout Attempt, _ client: Int, _ bytes: inout [UInt8]
     ) {
-        for (arguments, reply) in operation.preparation(names: partitions[attempt.partition].names)
-        {
+        let preparation =
+            attempt.request?.preparation
+            ?? operation.preparation(names: partitions[attempt.partition].names)
+        for (arguments, reply) in preparation {
             bytes.append(request: arguments)
             clients[client].sent.append(
                 Attempt(partition: attempt.partition, operation: nil, preparedReply: reply))
@@ -438,7 +460,7 @@ package struct Workload: Sendable {
             clients[client].watchNumber += 1
             attempt.watchNumber = clients[client].watchNumber
         case .transaction, .setIfUnchanged, .once: clients[client].watchNumber += 1
-        default: break
+        default: if attempt.request?.isWrapped == true { clients[client].watchNumber += 1 }
         }
     }
 
@@ -450,6 +472,13 @@ package struct Workload: Sendable {
         }
         clients[client].answeredCount += 1
         let attempt = clients[client].sent[index]
+        let reply = attempt.request?.unwrap(reply) ?? reply
+        if expectsCustody, case .error(let text) = reply,
+            text.starts(with: "TRYAGAIN the request's keys are changing shards".utf8)
+        {
+            faults.append(
+                "without any fault, client \(client) was answered \(reply) at \(now / 1_000)")
+        }
         guard let operation = attempt.operation else {
             return takePrepared(reply, attempt, client)
         }
@@ -467,6 +496,13 @@ package struct Workload: Sendable {
         partitions[attempt.partition].history[entry].reply = reply
         partitions[attempt.partition].history[entry].returned = now
         counts.done += 1
+        for path in attempt.request?.paths ?? [] {
+            spreadMarks[path] += 1
+            if path == .undeclaredKeys, index + 1 < clients[client].sent.count {
+                spreadMarks[.behindScript] += 1
+            }
+            if case .setIfUnchanged = operation, reply == .null { spreadMarks[.watchConflict] += 1 }
+        }
         if let node = clients[client].node {
             clients[client].route[partitions[attempt.partition].slot] = node
         }

@@ -25,6 +25,8 @@ extension Workload {
         /// Its place in the partition's history while it is under way, and the node that it was sent to.
         var entry: Int?
         var node = 0
+        /// How it was sent, if keys are spread.
+        var request: SpreadRequest?
     }
 
     enum Phase {
@@ -62,6 +64,14 @@ extension Workload {
         var token: UInt64 = 0
         /// The node that led each slot when last heard.
         var route = SortedMap<SlotID, Int>()
+
+        /// The entry of the pipeline's last attempt that must take effect before this one.
+        func predecessor(of attempt: Attempt) -> Int? {
+            guard let request = attempt.request else { return previous[attempt.partition] }
+            return sent.last {
+                $0.partition == attempt.partition && $0.request.map(request.follows) == true
+            }?.entry
+        }
 
         /// Whether it may still add to a partition's history, or change what is there.
         func uses(_ partition: Int) -> Bool {
