@@ -71,11 +71,12 @@ package enum DirectoryCommand: Equatable, Sendable {
         }
     }
 
-    /// Whether replicas are made or dropped because of it. That can't be undone, so no power cut may undo the command.
+    /// Whether replicas are made or dropped, or keys moved, because of it. That can't be undone, so no power cut may undo the command.
     package var changesReplicas: Bool {
         switch self {
         case .moveReplica, .confirmReplicas, .cancelMove, .addReplica, .splitShard, .confirmSplit:
             true
+        case .setParameters(let change): change.values.contains { $0.name == SpreadRules.parameter }
         default: false
         }
     }

@@ -245,13 +245,15 @@ package enum EntryPayload {
         }
     }
 
-    /// Whether an entry may have a ``KeyLoanStep``, which can also come in parts.
+    /// Whether an entry may have new rules or a ``KeyLoanStep``, which can also come in parts.
     @inline(never)
     package static func mayHaveKeyLoan(_ entry: LogEntry) -> Bool {
         let payload = entry.payload
         var offset = headerByteCount
         while entry.kind == .command, let command = try? command(of: payload.span, at: &offset) {
-            if command.kind == .keyLoan || command.kind == .joined { return true }
+            if command.kind == .keyLoan || command.kind == .joined || command.kind == .spreadRules {
+                return true
+            }
         }
         return false
     }
