@@ -69,19 +69,19 @@ extension HomeCore {
         into effects: inout [HomeEffect]
     ) {
         if node == nodeID {
-            learnReplica(group, replica, configuration, into: &effects)
+            learnReplica(group, replica, configuration, from: nodeID, into: &effects)
         } else {
             send(.currentReplica(group, replica, configuration), to: node, into: &effects)
         }
     }
 
     func learnReplica(
-        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration,
+        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, from leader: NodeID,
         into effects: inout [HomeEffect]
     ) {
         let loop = group.loop(of: settings.loopCount)
         effects.append(
-            .post(.currentReplica(group, replica, configuration), to: .loop(loop)))
+            .post(.currentReplica(group, replica, configuration, from: leader), to: .loop(loop)))
     }
 
     mutating func continueMoves(

@@ -298,7 +298,7 @@ package struct HomeCore: ~Copyable {
         case .quarantined(let replicas):
             take(replicas, from: node, now: now.boot, into: &effects)
         case .currentReplica(let group, let replica, let configuration):
-            learnReplica(group, replica, configuration, into: &effects)
+            learnReplica(group, replica, configuration, from: node, into: &effects)
         case .propose(let command):
             if ledDirectory != nil { propose(command, into: &effects) }
         case .labels(let labels):

@@ -27,7 +27,7 @@ package enum CoreMessage: Sendable {
     case goOn(without: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID])
     /// The leader of group 0 says which replica of the group this node has, or should have. It is sent when
     /// the node can't know that itself: the journal's first record of the group is lost, or the group is 0.
-    case currentReplica(GroupID, ReplicaID, Configuration)
+    case currentReplica(GroupID, ReplicaID, Configuration, from: NodeID)
     /// Neither the directory nor the shard's leader has this replica any more. Repeated until it is dropped.
     case dropReplica(GroupID, ReplicaID)
     /// What gossip knows of leaders elsewhere.

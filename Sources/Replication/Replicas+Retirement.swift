@@ -12,21 +12,25 @@ struct RetiredReplica: Sendable {
     var replica: ReplicaID
     /// What is wrong with it; `nil` for one that has moved away.
     var quarantine: String?
-    /// Whether the metadata leader has named it since this process started. Its successor is then newer than any corruption of the WAL.
-    var isLearned = false
+    /// The metadata leader that has supplied its lost ID since this process started. Its successor is then newer than any corruption of the WAL.
+    var learnedFrom: NodeID?
+    /// The highest ID that the corrupt WAL can have held, which may be above the learned one.
+    var newestLost = ReplicaID.unknown
 
     /// The replica of the group that this node needs rebuilt, if any.
     func report(of group: GroupID, by cluster: borrowing ClusterView) -> QuarantinedReplica? {
-        // Cancelling a move restores the last confirmed replica, even if an unfinished rebuild has replaced it.
         let node = cluster.nodeID
+        let planned = cluster.directory.shards[group]?.target.first { $0.node == node }?.replica
+        // Cancelling a move restores the last confirmed replica, even if an unfinished rebuild has replaced it.
         if replica != .unknown, replica.rawValue < cluster.directory.nextReplica,
-            let planned = cluster.directory.shards[group]?.target.first(where: { $0.node == node }),
-            planned.replica < replica
+            let planned, planned < replica
         {
             return QuarantinedReplica(
-                group: group, replica: planned.replica, reason: "its rebuild was abandoned")
+                group: group, replica: planned, reason: "its rebuild was abandoned")
         }
-        return quarantine.map { QuarantinedReplica(group: group, replica: replica, reason: $0) }
+        var lost = replica
+        if let planned, planned <= newestLost { lost = max(replica, planned) }
+        return quarantine.map { QuarantinedReplica(group: group, replica: lost, reason: $0) }
     }
 }
 
@@ -120,10 +124,10 @@ extension Replicas {
         }
         if let dead = retired[group] {
             guard
-                dead.replica != .unknown && dead.replica < replica
+                dead.replica != .unknown && max(dead.replica, dead.newestLost) < replica
                     || services.settings.fault == .retiredReplicaVotes
             else { return }
-            if dead.isLearned { replicaAfterCorruption = replica }
+            if dead.learnedFrom != nil { replicaAfterCorruption = replica }
             retired[group] = nil
             haveQuarantinesChanged = true
             journal.append(.groupRemoved(group))
@@ -164,19 +168,27 @@ extension Replicas {
         replicaAfterCorruption = nil
     }
 
-    /// The leader of group 0 says which replica is this node's.
+    /// The leader of group 0 says which replica is this node's. The ID may be older than one that a corrupt WAL has lost:
+    /// the leader may be deposed, or a move may have superseded a rebuild.
     package mutating func learnReplica(
-        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, now: Moment,
-        using services: inout LoopServices
+        _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, from leader: NodeID,
+        now: Moment, using services: inout LoopServices
     ) {
-        if retired[group]?.replica == .unknown {
-            retired[group]?.replica = replica
-            retired[group]?.isLearned = true
-            haveQuarantinesChanged = true
-        } else if group == .directory {
-            hostWanted(
+        let isUnknown = retired[group]?.replica == .unknown
+        if group != .directory {
+            // The leader repeats its answer. Once the metadata has caught up, it has allocated every ID that was ever here.
+            guard isUnknown, hasMetadataCaughtUp else { return }
+            retired[group]?.newestLost = ReplicaID(services.cluster.directory.nextReplica - 1)
+        } else if let dead = retired[group], let first = dead.learnedFrom, first != leader {
+            // An ID is only known to be new if the same leader has named an older one since the corruption.
+            guard replica >= dead.replica else { return }
+        } else if !isUnknown {
+            return hostWanted(
                 group, replica: replica, configuration: configuration, now: now, using: &services)
         }
+        retired[group]?.replica = replica
+        retired[group]?.learnedFrom = leader
+        haveQuarantinesChanged = true
     }
 
     /// Drops a replica that is no member of its shard any more, unless a leader talks to it: one that goes by an older

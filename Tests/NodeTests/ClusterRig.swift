@@ -237,9 +237,9 @@ final class ClusterRig {
         settle()
     }
 
-    /// Tells a node's first loop something, as its home does.
-    func tell(_ node: Int, _ message: CoreMessage) {
-        core(node).core.received(message, from: .home, now: now)
+    /// Tells a node's loop something, as its home does.
+    func tell(_ node: Int, loop: Int = 0, _ message: CoreMessage) {
+        core(node, loop: loop).core.received(message, from: .home, now: now)
         settle()
     }
 
@@ -332,6 +332,14 @@ final class ClusterRig {
             folder.contents[file] = bytes
         }
         return !files.isEmpty
+    }
+
+    /// Restarts a node with a corrupt WAL head, which loses the IDs of the loop's replicas.
+    func restartWithCorruptHead(_ node: Int, loop: Int) throws {
+        crash(node)
+        let folder = machines[node].folders[loop]
+        folder.contents[.head] = folder.contents[.head]?.map { $0 ^ 0x40 }
+        try start(node)
     }
 
     func setDisk(of node: Int, isFull: Bool = false, isHung: Bool = false) {

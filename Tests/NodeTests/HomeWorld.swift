@@ -365,7 +365,7 @@ final class HomeWorld {
         case .absentNodes(let nodes): machines[index].absentNodes = nodes
         case .cluster(let cluster): machines[index].clusterSeen = cluster
         case .standing(let standing): machines[index].standing = standing
-        case .currentReplica(let group, let replica, _):
+        case .currentReplica(let group, let replica, _, _):
             if group == .directory { machines[index].replica = replica }
         case .parametersChanged(let ticket, _, _): machines[index].parameterAnswers[ticket] = "OK"
         case .parametersRefused(let ticket, let text):

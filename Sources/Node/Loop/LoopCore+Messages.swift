@@ -453,8 +453,9 @@ extension LoopCore {
         case .hostDirectory(let replica, let configuration):
             replicas.hostDirectory(
                 replica: replica, configuration: configuration, now: now, using: &services)
-        case .currentReplica(let group, let replica, let configuration):
-            replicas.learnReplica(group, replica, configuration, now: now, using: &services)
+        case .currentReplica(let group, let replica, let configuration, let leader):
+            replicas.learnReplica(
+                group, replica, configuration, from: leader, now: now, using: &services)
         case .dropReplica(let group, let replica):
             replicas.drop(group, replica, now: now, using: &services)
         case .proposeDirectory(let command):

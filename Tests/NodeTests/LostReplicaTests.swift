@@ -1,0 +1,62 @@
+import Journal
+import Node
+import Primitives
+import Testing
+import Topology
+
+@Suite("Replicas whose IDs a corrupt WAL has lost") struct LostReplicaTests {
+    private let empty = Configuration(voters: [])
+
+    @Test("a shard's lost replica is not hosted again when the leader names its predecessor")
+    func outdatedShardReplica() throws {
+        let rig = try ClusterRig(loops: 2)
+        let (shard, node) = (GroupID(1), ClusterRig.nodeID(2))
+        let original = try #require(rig.inspect(2)?.replica)
+        func nameOriginal() {
+            rig.tell(
+                2, loop: 1, .currentReplica(shard, original, empty, from: ClusterRig.nodeID(0)))
+        }
+        rig.propose(.moveReplica(shard, leaving: original, to: node))
+        rig.advance(milliseconds: 2000)
+        let lost = try #require(rig.inspect(2)?.replica)
+        #expect(lost > original)
+
+        try rig.restartWithCorruptHead(2, loop: 1)
+        nameOriginal()
+        rig.advance(milliseconds: 2000)
+        #expect(rig.inspect(2) == nil && rig.quarantines(2) == [.unknown])
+
+        rig.tell(2, loop: 1, .usersAreCurrent(DirectoryState()))
+        nameOriginal()
+        // Any change of the metadata makes the node host what is planned for it.
+        rig.link()
+        rig.advance(milliseconds: 1500)
+        #expect(rig.inspect(2) == nil && rig.quarantines(2) == [lost])
+
+        rig.propose(.moveReplica(shard, leaving: lost, to: node))
+        rig.advance(milliseconds: 500)
+        #expect(try #require(rig.inspect(2)?.replica) > lost)
+    }
+
+    @Test("a lost metadata replica is not hosted again when a deposed leader answers first")
+    func deposedLeader() throws {
+        let rig = try ClusterRig()
+        let original = try #require(rig.inspect(2, group: 0)?.replica)
+        let (lost, new) = (ReplicaID(50), ReplicaID(51))
+        func hosted(after leader: Int, names replica: ReplicaID) -> ReplicaID? {
+            rig.tell(
+                2, .currentReplica(.directory, replica, empty, from: ClusterRig.nodeID(leader)))
+            return rig.inspect(2, group: 0)?.replica
+        }
+        #expect(hosted(after: 0, names: lost) == lost)
+
+        try rig.restartWithCorruptHead(2, loop: 0)
+        for _ in 0..<2 {
+            #expect(hosted(after: 1, names: original) == nil)
+            #expect(hosted(after: 0, names: lost) == nil)
+        }
+        rig.advance(milliseconds: 1500)
+        #expect(rig.quarantines(2).contains(lost))
+        #expect(hosted(after: 0, names: new) == new)
+    }
+}
