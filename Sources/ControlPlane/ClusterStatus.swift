@@ -32,6 +32,10 @@ package struct ClusterStatus: Equatable, Sendable {
     package var maxMemory: Int?
     /// When the last recorded backup began, in milliseconds since the epoch.
     package var lastBackupTime: Int64?
+    /// The spread rules of database 0, once all keys have moved.
+    package var spreadPrefixes: [String] = []
+    /// The share of the hash slots that follow those rules; `nil` unless keys are moving.
+    package var spreadPercent: Int?
     package var warnings: [ClusterWarning]
     /// Registered nodes, and others that gossip knows; sorted by id.
     package var nodes: [NodeStatus]

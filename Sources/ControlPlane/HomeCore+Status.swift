@@ -32,6 +32,9 @@ extension HomeCore {
             sentinelMaster: directory.sentinels.master,
             maxMemory: directory.number(ofParameter: "maxmemory"),
             lastBackupTime: BackupRecord.time(in: directory.parameters),
+            spreadPrefixes: directory.spreadRules.goal,
+            spreadPercent: directory.spreadRules.isChanging
+                ? directory.spreadRules.percentDone : nil,
             warnings: warnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
             directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,

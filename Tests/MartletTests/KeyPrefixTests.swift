@@ -55,7 +55,7 @@ import Testing
             .init(name: Array("cache:1".utf8), byteCount: 100, weight: 100, isCollection: false),
             .init(name: Array("ranking".utf8), byteCount: 500_000, weight: 1, isCollection: true),
         ]
-        samples.scan = scan
+        samples.scans = [scan]
         samples.strata = [
             .init(usage: .command, command: "get", count: 7, requests: [[Array("cache:1".utf8)]])
         ]
@@ -72,6 +72,28 @@ import Testing
         #expect(rows == ["ranking 1 500000 0", "cache:* 1000 100000 14"])
         #expect(report.scannedKeys == 101)
         #expect(report.incomplete == [NodeID(3).description])
+    }
+
+    @Test("extrapolate the home shard and the others separately, and count a split shard once")
+    func shards() {
+        func scan(_ slots: ClosedRange<UInt16>, _ name: String, keyCount: Int) -> KeySamples.Scan {
+            var scan = KeySamples.Scan()
+            (scan.slots, scan.keyCount, scan.byteCount, scan.visitedCount) = (
+                slots, keyCount, keyCount * 10, 100
+            )
+            scan.keys = [
+                .init(name: Array(name.utf8), byteCount: 10, weight: 100, isCollection: false)
+            ]
+            return scan
+        }
+        var (survey, samples) = (PrefixSurvey(), KeySamples())
+        samples.scans = [
+            scan(0...8191, "home:1", keyCount: 5000), scan(8192...16383, "cache:1", keyCount: 1000),
+            scan(12288...16383, "cache:2", keyCount: 500),
+        ]
+        survey.add(samples.encoded, from: NodeID(1))
+        let rows = survey.report(seconds: 1).prefixes.map { "\($0.prefix) \($0.keys)" }
+        #expect(rows == ["home:* 5000", "cache:* 1000"])
     }
 
     @Test("survive corrupt answers, and report truncated ones") func corruption() throws {

@@ -2,6 +2,8 @@
 import contextlib
 import json
 import random
+import re
+import shlex
 import string
 import subprocess
 import urllib.error
@@ -136,7 +138,7 @@ def test_counts_each_request_once_wherever_it_arrives(nodes):
     assert not report["groups"]
 
 
-def test_says_what_must_stay_together(outsider):
+def test_says_what_is_used_together(outsider):
     # It continues on a worker thread between its two calls.
     long_script = "redis.call('DEL', 'early:1') for i = 1, 3e6 do end redis.call('DEL', 'late:1')"
     with connect(outsider) as client, connect(outsider) as waiter:
@@ -155,8 +157,75 @@ def test_says_what_must_stay_together(outsider):
         ("transactions", True, "order:*", "stock:*"), ("scripts (undeclared keys)", True, "bull:mail:*", "hidden:*"),
         ("scripts (undeclared keys)", True, "early:*", "late:*")}
     assert {name: row["blocking"] for name, row in rows.items() if row["blocking"]} == {"emails": ["BRPOP"], "queue:*": ["BLPOP"]}
-    assert (rows["stock:*"]["advice"], rows["stock:*"]["reason"]) == ("keep", "used with order:* in transactions")
-    assert rows["page:*"]["advice"] == rows["post:*"]["advice"] == "leave"
+    assert {name: row["refused"] for name, row in rows.items() if row["refused"]} == {"weight:*": ["SORT with a pattern"]}
+    assert rows["page:*"]["advice"] == rows["stock:*"]["advice"] == "leave"
+
+
+def test_atomic_use_is_a_cost_and_job_queues_stay_home(outsider):
+    pages = ":1:views.decorators.cache.cache_page."
+    with connect(outsider) as client:
+        report, rows = observe(outsider, lambda: run_all(client, [
+            ("MULTI",), *(("PERSIST", pages + rest) for rest in STORED[pages][:9]), ("EXEC",),
+            ("EVAL", "redis.call('DEL', 'Xk3+9Qz-aB:1', '{Xk3+9Qz-aB:2}')", 0), ("GET", "rq:job:1"),
+            *(("SUNION", f"pair:{number}", f"pair:{number + 100}") for number in range(50)),
+            *(("SUNION", f"tagged:{{{number}}}1", f"tagged:{{{number}}}2") for number in range(50)),
+            *(("GET", f"shop:{number}") for number in range(50)), ("LLEN", "shop:queues:default")]))
+    assert report["command"] == f"martlet spread --add '{pages}' --add 'Xk3+9Qz-aB:' --add 'tagged:'"
+    assert rows[f"{pages}*"]["reason"].endswith("three commits for transactions")
+    assert rows["pair:*"]["reason"] == "most of its requests would still run on the home shard: SUNION"
+    assert rows["shop:*"]["reason"] == "a rule would also match the job queue shop:queues:*"
+
+
+@pytest.fixture(scope="module")
+def sharded():
+    with harness.cluster(1, ("node.loops=2", "cluster.shards=4", "journal.segment-size=1mb")) as nodes:
+        with connect(nodes.nodes[0]) as client:
+            run_all(client, [("SET", f"{prefix}:{number}", VALUE) for prefix in ("cache", "home") for number in range(400)])
+        yield nodes.nodes[0]
+
+
+def spread(node: dict, *words: str) -> None:
+    subprocess.run([harness.MARTLET, "spread", *words, f"--connect=127.0.0.1:{node['cluster_port']}"], check=True, timeout=120)
+
+
+def test_its_command_spreads_keys_that_it_still_counts(sharded):
+    with connect(sharded) as client:
+        report, _ = observe(sharded, lambda: client.run("GET", "cache:1"))
+        spread(sharded, *shlex.split(report["command"])[2:])
+        harness.wait_until(lambda: "Spread prefixes: cache:\n" in martlet(sharded, "cluster", "status").stdout, 30, "the status has the rule")
+        report, rows = observe(sharded, lambda: client.run("MGET", "cache:1", "home:1"))
+    assert {name: (row["keys"], row["advice"]) for name, row in rows.items()} == {"cache:*": (400, "done"), "home:*": (400, "spread")}
+    assert (report["keys"], report["add"]) == (800, ["home:"])
+    spread(sharded, "--remove=cache:")
+    harness.wait_until(lambda: "spread" not in get(sharded, "/topology"), 30, "the status has no rule")
+
+
+def test_flags_exactly_what_a_rule_refuses(sharded):
+    requests = {
+        "several:": ("BLPOP", "several:1", "several:2", "0.01"), "single:": ("BLPOP", "single:1", "0.01"),
+        "tagged:": ("BLPOP", "tagged:{1}1", "tagged:{1}2", "0.01"), "moved:": ("LMOVE", "moved:1", "moved:2", "LEFT", "LEFT"),
+        "weight:": ("SORT", "ids", "BY", "weight:*"), "near:": ("SORT", "near:{1}", "GET", "near:{1}*"),
+        "listed:": ("EVAL", "return redis.call('KEYS', 'lis*')", 0),
+        "scanned:": ("EVAL", "return redis.call('SCAN', 0, 'MATCH', 'scanned:1*')", 0), "plain:": ("KEYS", "plain:*")}
+    with connect(sharded) as client:
+        report, rows = observe(sharded, lambda: run_all(client, [("GET", "cache:1"), ("EVAL", "redis.call('DBSIZE')", 0),
+                                                                 ("MULTI",), ("RANDOMKEY",), ("EXEC",)]))
+        assert rows["cache:*"]["refused"] == ["DBSIZE in scripts", "RANDOMKEY in transactions"] and "command" not in report
+        _, rows = observe(sharded, lambda: run_all(client, [*requests.values(), *(("GET", f"{prefix}1") for prefix in requests)]))
+        spread(sharded, *(f"--add={prefix}" for prefix in requests))
+        refused = {prefix for prefix, request in requests.items() if client.run(*request).startswith(b"-")}
+    assert refused == {prefix for prefix in requests if rows[f"{prefix}*"]["refused"]} == {"several:", "weight:", "listed:", "scanned:"}
+
+
+def test_the_status_shows_a_move(sharded):
+    with connect(sharded) as client:
+        # The move waits for memory.
+        run_all(client, [("CONFIG", "SET", "maxmemory", 1)])
+        harness.wait_until(lambda: client.run("SET", "home:1", VALUE * 2).startswith(b"-OOM"), 30, "memory is full")
+        spread(sharded, "--add=home:", "--detach")
+        harness.wait_until(lambda: re.search(r"home:.*\(moving keys: \d+ % done", martlet(sharded, "cluster", "status").stdout), 10, "the move")
+        run_all(client, [("CONFIG", "SET", "maxmemory", 0)])
+    harness.wait_until(lambda: "percent" not in get(sharded, "/topology")["spread"], 30, "its end")
 
 
 def test_bad_requests_start_nothing(outsider):

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-zJg3QHQnq1BrygZAvd9BEs/4HY9WJfp2eJv6ZWvezcg='; style-src 'sha256-78NCTTccUNPaPFa/acwYtgkHNCKyl3j/4Sugaac2cuo='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-vT4DDmaxcJEJH/aRJTZJKe/WG3GyyXjQd3ucqiu2g60='; style-src 'sha256-78NCTTccUNPaPFa/acwYtgkHNCKyl3j/4Sugaac2cuo='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -253,7 +253,7 @@ function showHealth() {
     `Cluster ${name}: ${count(topology.nodes.length, "node")}, ${count(topology.shards.length, "shard")}, ` +
     `${count(replicas, "replica")} each. Reported by ${nodeName(topology.node)}` +
     (silentSince ? `, at ${clock(silentSince)}.` : ".");
-  show("problems", [silentSince, problems, topology.hints], () => [
+  show("problems", [silentSince, problems, topology.hints, topology.spread], () => [
     ...(silentSince ? [silence()] : []),
     ...problems.map(problem => make(
       "div", `problem ${problem.severity}`,
@@ -261,6 +261,9 @@ function showHealth() {
       problem.since ? make("span", "faint", `since ${clock(problem.since)}`) : null,
       problem.advice ? advice(problem.advice) : null)),
     ...(topology.hints ?? []).map(hint => make("div", "problem", make("strong", "", hint.what), advice(hint.advice))),
+    ...(topology.spread?.percent === undefined ? [] : [make(
+      "div", "problem", make("strong", "", `Moving keys of database 0: ${topology.spread.percent} % done`),
+      advice("Details: martlet spread"))]),
   ]);
 }
 
@@ -547,7 +550,8 @@ function prefixReport(report) {
       [["Used together", "key"], ["Times", "number"], ["In", ""]],
       report.groups.map(group => [
         make("code", "", group.prefixes.join(", ")), format(group.count),
-        group.via + (group.atomic ? "" : " (can span shards)")])),
+        group.via + (group.atomic ? "" : " (shard by shard)")])),
+    report.command && make("p", "", "To follow the advice while clients keep working: ", make("code", "", report.command)),
     ...report.notes.map(note => make("p", "faint", note)),
   ].filter(Boolean);
 }

@@ -51,6 +51,21 @@ struct KeyPrefix: Hashable, Sendable {
                 || text.firstRange(of: "queues:") != nil
     }
 
+    /// The longest spread rule that matches its keys. Rules have no braces or spaces.
+    var rule: String? {
+        let rule = text.drop { $0 == "{" }.prefix { !"{} ".contains($0) }
+        return rule.isEmpty ? nil : String(rule)
+    }
+
+    /// What rules are compared with: the name without its leading braces.
+    static func matchedPart(of name: [UInt8]) -> ArraySlice<UInt8> {
+        name.drop { $0 == UInt8(ascii: "{") }
+    }
+
+    static func isSpread(_ name: [UInt8], by rules: [String]) -> Bool {
+        rules.contains { $0 == "*" || matchedPart(of: name).starts(with: $0.utf8) }
+    }
+
     /// The prefixes of a sampled name, shortest first.
     static func path(of sampled: [UInt8]) -> [KeyPrefix] {
         var name = sampled.prefix(KeySamples.nameByteLimit)

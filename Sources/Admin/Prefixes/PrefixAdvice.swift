@@ -2,7 +2,9 @@
 struct PrefixAdvice {
     enum Verdict: String {
         case spread
-        /// Its keys must stay on one shard.
+        /// Rules match all its keys already.
+        case done
+        /// A rule would refuse requests, or slow down a job queue.
         case keep
         /// Spreading would gain little.
         case leave
@@ -10,62 +12,66 @@ struct PrefixAdvice {
     }
 
     private static let worthwhileShare = 0.05
-    private static let partnerLimit = 4
 
     let verdict: Verdict
     let reason: String
 
-    /// `partners` are the other prefixes in its atomic requests.
+    /// `refused` are the requests that its rule would make impossible, and `queue` is a job queue's prefix that the rule would match.
     init(
-        _ prefix: KeyPrefix?, _ tally: PrefixTally, partners: [String], memoryShare: Double,
+        _ prefix: KeyPrefix?, _ tally: PrefixTally, refused: [String], queue: String?,
+        memoryShare: Double,
         requestShare: Double
     ) {
+        // Atomic requests still run on the home shard, and their loans add to its load.
+        let isMostlyAtomic = tally.atomicRequestCount * 2 > tally.requestCount
+        let uses = tally.atomicUses.sorted().joined(separator: ", ")
         var gains: [String] = []
         if memoryShare >= Self.worthwhileShare,
             tally.keyCount + tally.outlierCount >= Double(PrefixTally.manyKeys)
         {
             gains.append("\(Self.percent(memoryShare)) of memory")
         }
-        if requestShare >= Self.worthwhileShare, tally.requestedNames.count >= PrefixTally.manyKeys
+        if requestShare >= Self.worthwhileShare, !isMostlyAtomic,
+            tally.requestedNames.count >= PrefixTally.manyKeys
         {
             gains.append("\(Self.percent(requestShare)) of requests")
         }
         let gain = gains.joined(separator: " and ")
-        if tally.isConstrained {
-            (verdict, reason) = (.keep, Self.constraints(of: tally, partners: partners))
+        if !tally.hasHomeKeys {
+            (verdict, reason) = (.done, "already spread")
+        } else if !refused.isEmpty {
+            (verdict, reason) = (.keep, "a rule would refuse " + refused.joined(separator: ", "))
         } else if prefix?.isOfJobLibrary == true {
-            (verdict, reason) = (.keep, "job libraries use this name, and need one shard")
+            (verdict, reason) = (.keep, "job libraries use this name, and are fastest on one shard")
+        } else if Self.isQueue(prefix, tally) {
+            let commands = tally.blockingCommands.sorted().joined(separator: ", ")
+            (verdict, reason) = (.keep, "used like a job queue: \(commands) and \(uses)")
+        } else if let queue {
+            (verdict, reason) = (.keep, "a rule would also match the job queue \(queue)")
         } else if max(memoryShare, requestShare) < Self.worthwhileShare {
             (verdict, reason) = (
                 .leave, "under \(Self.percent(Self.worthwhileShare)) of memory and requests"
             )
+        } else if gains.isEmpty, isMostlyAtomic {
+            (verdict, reason) = (
+                .leave, "most of its requests would still run on the home shard: \(uses)"
+            )
         } else if gains.isEmpty {
             (verdict, reason) = (.leave, "its load is on too few keys")
-        } else if prefix == nil || prefix?.kind == .binary {
+        } else if prefix?.rule == nil {
             (verdict, reason) = (.unknown, "\(gain), but no common prefix")
         } else if tally.requestCount == 0 {
             (verdict, reason) = (.unknown, "\(gain), but no request was sampled")
+        } else if !uses.isEmpty {
+            (verdict, reason) = (.spread, "\(gain); three commits for \(uses)")
         } else {
             (verdict, reason) = (.spread, "\(gain); keys are used independently")
         }
     }
 
-    private static func constraints(of tally: PrefixTally, partners: [String]) -> String {
-        var reasons: [String] = []
-        if !tally.blockingCommands.isEmpty {
-            reasons.append(
-                "clients block in " + tally.blockingCommands.sorted().joined(separator: ", "))
-        }
-        if !tally.atomicUses.isEmpty {
-            var others = partners.prefix(partnerLimit).joined(separator: ", ")
-            if partners.count > partnerLimit {
-                others += " and \(partners.count - partnerLimit) more"
-            }
-            reasons.append(
-                (partners.isEmpty ? "keys are used together in " : "used with \(others) in ")
-                    + tally.atomicUses.sorted().joined(separator: ", "))
-        }
-        return reasons.joined(separator: "; ")
+    static func isQueue(_ prefix: KeyPrefix?, _ tally: PrefixTally) -> Bool {
+        prefix?.isOfJobLibrary == true
+            || !tally.blockingCommands.isEmpty && !tally.atomicUses.isEmpty
     }
 
     private static func percent(_ share: Double) -> String {

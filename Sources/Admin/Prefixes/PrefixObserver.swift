@@ -6,7 +6,7 @@ import Telemetry
 
 /// Runs a node's one observation of key prefixes on a thread of its own, and keeps the last report.
 ///
-/// Sendable: `current` and `end` are only accessed under the lock.
+/// Sendable: `current`, `end` and `spread` are only accessed under the lock.
 package final class PrefixObserver: @unchecked Sendable {
     private struct NoAnswer: Error {}
 
@@ -17,6 +17,7 @@ package final class PrefixObserver: @unchecked Sendable {
     private var current = PrefixProgress()
     /// `nil` while no thread runs.
     private var end: Instant?
+    private var spread: SpreadStatus?
 
     package init() {}
 
@@ -29,8 +30,9 @@ package final class PrefixObserver: @unchecked Sendable {
     }
 
     /// Starts an observation, or sets the remaining time of the one that is running.
-    package func observe(_ runtime: NodeRuntime, seconds: Int) throws {
+    package func observe(_ runtime: NodeRuntime, seconds: Int, spread: SpreadStatus?) throws {
         try lock.withLock {
+            self.spread = spread
             if end == nil {
                 try WorkerThread(name: "prefixes") { [self] in run(runtime) }.detach()
                 current.state = "starting"
@@ -64,7 +66,7 @@ package final class PrefixObserver: @unchecked Sendable {
 
     private func survey(_ runtime: NodeRuntime) throws -> PrefixReport {
         let observer = UInt64.random(in: 1...UInt64.max)
-        var survey = PrefixSurvey()
+        var survey = PrefixSurvey(spread: lock.withLock { spread })
         /// Returns whether all polls have been answered or have timed out.
         @discardableResult
         func collect(_ poll: KeySampleAnswers.Poll) throws -> Bool {

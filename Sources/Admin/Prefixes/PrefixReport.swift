@@ -10,6 +10,8 @@ package struct PrefixReport: Codable, Equatable, Sendable {
         var requests: Int
         /// The blocking commands that use it.
         var blocking: [String]
+        /// The sampled requests that would be refused with a rule for it.
+        var refused: [String]
         /// A ``PrefixAdvice/Verdict``.
         var advice: String
         var reason: String
@@ -37,6 +39,9 @@ package struct PrefixReport: Codable, Equatable, Sendable {
     /// The nodes and proxies whose requests may be missing.
     var incomplete: [String]
     var notes: [String] = []
+    /// The rules to add, and the shell command that adds them; the latter is absent if there are none.
+    var add: [String] = []
+    var command: String?
 
     /// The report for a terminal.
     package var text: String {
@@ -47,18 +52,31 @@ package struct PrefixReport: Codable, Equatable, Sendable {
                 row.reason,
             ])
         }
-        var together = TextTable(["USED TOGETHER IN", "TIMES", "NEEDS ONE SHARD", "PREFIXES"])
+        var together = TextTable(["USED TOGETHER IN", "TIMES", "ATOMIC", "PREFIXES"])
         for group in groups {
             together.add([
                 group.via, "\(group.count)", group.atomic ? "yes" : "no",
                 group.prefixes.joined(separator: ", "),
             ])
         }
+        let proposal =
+            command.map {
+                "To follow the advice while clients keep working:\n    \($0.escapedForTerminal)"
+            } ?? ""
         return [
             "Database 0: \(counted(keys, "key")), \(sizeText(bytes)), \(rate(requests)) requests/s over \(seconds) s",
             prefixes.isEmpty ? "" : table.text, groups.isEmpty ? "" : together.text,
-            notes.map(\.escapedForTerminal).joined(separator: "\n"),
+            notes.map(\.escapedForTerminal).joined(separator: "\n"), proposal,
         ].filter { !$0.isEmpty }.joined(separator: "\n\n")
+    }
+
+    /// Sets ``add`` and ``command``, without the rules that shorter ones include.
+    mutating func advise(_ rules: [String]) {
+        for rule in rules.sorted() where !add.contains(where: rule.hasPrefix) { add.append(rule) }
+        guard !add.isEmpty else { return }
+        // A ``KeyPrefix`` has no quotes.
+        let options = add.map { $0.hasPrefix("-") ? "--add='\($0)'" : "--add '\($0)'" }
+        command = "martlet spread " + options.joined(separator: " ")
     }
 
     private func rate(_ count: Int) -> String {

@@ -1,7 +1,7 @@
 import Primitives
 import Telemetry
 
-/// Turns the ``KeySamples`` of all nodes and proxies into a ``PrefixReport``, in bounded memory. It keeps no key names.
+/// Turns the ``KeySamples`` of all nodes and proxies into a ``PrefixReport``, in bounded memory.
 struct PrefixSurvey {
     private struct Group: Hashable {
         var paths: Set<PrefixTree.Path>
@@ -12,15 +12,26 @@ struct PrefixSurvey {
     private static let groupLimit = 2048
     private static let shownGroupLimit = 50
 
-    private var tree = PrefixTree()
+    private let spread: SpreadStatus?
+    private var requested = PrefixTree()
+    private var refusals = PrefixRefusals()
     private var groups: [Group: Double] = [:]
     private var hasDroppedGroups = false
     private var (requestCount, sampledCount) = (0.0, 0)
-    /// The first leader to answer, and its latest part. Another scan would count keys twice.
-    private var scan: (node: NodeID, part: KeySamples.Scan)?
-    private var visitedCount = 0
+    private var home = ShardScans()
+    private var others = ShardScans()
     private var answeredPeers: Set<NodeID> = []
     private var incompletePeers: Set<NodeID> = []
+
+    init(spread: SpreadStatus? = nil) { self.spread = spread }
+
+    private var rules: [String] { spread?.prefixes ?? [] }
+
+    private var rows: [PrefixTree.Path: PrefixTally] {
+        var tree = requested
+        for scans in [home, others] { tree.add(scans.tree, scale: scans.scale) }
+        return tree.rows
+    }
 
     /// Adds a peer's answer to a poll; `nil` if it gave none.
     mutating func add(_ answer: [UInt8]?, from peer: NodeID) {
@@ -34,37 +45,45 @@ struct PrefixSurvey {
             }
             if samples.hasGaps || samples.isFirst && isKnown { isComplete = false }
             for stratum in samples.strata { add(stratum) }
-            if let part = samples.scan { add(part, from: peer) }
+            for part in samples.scans { add(part, from: peer) }
         }
         if !isComplete { incompletePeers.insert(peer) }
     }
 
     func report(seconds: Double) -> PrefixReport {
-        let size = scan?.part ?? KeySamples.Scan()
-        let isScanned = size.isLast && size.offset + size.visitedCount == visitedCount
-        let scale = isScanned ? 1 : max(1, Double(size.keyCount) / Double(max(1, visitedCount)))
-        let rows = tree.rows
+        let rows = rows
         let groups = shownGroups(among: Set(rows.keys))
         var report = PrefixReport(
-            seconds: (seconds * 10).rounded() / 10, keys: size.keyCount, bytes: size.byteCount,
-            scannedKeys: isScanned ? size.keyCount : min(visitedCount, size.keyCount),
+            seconds: (seconds * 10).rounded() / 10, keys: home.keyCount + others.keyCount,
+            bytes: home.byteCount + others.byteCount,
+            scannedKeys: home.scannedCount + others.scannedCount,
             requests: Self.whole(requestCount), sampledRequests: sampledCount,
             groups: Array(groups.prefix(Self.shownGroupLimit)),
             incomplete: incompletePeers.sorted().map(\.description))
-        let prefixes = rows.map { path, tally in
-            let bytes = Self.whole(tally.byteCount * scale + tally.outlierByteCount)
-            let partners = groups.filter { $0.atomic && $0.prefixes.contains(path.label) }
+        let queues = rows.filter { PrefixAdvice.isQueue($0.key.last, $0.value) }.keys
+        var (prefixes, advised): ([PrefixReport.Prefix], [String]) = ([], [])
+        for (path, tally) in rows {
+            let (rule, bytes) = (
+                path.last?.rule, Self.whole(tally.byteCount + tally.outlierByteCount)
+            )
+            let refused = refusals.requests(refusedBy: rule)
+            let queue = rule.flatMap { rule in
+                queues.filter { $0.last?.rule?.hasPrefix(rule) == true }.map(\.label).min()
+            }
             let advice = PrefixAdvice(
-                path.last, tally,
-                partners: Set(partners.flatMap(\.prefixes)).subtracting([path.label]).sorted(),
-                memoryShare: Double(bytes) / Double(max(1, size.byteCount)),
+                path.last, tally, refused: refused, queue: queue,
+                memoryShare: Double(bytes) / Double(max(1, report.bytes)),
                 requestShare: tally.requestCount / max(1, requestCount))
-            return PrefixReport.Prefix(
-                prefix: path.label, keys: Self.whole(tally.keyCount * scale + tally.outlierCount),
-                bytes: bytes, requests: Self.whole(tally.requestCount),
-                blocking: tally.blockingCommands.sorted(), advice: advice.verdict.rawValue,
-                reason: advice.reason)
+            if advice.verdict == .spread, let rule { advised.append(rule) }
+            prefixes.append(
+                PrefixReport.Prefix(
+                    prefix: path.label, keys: Self.whole(tally.keyCount + tally.outlierCount),
+                    bytes: bytes, requests: Self.whole(tally.requestCount),
+                    blocking: tally.blockingCommands.sorted(), refused: refused,
+                    advice: advice.verdict.rawValue,
+                    reason: advice.reason))
         }
+        report.advise(advised)
         report.prefixes = prefixes.sorted {
             ($1.bytes, $1.requests, $0.prefix) < ($0.bytes, $0.requests, $1.prefix)
         }
@@ -81,7 +100,18 @@ struct PrefixSurvey {
             case .transaction: "transactions"
             case .script: "scripts"
             case .undeclared: "scripts (undeclared keys)"
+            case .pattern:
+                stratum.command.uppercased()
+                    + (stratum.command.lowercased().hasPrefix("sort")
+                        ? " with a pattern" : " in scripts")
+            case .queuedPattern: stratum.command.uppercased() + " in transactions"
             }
+        if usage == .pattern || usage == .queuedPattern {
+            for start in stratum.requests.joined() {
+                refusals.add(via, reaching: start, isPattern: true)
+            }
+            return
+        }
         let weight = Double(stratum.count) / Double(max(1, stratum.requests.count))
         let isRequest = usage != .transaction && usage != .blocked
         for names in stratum.requests where !names.isEmpty {
@@ -93,12 +123,22 @@ struct PrefixSurvey {
                 requestCount += weight
                 sampledCount += 1
             }
-            if usage == .blocking || usage == .blocked { tally.blockingCommands = [via] }
-            if isGroup, usage != .splittable { tally.atomicUses = [via] }
+            let isScattered =
+                Set(paths).count > 1 || Set(names.map { SlotID(key: $0.span) }).count > 1
+            if usage == .blocking || usage == .blocked {
+                tally.blockingCommands = [via]
+                for name in names where isScattered {
+                    refusals.add("\(via) on several slots", reaching: name, isPattern: false)
+                }
+            } else if usage == .undeclared || isScattered && usage != .splittable {
+                tally.atomicUses = [via]
+                tally.atomicRequestCount = isRequest ? tally.requestCount : weight
+            }
             for (name, path) in zip(names, paths) {
+                tally.hasHomeKeys = !KeyPrefix.isSpread(name, by: rules)
                 tally.names = [name.hashValue]
                 tally.requestedNames = tally.names
-                tree.add(tally, at: path)
+                requested.add(tally, at: path)
             }
             guard isGroup else { continue }
             groups[
@@ -109,29 +149,16 @@ struct PrefixSurvey {
     }
 
     private mutating func add(_ part: KeySamples.Scan, from peer: NodeID) {
-        if let (node, last) = scan {
-            guard node == peer, !last.isLast, part.offset >= last.offset + last.visitedCount else {
-                return
-            }
-        }
-        scan = (peer, part)
-        scan?.part.keys = []
-        visitedCount = min(visitedCount + part.visitedCount, largestQuantity)
-        for key in part.keys {
-            var tally = PrefixTally(hasCollections: key.isCollection, names: [key.name.hashValue])
-            if key.byteCount > part.byteCount / 200 {
-                (tally.outlierCount, tally.outlierByteCount) = (1, Double(key.byteCount))
-            } else {
-                tally.keyCount = Double(key.weight)
-                tally.byteCount = Double(key.weight) * Double(key.byteCount)
-            }
-            tree.add(tally, at: KeyPrefix.path(of: key.name))
+        if part.slots.lowerBound == 0 {
+            home.add(part, from: peer, rules: rules)
+        } else if !home.overlaps(part) {
+            others.add(part, from: peer, rules: rules)
         }
     }
 
     /// Merges the groups that differ only in prefixes that aren't shown, and then drops the rarest.
     private mutating func pruneGroups() {
-        let merged = groups(among: Set(tree.rows.keys)).sorted { $0.value > $1.value }
+        let merged = groups(among: Set(rows.keys)).sorted { $0.value > $1.value }
         if merged.count > Self.groupLimit / 2 { hasDroppedGroups = true }
         groups = [:]
         for (group, count) in merged.prefix(Self.groupLimit / 2) { groups[group] = count }
@@ -163,31 +190,34 @@ struct PrefixSurvey {
                 "Requests may be missing from these nodes or proxies, which were unreachable or overloaded, or run a "
                     + "release before 0.4.0: \(report.incomplete.joined(separator: ", ")).")
         }
-        if scan == nil {
-            notes.append("Keys and memory are unknown: no leader of database 0 has reported them.")
+        if home.slotCount == 0 || spread != nil && home.slotCount + others.slotCount < SlotID.count
+        {
+            notes.append(
+                "Keys and memory are incomplete: not every shard of database 0 has reported them.")
         } else if report.scannedKeys < report.keys {
             notes.append(
                 "The scan did not finish, so it may have missed large keys. Observe for longer.")
         }
-        notes.append("Keys and memory exclude what martlet spread has placed on other shards.")
+        if let spread { notes.append(spread.text) }
+        if spread?.percent != nil {
+            notes.append("Keys that are moving may be counted twice, or not at all.")
+        }
         if omitsGroups { notes.append("Only the most frequent combinations are listed.") }
         notes.append(
             "Figures by prefix are estimates, from samples of \(counted(report.scannedKeys, "scanned key")) and "
                 + "\(counted(report.requests, "request")), so a small prefix may show 0. A key counts under its "
                 + "longest listed prefix. Rare requests can be missed, so check the advice against the application."
         )
-        let spread = report.prefixes.filter { $0.advice == PrefixAdvice.Verdict.spread.rawValue }
-        if !spread.isEmpty {
+        let refused = refusals.requests(refusedBy: nil)
+        if !refused.isEmpty {
             notes.append(
-                "To relieve database 0, give \(spread.map(\.prefix).joined(separator: ", ")) a rule with martlet spread --add "
-                    + "(without the *) unless they have one, "
-                    + "or point their clients at the cluster port or another database. Existing keys do not move: "
-                    + "see \"Scaling\" in the manual.")
+                "Any rule would refuse \(refused.joined(separator: ", ")). Send such commands on their own before spreading keys."
+            )
         }
-        if report.prefixes.contains(where: { $0.advice == PrefixAdvice.Verdict.keep.rawValue }) {
+        if !report.add.isEmpty, report.groups.contains(where: \.atomic) {
             notes.append(
-                "Prefixes marked \"keep\" belong on one shard. They can move to another database together with those that "
-                    + "they are used with.")
+                "An atomic request for spread keys in several hash slots runs on the home shard, and takes three commits instead of one."
+            )
         }
         return notes
     }

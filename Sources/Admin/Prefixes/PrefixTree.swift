@@ -9,9 +9,13 @@ struct PrefixTally {
     var outlierCount = 0.0
     var outlierByteCount = 0.0
     var requestCount = 0.0
+    /// The part of `requestCount` that belongs to `atomicUses`. A transaction counts as one request for each sampled key.
+    var atomicRequestCount = 0.0
+    /// Whether some key matches no spread rule.
+    var hasHomeKeys = false
     var hasCollections = false
     var blockingCommands: Set<String> = []
-    /// What has used one of its keys atomically with another key, or without declaring it.
+    /// What has used one of its keys atomically with a key of another slot or prefix, or without declaring it.
     var atomicUses: Set<String> = []
     /// Hashes of the names that were stored or requested, and of the latter alone.
     var names: Set<Int> = []
@@ -25,6 +29,8 @@ struct PrefixTally {
         outlierCount += other.outlierCount
         outlierByteCount += other.outlierByteCount
         requestCount += other.requestCount
+        atomicRequestCount += other.atomicRequestCount
+        hasHomeKeys = hasHomeKeys || other.hasHomeKeys
         hasCollections = hasCollections || other.hasCollections
         blockingCommands.formUnion(other.blockingCommands)
         atomicUses.formUnion(other.atomicUses)
@@ -68,6 +74,15 @@ struct PrefixTree {
         assert(tallies.count <= Self.nodeLimit, "\(tallies.count) nodes after pruning")
     }
 
+    /// Adds the stored keys of a partial scan, each of which stands for `scale`.
+    mutating func add(_ other: PrefixTree, scale: Double) {
+        for (path, var tally) in other.tallies {
+            tally.keyCount *= scale
+            tally.byteCount *= scale
+            add(tally, at: path)
+        }
+    }
+
     /// The prefixes to show. Each sample counts in exactly one.
     var rows: [Path: PrefixTally] {
         let subtrees = subtrees
@@ -90,7 +105,7 @@ struct PrefixTree {
                 parent.isEmpty
                 ? siblingCount <= Self.siblingLimit.top
                 : siblingCount <= Self.siblingLimit.nested
-                    && (tally.isConstrained || last.isOfJobLibrary)
+                    && (!tally.blockingCommands.isEmpty || last.isOfJobLibrary)
             if isDistinct || last.kind == .library
                 || tally.share(of: total) >= Self.significantShare
             {

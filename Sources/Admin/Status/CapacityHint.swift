@@ -5,20 +5,23 @@ package struct CapacityHint: Codable, Equatable, Sendable {
     package var code: String
     package var what: String
     package var advice =
-        "Adding nodes does not enlarge a database. To see which keys could move: martlet cluster prefixes"
+        "Only spread keys use more nodes. To see which prefixes to spread: martlet cluster prefixes"
 
     private static let memoryPercent = 70
     private static let processorPercent = 80
 
     /// `memoryLimit` is the smallest among the nodes with a replica.
-    static func hints(for load: DatabaseLoad, memoryLimit: Int?) -> [CapacityHint] {
+    static func hints(for load: DatabaseLoad, memoryLimit: Int?, isSpread: Bool = false)
+        -> [CapacityHint]
+    {
+        let part = isSpread ? "'s home shard" : ""
         var hints: [CapacityHint] = []
         if let memoryLimit, load.byteCount * 100 / max(1, memoryLimit) >= memoryPercent {
             hints.append(
                 CapacityHint(
                     code: "database-memory",
                     what:
-                        "Database 0 takes \(sizeText(load.byteCount)) of a node's \(sizeText(memoryLimit))"
+                        "Database 0\(part) takes \(sizeText(load.byteCount)) of a node's \(sizeText(memoryLimit))"
                 ))
         }
         if load.processorPercent >= processorPercent {
@@ -26,7 +29,7 @@ package struct CapacityHint: Codable, Equatable, Sendable {
                 CapacityHint(
                     code: "database-cpu",
                     what:
-                        "The event loop that leads database 0 uses \(load.processorPercent) % of a core"
+                        "The event loop that leads database 0\(part) uses \(load.processorPercent) % of a core"
                 ))
         }
         return hints

@@ -84,6 +84,7 @@ extension StatusReport {
         let found = findProblems(warnings: status.warnings)
         problems = found.isEmpty ? nil : found
         hints = capacityHints(status)
+        spread = SpreadStatus(status)
     }
 
     private func capacityHints(_ status: ClusterStatus) -> [CapacityHint]? {
@@ -93,7 +94,8 @@ extension StatusReport {
         else { return nil }
         let hosts = nodes.filter { node in shard.replicas.contains { $0.node == node.id } }
         let hints = CapacityHint.hints(
-            for: load, memoryLimit: hosts.compactMap(\.memory?.limit).min())
+            for: load, memoryLimit: hosts.compactMap(\.memory?.limit).min(),
+            isSpread: !status.spreadPrefixes.isEmpty)
         return hints.isEmpty ? nil : hints
     }
 }

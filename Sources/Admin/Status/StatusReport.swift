@@ -289,6 +289,8 @@ package struct StatusReport: Codable, Equatable, Sendable {
     package var proxies: [Proxy]?
     /// Absent when there are none.
     package var hints: [CapacityHint]?
+    /// Absent while all keys of database 0 are on one shard.
+    package var spread: SpreadStatus?
 
     package var ownProgress: Progress? { nodes.first { $0.id == node }?.progress }
 

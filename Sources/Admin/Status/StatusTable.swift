@@ -19,7 +19,8 @@ package struct StatusTable {
             return (report.problems ?? []).flatMap(lines).map(\.escapedForTerminal)
                 .joined(separator: "\n")
         }
-        let heading: [String] = [header, report.backupLine(now: now)].compactMap { $0 }
+        let heading: [String] = [header, report.backupLine(now: now), report.spread?.text]
+            .compactMap { $0 }
         let summary: [String] =
             heading + (report.problems ?? []).flatMap(lines) + passed
             + report.missing.map { "NOT READY: \($0)" }

@@ -44,8 +44,11 @@ extension LoopCore {
     mutating func tickKeySampler(now: Instant) {
         services.executor.keySampler.closeIdleWindows(now: now)
         subscribers.noteListeners(using: &services)
-        if let machine = replicas.ledMachine(of: KeySampler.database) {
-            services.executor.keySampler.scan(machine)
+        var machines: [StateMachine] = []
+        for (group, index) in replicas.shardIndexes
+        where group != .directory && replicas.shards[index].isLeader {
+            if let machine = replicas.shards[index].machine { machines.append(machine) }
         }
+        services.executor.keySampler.scan(machines)
     }
 }

@@ -201,6 +201,7 @@ extension CommandExecutor {
         else { return }
         var keys = script.usedKeys.take() ?? SampledKeys()
         keys.add(keysOf: call, table.commands[row])
+        keys.add(SampledPattern.all(in: call, row: row, table.commands[row]))
         script.usedKeys = keys
     }
 

@@ -60,6 +60,9 @@ package struct KeySampler {
         case .discard?, .reset?, .unwatch?: if !isQueued { transactions[connection] = nil }
         default: break
         }
+        if isQueued, SampledPattern.concernsDatabase(command) {
+            add(SampledPattern(row: row, command: command.fullName, start: []), .queuedPattern)
+        }
         guard command.keys.positions.first > 0, !command.categories.contains(.pubsub) else {
             return
         }
@@ -71,12 +74,14 @@ package struct KeySampler {
             transactions[connection, default: SampledKeys()].add(keysOf: request, command)
         }
         guard !command.categories.contains(.scripting) else { return }
+        for pattern in SampledPattern.all(in: request, row: row, command) { add(pattern, .pattern) }
         let usage: KeySamples.Usage =
             mayBlock && !isQueued ? .blocking : command.splitting == nil ? .command : .splittable
         for index in 0..<windows.count { add(request, row: row, command, usage, to: index) }
     }
 
     mutating func add(_ keys: SampledKeys, _ usage: KeySamples.Usage) {
+        for pattern in keys.patterns { add(pattern, .pattern) }
         for index in 0..<windows.count where !keys.names.isEmpty {
             windows[valueAt: index].add(usage, row: 0, command: "", keyCount: keys.names.count) {
                 keys
@@ -84,14 +89,36 @@ package struct KeySampler {
         }
     }
 
-    /// Continues each window's scan on the database's leader. A scan begins with the clients that are blocked.
-    package mutating func scan(_ machine: StateMachine) {
+    /// Continues each window's scan of one of the shards that this loop leads. A scan begins with the clients that are blocked.
+    package mutating func scan(_ machines: [StateMachine]) {
+        let shards = machines.compactMap {
+            machine -> (machine: StateMachine, slots: ClosedRange<UInt16>)? in
+            guard machine.isHome || machine.checksOwnership,
+                let low = machine.slots.ranges.first, let high = machine.slots.ranges.last
+            else { return nil }
+            return (machine, low.first.rawValue...high.last.rawValue)
+        }
         for index in 0..<windows.count {
-            if !windows[valueAt: index].hasBegunScan {
+            guard let next = windows[valueAt: index].nextToScan(among: shards.map { $0.slots })
+            else { continue }
+            let (machine, slots) = shards[next]
+            if !windows[valueAt: index].hasBegunScan(of: slots) {
                 add(machine.waiters, to: index)
                 if let local = machine.local { add(local.waitingReads, to: index) }
             }
-            machine.withKeyspace(of: Self.database) { windows[valueAt: index].continueScan(of: $0) }
+            machine.withKeyspace(of: Self.database) {
+                windows[valueAt: index].continueScan(of: $0, slots: slots)
+            }
+        }
+    }
+
+    private mutating func add(_ pattern: SampledPattern, _ usage: KeySamples.Usage) {
+        var keys = SampledKeys()
+        keys.add(name: pattern.start)
+        for index in 0..<windows.count {
+            windows[valueAt: index].add(
+                usage, row: pattern.row, command: pattern.command, keyCount: 1
+            ) { keys }
         }
     }
 

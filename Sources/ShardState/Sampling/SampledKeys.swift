@@ -13,6 +13,8 @@ package struct SampledKeys: Sendable {
 
     /// Sorted.
     package private(set) var names: [[UInt8]] = []
+    /// Those of a script's calls.
+    private(set) var patterns: [SampledPattern] = []
     /// How many leading bytes the last dropped name shared with another. No two kept names share more.
     private var droppedLength = Int.max
 
@@ -39,7 +41,13 @@ package struct SampledKeys: Sendable {
         }
     }
 
-    private mutating func add(name: [UInt8]) {
+    mutating func add(_ others: [SampledPattern]) {
+        for pattern in others where patterns.count < Self.nameLimit && !patterns.contains(pattern) {
+            patterns.append(pattern)
+        }
+    }
+
+    mutating func add(name: [UInt8]) {
         var (position, end) = (0, names.count)
         while position < end {
             let middle = (position + end) / 2

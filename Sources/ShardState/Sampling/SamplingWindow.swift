@@ -6,6 +6,12 @@ import Telemetry
 ///
 /// Each combination of usage, command and number of keys has its own reservoir, so frequent requests don't displace rare ones.
 struct SamplingWindow {
+    private struct Progress {
+        /// `nil` once the scan is complete.
+        var cursor: UInt64? = 0
+        var visitedCount = 0
+    }
+
     private static let reservoirSize = 64
     /// Between two polls. Beyond it, a reservoir gets only one place.
     private static let requestLimit = 1024
@@ -18,10 +24,10 @@ struct SamplingWindow {
     private(set) var polledAt: Instant
     private var strata = SortedMap<Int, KeySamples.Stratum>()
     private var requestCount = 0
-    private var scan: KeySamples.Scan?
-    /// `nil` once the scan is complete.
-    private var cursor: UInt64? = 0
-    private var visitedCount = 0
+    /// Both by the shard's first slot.
+    private var parts = SortedMap<UInt16, KeySamples.Scan>()
+    private var scans = SortedMap<UInt16, Progress>()
+    private var storedKeyCount = 0
     private var generator: SeededGenerator
 
     init(seed: UInt64, now: Instant) {
@@ -29,7 +35,16 @@ struct SamplingWindow {
         polledAt = now
     }
 
-    var hasBegunScan: Bool { cursor != 0 }
+    func hasBegunScan(of slots: ClosedRange<UInt16>) -> Bool { scans[slots.lowerBound] != nil }
+
+    /// The index of the unfinished shard with the fewest visited keys, unless the next poll has enough to take.
+    func nextToScan(among shards: [ClosedRange<UInt16>]) -> Int? {
+        guard storedKeyCount < Self.storedKeyLimit else { return nil }
+        let all = shards.map { scans[$0.lowerBound] ?? Progress() }
+        return all.indices.filter { all[$0].cursor != nil }.min {
+            all[$0].visitedCount < all[$1].visitedCount
+        }
+    }
 
     /// Counts a request, and calls `keys` only if it enters the sample.
     mutating func add(
@@ -50,15 +65,22 @@ struct SamplingWindow {
     }
 
     /// Visits the next keys. A key's chance to be reported grows with its size, so no large one is passed over.
-    mutating func continueScan(of keyspace: borrowing Keyspace) {
-        guard let start = cursor, scan?.keys.count ?? 0 < Self.storedKeyLimit else { return }
-        var part = scan.take() ?? KeySamples.Scan()
-        part.offset = visitedCount - part.visitedCount
+    mutating func continueScan(of keyspace: borrowing Keyspace, slots: ClosedRange<UInt16>) {
+        let progress = scans[slots.lowerBound] ?? Progress()
+        guard let start = progress.cursor else { return }
+        var part = parts[slots.lowerBound].take() ?? KeySamples.Scan()
+        (part.slots, part.offset) = (slots, progress.visitedCount - part.visitedCount)
+        storedKeyCount -= part.keys.count
+        // The shards other than the home shard share one sample.
+        let sampleSize =
+            slots.lowerBound == 0
+            ? Self.scanSampleSize
+            : max(Self.weightLimit, Self.scanSampleSize * slots.count / SlotID.count)
         (part.keyCount, part.byteCount) = (keyspace.keyCount, keyspace.memoryByteCount)
-        let usualWeight = min(part.keyCount / Self.scanSampleSize, Self.weightLimit)
-        let largeByteCount = part.byteCount / Self.scanSampleSize
+        let usualWeight = min(part.keyCount / sampleSize, Self.weightLimit)
+        let largeByteCount = part.byteCount / sampleSize
         var generator = generator.split()
-        cursor = keyspace.measureKeys(from: start, limit: Self.keysPerTick) {
+        let cursor = keyspace.measureKeys(from: start, limit: Self.keysPerTick) {
             key, byteCount, isCollection in
             part.visitedCount += 1
             let weight = max(1, min(usualWeight, largeByteCount / max(1, byteCount)))
@@ -68,16 +90,19 @@ struct SamplingWindow {
                     name: KeySamples.name(of: key), byteCount: byteCount, weight: weight,
                     isCollection: isCollection))
         }
-        visitedCount = part.offset + part.visitedCount
+        scans[slots.lowerBound] = Progress(
+            cursor: cursor, visitedCount: part.offset + part.visitedCount)
         part.isLast = cursor == nil
-        scan = part
+        storedKeyCount += part.keys.count
+        parts[slots.lowerBound] = part
     }
 
     mutating func take(now: Instant) -> KeySamples {
         var samples = KeySamples()
-        (samples.strata, samples.scan) = (strata.values, scan.take())
+        (samples.strata, samples.scans) = (strata.values, parts.values)
+        parts.removeAll()
         strata.removeAll()
-        (requestCount, polledAt) = (0, now)
+        (requestCount, storedKeyCount, polledAt) = (0, 0, now)
         return samples
     }
 }

@@ -4,7 +4,7 @@ import Primitives
 package struct KeySamples: Equatable, Sendable {
     /// How a request uses its keys.
     package enum Usage: UInt8, Sendable {
-        /// A command that needs all its keys on one shard.
+        /// A command that uses all its keys atomically.
         case command = 1
         /// A command that can run shard by shard, such as `MGET`.
         case splittable = 2
@@ -16,6 +16,10 @@ package struct KeySamples: Equatable, Sendable {
         case script = 6
         /// A script that used a key outside `KEYS`.
         case undeclared = 7
+        /// The keys that `SORT`, or a script's `SCAN` and the like, reach by a pattern. The one name is what they begin with.
+        case pattern = 8
+        /// A command on the whole database in a transaction. Its one name is empty.
+        case queuedPattern = 9
     }
 
     /// A uniform sample of similar requests.
@@ -47,9 +51,11 @@ package struct KeySamples: Equatable, Sendable {
         }
     }
 
-    /// A part of the leader's scan, which visits keys in hash order.
+    /// A part of a shard leader's scan, which visits keys in hash order.
     package struct Scan: Equatable, Sendable {
-        /// The size of the whole database.
+        /// The shard's hash slots.
+        package var slots = 0...UInt16(SlotID.count - 1)
+        /// The size of the shard's part of the database.
         package var keyCount = 0
         package var byteCount = 0
         /// How many keys were visited before this part, and in it.
@@ -65,7 +71,7 @@ package struct KeySamples: Equatable, Sendable {
     package static let nameByteLimit = 96
 
     package var strata: [Stratum] = []
-    package var scan: Scan?
+    package var scans: [Scan] = []
     /// Whether requests were left out because of a limit.
     package var hasGaps = false
     /// Whether this poll opened the observation window.
@@ -95,8 +101,14 @@ package struct KeySamples: Equatable, Sendable {
                 for name in names { bytes.append(sized: name) }
             }
         }
-        bytes.append(scan == nil ? 0 : 1)
-        guard let scan else { return bytes }
+        bytes.append(littleEndian: UInt16(scans.count))
+        for scan in scans { Self.append(scan, to: &bytes) }
+        return bytes
+    }
+
+    private static func append(_ scan: Scan, to bytes: inout [UInt8]) {
+        bytes.append(littleEndian: scan.slots.lowerBound)
+        bytes.append(littleEndian: scan.slots.upperBound)
         for number in [scan.keyCount, scan.byteCount, scan.offset, scan.visitedCount] {
             bytes.append(littleEndian: UInt64(clamping: number))
         }
@@ -108,7 +120,6 @@ package struct KeySamples: Equatable, Sendable {
             bytes.append(UInt8(key.weight))
             bytes.append(key.isCollection ? 1 : 0)
         }
-        return bytes
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -130,8 +141,19 @@ package struct KeySamples: Equatable, Sendable {
             }
             strata.append(stratum)
         }
-        guard try reader.read(UInt8.self, "scan") != 0 else { return }
+        for _ in 0..<(try reader.read(UInt16.self, "scans")) {
+            scans.append(try Self.scan(from: &reader))
+        }
+    }
+
+    private static func scan(from reader: inout ByteReader) throws(DecodingFailure) -> Scan {
+        let first = try reader.read(UInt16.self, "first slot")
+        let last = try reader.read(UInt16.self, "last slot")
+        guard first <= last else {
+            throw DecodingFailure(what: "last slot", offset: reader.offset - 2)
+        }
         var scan = Scan()
+        scan.slots = first...last
         scan.keyCount = try reader.readQuantity("key count")
         scan.byteCount = try reader.readQuantity("database size")
         scan.offset = try reader.readQuantity("scan offset")
@@ -145,7 +167,7 @@ package struct KeySamples: Equatable, Sendable {
                     weight: Int(try reader.read(UInt8.self, "weight")),
                     isCollection: try reader.read(UInt8.self, "type") != 0))
         }
-        self.scan = scan
+        return scan
     }
 }
 

@@ -6,7 +6,8 @@ import Glibc
 struct ClusterPrefixesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "prefixes",
-        abstract: "Show database 0's memory and requests by key prefix, and which keys could move.",
+        abstract:
+            "Show database 0's memory and requests by key prefix, and which prefixes to spread.",
         discussion: """
             Samples keys and requests on all nodes and proxies, so run it under typical load. It changes nothing, and shows \
             no values. If the node is already observing, --seconds sets the remaining time.

@@ -98,7 +98,7 @@ struct RuntimeStatusSource: StatusSource {
             return
                 "database 0 is already spread over all shards (\(DatabaseID.kindSetting) is \"sharded\")"
         }
-        try observer.observe(runtime, seconds: seconds)
+        try observer.observe(runtime, seconds: seconds, spread: SpreadStatus(status))
         return nil
     }
 
