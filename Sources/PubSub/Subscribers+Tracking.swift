@@ -58,10 +58,25 @@ extension Subscribers {
     // MARK: Reads
 
     /// Has a key tracked that a client is about to read. The feed is open where the read goes, and is sent before it.
-    package mutating func track(_ key: [UInt8], of group: GroupID, for reader: SessionReference) {
-        if trackedKeys.add(key.span, of: group, reader: reader) {
-            feeds.tell(group, .track, name: key)
+    ///
+    /// `rulesVersion` is that of the spread rules by which the key lives outside the home slot, or 0.
+    package mutating func track(
+        _ key: [UInt8], of group: GroupID, rulesVersion: UInt64, for reader: SessionReference
+    ) {
+        // A known name may be that of another database's key, for which the leader has checked no rules.
+        if trackedKeys.add(key.span, of: group, reader: reader) || rulesVersion > 0 {
+            feeds.tell(group, .track, number: rulesVersion, name: key)
         }
+    }
+
+    /// A read that follows an earlier request's detour may run on the home shard before its owner tracks its keys.
+    package mutating func noteResentHome(
+        _ sequence: UInt64, of index: SessionIndex, _ services: borrowing LoopServices
+    ) {
+        guard isTracked(index), let tracker = clients[index].tracker, !tracker.options.isBroadcast,
+            services.connections[index].replies.head < sequence, sequence < tracker.readsEnd
+        else { return }
+        owe(nil, to: index)
     }
 
     // MARK: Changes

@@ -99,7 +99,8 @@ extension Replicas {
         local.audience.receive(
             chunk, from: address, isLeader: shards[shard].isLeader,
             hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader
-                && shards[shard].raft.hasLease(now: now), now: now.boot
+                && shards[shard].raft.hasLease(now: now), now: now.boot,
+            rulesVersion: machine?.spreadRules.version ?? .max
         ) { key in
             // The entries of a sharded stream are in other shards.
             guard let machine else { return !hadShardedStreams }

@@ -12,6 +12,8 @@ package struct FanOut {
         case afterShardSplit([UInt8], shardCount: Int, in: DatabaseID = .sharded)
         /// The key may turn out not to hold the sharded stream that the command was planned for.
         case asOrdinaryKey([UInt8], keyIndex: Int, at: KeyLocation)
+        /// The command must find each spread key on exactly one shard.
+        indirect case whileKeysMove(SpreadSweep)
     }
 
     let ticket: ReplyTicket
@@ -36,6 +38,7 @@ package struct FanOut {
         switch retry {
         case .afterShardSplit(_, _, let database): database
         case .asOrdinaryKey(_, _, let location): location.database
+        case .whileKeysMove: .whole(0)
         case nil: .sharded
         }
     }
@@ -111,6 +114,15 @@ package struct FanOut {
     }
 
     // MARK: Retries
+
+    /// What follows a round of a ``SpreadSweep``; `nil` for any other command.
+    mutating func sweepStep(
+        after replies: SubrequestReplies, now: Instant, using services: inout LoopServices
+    ) -> SpreadSweep.Step? {
+        guard case .whileKeysMove(var sweep) = retry else { return nil }
+        defer { retry = .whileKeysMove(sweep) }
+        return sweep.step(after: replies, merger, now: now, using: &services)
+    }
 
     /// A new plan for a command on all shards, if one of them has split since the last plan.
     mutating func planAfterShardSplit(using services: inout LoopServices) -> ScatterPlan? {

@@ -22,8 +22,8 @@ package enum ReplyMerger {
     case oneOf(SeededGenerator)
     /// A page of `SCAN`, from the shard that has these slots.
     case page(ClosedRange<SlotID>)
-    /// The same with a ``SpreadCursor``.
-    case spreadPage(ClosedRange<SlotID>)
+    /// A page of a ``SpreadScan``.
+    case spreadPage(hashSecret: UInt64)
     /// `OK`: the connection watches these keys from now on.
     case watch([[UInt8]], at: KeyLocation)
     /// The only reply, as it is.
@@ -81,11 +81,7 @@ package enum ReplyMerger {
         case .oneOf(var generator):
             guard let drawn = replies.draw(from: &generator) else { return writer.null() }
             writer.raw(drawn)
-        case .spreadPage(let slots):
-            let page = replies.page
-            writer.array(2)
-            writer.bulk(String(SpreadCursor.after(page.cursor, in: slots).rawValue))
-            writer.raw(page.keys)
+        case .spreadPage(let secret): SpreadScan.merge(replies, hashSecret: secret, into: &writer)
         case .page(let slots):
             let page = replies.page
             var next = page.cursor

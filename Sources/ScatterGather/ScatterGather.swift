@@ -199,7 +199,7 @@ package struct ScatterGather: ~Copyable {
             return Replies(
                 content: .round(fanOut, output, carrierPosition: position), spentCarriers: spent)
         }
-        fanOut.nanoseconds = nanoseconds
+        fanOut.nanoseconds &+= nanoseconds
         services.executor.calls.pause()
         services.executor.calls.begin()
         let replies = SubrequestReplies(output)
@@ -219,10 +219,17 @@ package struct ScatterGather: ~Copyable {
         switch replies.content.take() {
         case nil: return nil
         case .lastRound(var fanOut, let gathered):
-            if let plan = fanOut.planAfterShardSplit(using: &services) {
-                return scatter(plan, for: fanOut, now: now, using: &services)
+            switch fanOut.sweepStep(after: gathered, now: now.boot, using: &services) {
+            case .ask(let plan): return scatter(plan, for: fanOut, now: now, using: &services)
+            case .answer(let merger, let results):
+                fanOut.answer(using: &services) { merger.write(results, into: &$0) }
+            case .fail(let error): fanOut.answer(using: &services) { $0.error(error) }
+            case nil:
+                if let plan = fanOut.planAfterShardSplit(using: &services) {
+                    return scatter(plan, for: fanOut, now: now, using: &services)
+                }
+                fanOut.answer(merging: gathered, using: &services)
             }
-            fanOut.answer(merging: gathered, using: &services)
             return nil
         case .round(let fanOut, let output, let position):
             let limit = services.settings.replyByteCount

@@ -76,7 +76,7 @@ package struct ScatterPlan {
         }
     }
 
-    /// A command without keys on the sharded keyspace or a spread database 0, or `FLUSHALL`.
+    /// A command without keys on the sharded keyspace, or `FLUSHALL`. Spread keys need a ``SpreadSweep``.
     package init(
         _ command: SessionCommand, _ request: borrowing Request, in database: DatabaseID,
         using services: inout LoopServices
@@ -90,31 +90,39 @@ package struct ScatterPlan {
         case .flushall:
             try DatabaseCommands.checkFlushMode(request)
             let all =
-                zero.isSharded || services.cluster.hasSpreadKeys
+                zero.isSharded
                 ? Self.databases.filter { $0.database != zero } + shards : Self.databases
             self.init([Array("FLUSHDB".utf8)] + words[1...], at: all, .allOK)
         case .flushdb:
             try DatabaseCommands.checkFlushMode(request)
             self.init(words, at: shards, .allOK)
-        case .scan where !zero.isSharded:
-            let cursor = SpreadCursor(rawValue: try ScanRequest(parsing: request).cursor.rawValue)
-            let slots = services.cluster.range(of: cursor.slot)
-            self.init(
-                [words[0], Array(String(cursor.position).utf8)] + words[2...],
-                at: [KeyLocation(slot: slots.upperBound, database: zero)], .spreadPage(slots))
         case .scan:
             let slots = services.cluster.range(of: try ScanRequest(parsing: request).cursor.slot)
             self.init(words, at: [KeyLocation(sharded: slots.upperBound)], .page(slots))
         case .keys: self.init(words, at: shards, .concatenation)
         case .randomkey:
-            self.init([], .oneOf(SeededGenerator(seed: services.generator.next())))
-            for shard in shards {
-                requests.append(request: [Array("DBSIZE".utf8)])
-                requests.append(request: words)
-                locations += [shard, shard]
-            }
+            self = .randomKey(words, at: shards, seed: services.generator.next())
         default: self.init(words, at: shards, .sum)
         }
+    }
+
+    static func randomKey(_ words: [[UInt8]], at shards: [KeyLocation], seed: UInt64) -> Self {
+        var plan = Self([], .oneOf(SeededGenerator(seed: seed)))
+        for shard in shards {
+            plan.add([Array("DBSIZE".utf8)], at: shard)
+            plan.add(words, at: shard)
+        }
+        return plan
+    }
+
+    mutating func add(_ words: [[UInt8]], at location: KeyLocation) {
+        requests.append(request: words)
+        locations.append(location)
+    }
+
+    consuming func reusingCarrier() -> Self {
+        reusesCarrier = true
+        return self
     }
 
     /// `FLUSHALL` without one database. Database 0 is not sharded.

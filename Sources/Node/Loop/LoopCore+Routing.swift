@@ -149,7 +149,7 @@ extension LoopCore {
 
     /// The home shard serves a command across slots, unless it is scattered or would block.
     @inline(never)
-    private func spreadSlot(of request: borrowing Request, _ row: Int) -> SlotVerdict {
+    func spreadSlot(of request: borrowing Request, _ row: Int) -> SlotVerdict {
         let command = services.executor.table.rows[row]
         let verdict = command.slot(of: request, by: services.cluster.spreadRules, else: nil)
         guard verdict == .crossSlot, command.splitting == nil,
@@ -699,6 +699,14 @@ extension LoopCore {
         if services.connections[requester.session].client?.isExporting == true {
             // `forward` can't execute `BACKUP.…` on this loop, so the exporter repeats the request.
             return services.refuse(requester, CommandError("ERR the shard's leader has changed"))
+        }
+        if services.cluster.spreads(record.location.database),
+            record.location.slot == SpreadRules.homeSlot
+        {
+            if let disposition = resendToAllShards(request, row, record, for: requester, now: now) {
+                return disposition
+            }
+            subscribers.noteResentHome(record.sequence, of: requester.session, services)
         }
         if services.connections[requester.session].forwardsToPeers {
             return forward(

@@ -1,10 +1,12 @@
 import Commands
+import Forwarding
 import Keyspace
 import Primitives
 import RESP
 import ScatterGather
 import Sessions
 import ShardState
+import Topology
 
 /// Commands without keys that concern whole databases, such as `DBSIZE` and `SCAN`, `WAIT` and `INFO`.
 extension LoopCore {
@@ -273,21 +275,57 @@ extension LoopCore {
         }
         do throws(CommandError) {
             let database = services.connections[index].database
+            if services.cluster.spreads(command == .flushall ? SpreadRules.database : database) {
+                let sweep = try SpreadSweep(command, request, holder: services.generator.next())
+                if command == .flushall || command == .flushdb {
+                    services.logFlush(command, by: index, now: now)
+                }
+                return scatter(
+                    sweep.hold, row: row, retry: .whileKeysMove(sweep), for: index, now: now)
+            }
             let plan = try ScatterPlan(command, request, in: database, using: &services)
             // Until the shards are known there is none to ask.
             guard !plan.locations.isEmpty else {
                 return waitForLeader(.directory, for: Requester(index), now: now)
             }
             let isSharded = plan.locations.contains(where: \.database.isSharded)
-            let retry =
-                isSharded || services.cluster.hasSpreadKeys
-                ? retryAfterShardSplit(request, in: database) : nil
+            let retry = isSharded ? retryAfterShardSplit(request, in: database) : nil
             if command == .flushall || command == .flushdb {
                 services.logFlush(command, by: index, now: now)
             }
             return scatter(plan, row: row, retry: retry, for: index, now: now)
         } catch {
             return services.refuse(Requester(index), error)
+        }
+    }
+
+    /// Resends to all shards a command that went to the home shard alone, before this node knew the rules.
+    ///
+    /// - Returns: `nil` for any other request.
+    mutating func resendToAllShards(
+        _ request: borrowing Request, _ row: Int, _ record: UnansweredRequests.Record,
+        for requester: Requester, now: Moment
+    ) -> Disposition? {
+        guard case .session(let command) = services.executor.table.rows[row].kind,
+            command.concernsAllKeys
+        else { return nil }
+        let index = requester.session
+        guard services.connections[index].replies.head >= record.sequence else {
+            return .wait(.turn)
+        }
+        do throws(CommandError) {
+            let sweep = try SpreadSweep(command, request, holder: services.generator.next())
+            let ticket = services.connections.reserveReply(for: requester)
+            // The client's later requests wait for it, whether they are refused or new.
+            forwarding.noteRequestHere(
+                request, ticket, isWrite: record.isWrite, at: record.location, of: record.group,
+                using: services)
+            services.connections[index].noteDetour()
+            let fanOut = FanOut(ticket, row: row, retry: .whileKeysMove(sweep))
+            perform(gathers.scatter(sweep.hold, for: fanOut, now: now, using: &services), now: now)
+            return .accepted
+        } catch {
+            return services.refuse(requester, error)
         }
     }
 
@@ -319,4 +357,9 @@ extension LoopCore {
             }
         }
     }
+}
+
+extension SessionCommand {
+    /// Whether it reads or deletes the keys of one database without naming them.
+    var concernsAllKeys: Bool { [.dbsize, .flushdb, .keys, .randomkey, .scan].contains(self) }
 }

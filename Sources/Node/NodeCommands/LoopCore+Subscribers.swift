@@ -6,6 +6,7 @@ import RESP
 import ScatterGather
 import Sessions
 import ShardState
+import Topology
 
 /// Pub/sub, `CLIENT TRACKING` and `MONITOR`: where their requests go, and how ``Subscribers`` and the audiences of shards
 /// reach each other.
@@ -353,8 +354,13 @@ extension LoopCore {
                 return nil
             }
         }
+        let database = services.connections[index].database
+        let isSpread = services.cluster.spreads(database)
+        // An owner could hear of the reader too late. The home shard invalidates borrowed keys when their loan closes.
+        let isAtHome = isSpread && !keys.isEmpty && runsAtHome(request, row, kind, of: index)
         for key in keys {
-            let slot = services.cluster.slot(of: key.span, in: services.connections[index].database)
+            let slot =
+                isAtHome ? SpreadRules.homeSlot : services.cluster.slot(of: key.span, in: database)
             guard let group = services.cluster.directory.shard(of: slot) else { continue }
             guard let target = target(of: group, now: now) else {
                 return waitForLeader(group, for: requester, now: now)
@@ -364,10 +370,23 @@ extension LoopCore {
             subscribers.feeds.need(group, now: now.boot)
             subscribers.aim(group, at: target, now: now.boot, using: &services)
             guard subscribers.feeds[group].target == target else { return .wait(.leader(group)) }
-            subscribers.track(key, of: group, for: services.connections.reference(to: index))
+            let version =
+                isSpread && slot != SpreadRules.homeSlot ? services.cluster.spreadRules.version : 0
+            subscribers.track(
+                key, of: group, rulesVersion: version,
+                for: services.connections.reference(to: index))
         }
         if subscribers.feeds.hasUnsent { sendWishes(now: now) }
         return nil
+    }
+
+    private func runsAtHome(
+        _ request: borrowing Request, _ row: Int, _ kind: DispatchTable.Kind, of index: SessionIndex
+    ) -> Bool {
+        guard case .session(.exec) = kind else {
+            return spreadSlot(of: request, row) == .one(SpreadRules.homeSlot)
+        }
+        return services.connections[index].transaction.destination?.slot == SpreadRules.homeSlot
     }
 
     /// Whether a client may cache the reply to a command.

@@ -39,7 +39,9 @@ struct KeyGate {
         case link(sequence: UInt64, fingerprint: UInt64, mayGrow: Bool)
     }
 
-    /// How long a shard may lag behind the rules of a client's node.
+    /// Paces the detours of a command on all keys while two nodes have different rules.
+    private static let misroutedMilliseconds = 50
+    /// A wait without a retry for this long has ended.
     private static let lagMilliseconds = 500
 
     private var steps: [UnappliedStep] = []
@@ -142,8 +144,12 @@ struct KeyGate {
                     rule: machine.spreadRules.prefixes.first))
         }
         if ownership.usesAllKeys, !changing.isEmpty || !machine.ledger.isEmpty { return .wait }
-        if ownership.isMisrouted, waitedMilliseconds(session, now: now) < Self.lagMilliseconds {
-            return .wait
+        if ownership.isMisrouted {
+            // Either this shard or the client's node has yet to learn the rules. The node then asks all shards.
+            if waitedMilliseconds(session, now: now) < Self.misroutedMilliseconds { return .wait }
+            if case .session(let name) = command.kind, name.concernsAllKeys {
+                return isBehind ? .waitForChain : .detour
+            }
         }
         if let cause = want?.memoryError {
             if let error = services.executor.memoryError(row, request, cause: cause) {
@@ -187,7 +193,10 @@ struct KeyGate {
             if !hasUnappliedStep, !machine.ledger.isAffected(by: loan) { return .acknowledge }
         case .scan:
             if loan.number == 0, hasUnappliedStep || !machine.ledger.isEmpty { return .wait }
-        case .hold: guard borrower?.hold(loan, now: now) == true else { return .wait }
+        case .hold:
+            // Without disk space no loan can start, and reads must still be served.
+            let isStopped = replicas.shards[shard].view.lacksRoom && machine.ledger.isEmpty
+            guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .room, .read, .return, .forget: break
         }
         var terms = WriteTerms()

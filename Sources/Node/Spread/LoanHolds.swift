@@ -4,9 +4,13 @@ import Primitives
 struct LoanHolds {
     /// A caller that still waits for its turn renews this in every retry.
     private static let waitingMilliseconds = 100
+    /// A loan that holders have delayed starts a turn of three times that delay, up to this limit.
+    private static let longestTurnMilliseconds = 250
 
     private var deadlines = SortedMap<UInt64, Instant>()
     private var isTurnOfLoan = false
+    private var delayedSince: Instant?
+    private var turnEndsAt = Instant.zero
 
     /// - Returns: Whether the hold is granted, or has ended.
     mutating func request(
@@ -16,7 +20,8 @@ struct LoanHolds {
             deadlines[holder] = nil
             return true
         }
-        guard deadlines[holder] != nil || !isTurnOfLoan || !isLoanWanted else { return false }
+        let mustYield = isTurnOfLoan && isLoanWanted || now < turnEndsAt
+        guard deadlines[holder] != nil || !mustYield else { return false }
         deadlines[holder] = now.advanced(
             milliseconds: isDrained ? milliseconds : Self.waitingMilliseconds)
         if isDrained { isTurnOfLoan = true }
@@ -26,7 +31,15 @@ struct LoanHolds {
     /// Whether a loan may start now.
     mutating func takeTurn(now: Instant) -> Bool {
         deadlines.removeAll { $1 <= now }
-        if deadlines.isEmpty { isTurnOfLoan = false }
-        return deadlines.isEmpty
+        guard deadlines.isEmpty else {
+            delayedSince = delayedSince ?? now
+            return false
+        }
+        if let since = delayedSince.take() {
+            turnEndsAt = now.advanced(
+                milliseconds: min(3 * now.milliseconds(since: since), Self.longestTurnMilliseconds))
+        }
+        isTurnOfLoan = false
+        return true
     }
 }

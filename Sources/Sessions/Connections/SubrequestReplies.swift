@@ -41,6 +41,14 @@ package struct SubrequestReplies {
         replies.reduce(0) { $0 + Int64(Self.number(of: output, at: $1.lowerBound)) }
     }
 
+    package var numbers: [Int] { replies.map { Self.number(of: output, at: $0.lowerBound) } }
+
+    package var errors: [String] {
+        replies.filter { output[$0.lowerBound] == UInt8(ascii: "-") }.map {
+            String(decoding: output[$0].dropFirst().dropLast(2), as: UTF8.self)
+        }
+    }
+
     package var count: Int { replies.count }
 
     /// Whether their session has met no failure, and holds no large buffers.

@@ -222,6 +222,12 @@ extension CommandExecutor {
         _ reply: inout ReplyWriter
     ) throws(CommandError) {
         guard let miss = machine.discovery.miss else { return }
+        var script = script
+        if machine.transactionUndo == nil {
+            // The next run reports the key misses before the first write again.
+            machine.heldNotifications.dropEvents(from: 0)
+            script.checkpoint?.eventCount = 0
+        }
         end(script, isAborted: true, on: machine, &context)
         lua.messages.removeAll()
         machine.lastToken = miss.lastToken

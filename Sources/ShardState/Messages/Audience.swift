@@ -176,10 +176,11 @@ package struct Audience {
     ///   - isLeader: Whether the replica leads.
     ///   - hasLease: Whether no other replica can lead.
     ///   - now: The time.
+    ///   - rulesVersion: That of the shard's spread rules.
     ///   - canTrack: Whether all changes of what a key stands for are made in this shard.
     package mutating func receive(
         _ chunk: FeedChunk, from address: Address, isLeader: Bool, hasLease: Bool, now: Instant,
-        canTrack: (Span<UInt8>) -> Bool
+        rulesVersion: UInt64 = 0, canTrack: (Span<UInt8>) -> Bool
     ) {
         if chunk.isPresence { return returning.expect(address.origin, now: now) }
         // A former leader keeps its listeners until its term's last messages are applied and counted.
@@ -213,7 +214,10 @@ package struct Audience {
             if record.kind == .start, let start = FeedPosition(name), start > backlog.position {
                 return end(index, before: nil)
             }
-            if record.kind == .track, !canTrack(name) {
+            // A key that was routed by older rules may have left. Newer rules invalidate all keys when they arrive.
+            if record.kind == .track,
+                record.number > 0 && record.number < rulesVersion || !canTrack(name)
+            {
                 listeners[index].feed.add(.changed, name: name, text: Span())
             } else if mustHold(record, of: index, hasLease: hasLease) {
                 listeners[index].held.append((Array(records[first..<offset]), nil))

@@ -47,7 +47,7 @@ package struct FeedRecord {
         case start = 2
         /// To be answered by ``synced``.
         case sync = 3
-        /// The loop wants to hear once that the key `name` has changed.
+        /// The loop wants to hear once that the key `name` has changed. For a spread key, `number` is the version of the loop's rules.
         case track = 4
         case untrack = 5
         case leave = 6
