@@ -36,6 +36,8 @@ package struct Forwarding: ~Copyable {
     package var settling = SortedMap<GroupID, [SessionReference]>()
     /// To be handed to ``Announcements``.
     package var cutOffMessages: [Announcement] = []
+    /// Where the last frame has replies to read batches.
+    package var batchReplies: [Range<Int>] = []
     /// The last applied index that each shard's leader has reported.
     private(set) var positions = SortedMap<GroupID, LogIndex>()
     private var pinCount: UInt64 = 0
@@ -290,7 +292,8 @@ package struct Forwarding: ~Copyable {
             case .position(let group, let bytes):
                 var reader = ByteReader(frame.body, in: bytes)
                 positions[group] = LogIndex(try reader.read(UInt64.self, "position"))
-            case .request, .part, .closed, .unblock, .wishes, .keepalive, .settle:
+            case .batchReply(_, let bytes): batchReplies.append(bytes)
+            case .request, .part, .closed, .unblock, .wishes, .keepalive, .settle, .batch:
                 services.statistics.badFrames += 1
             }
         }

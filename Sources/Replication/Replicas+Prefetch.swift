@@ -23,7 +23,9 @@ extension Replicas {
         var used = 0
         var (isQueued, mayHaveRun) = (false, false)
         var recent = RecentCommands()
-        let numbered = numberedDatabase(database)
+        let hasRules = services.cluster.routesByRules(database)
+        let fixedSlot = hasRules ? nil : database.slot
+        let numbered = hasRules ? nil : numberedDatabase(database)
         let byteLimit = services.settings.limits.writeByteCount
         while !ahead.isFull, used < bytes.count {
             let rest = bytes.extracting(droppingFirst: used)
@@ -65,13 +67,16 @@ extension Replicas {
                 let name = rest.extracting(Int(key.offset)..<Int(key.offset) + Int(key.byteCount))
                 hints.path = hints.path.restricted(
                     key: name, byteCount: outline.byteCount, limit: byteLimit)
-                let slot = database.slot ?? SlotID(key: name)
-                // The slot of a numbered database is no hint, whatever the connection selects meanwhile.
-                if database.isSharded { hints.slot = slot }
+                let slot =
+                    if let fixedSlot { fixedSlot } else if hasRules {
+                        services.cluster.slot(byRules: name)
+                    } else { SlotID(key: name) }
+                // A fixed slot is no hint, because the connection may select another database meanwhile.
+                if fixedSlot == nil { hints.slot = slot }
                 if needsKey {
                     if let numbered {
                         keys.append(numbered.keyspace.prefetchTable(of: name, slot: slot))
-                    } else if database.isSharded {
+                    } else if fixedSlot == nil {
                         let location = KeyLocation(slot: slot, database: database)
                         keys.append(prefetchTable(of: name, at: location))
                     }

@@ -103,10 +103,14 @@ package struct SpreadRules: Equatable, Sendable {
     private static func matches(_ key: Span<UInt8>, _ prefixes: [[UInt8]]) -> Bool {
         var start = 0
         while start < key.count, key[start] == UInt8(ascii: "{") { start += 1 }
-        for prefix in prefixes {
+        for index in prefixes.indices {
+            let bytes = prefixes[index]
+            let prefix = bytes.span
             if prefix[0] == UInt8(ascii: "*") { return true }
             guard prefix.count <= key.count - start else { continue }
-            if prefix.indices.allSatisfy({ key[start + $0] == prefix[$0] }) { return true }
+            var count = 0
+            while count < prefix.count, key[start &+ count] == prefix[count] { count &+= 1 }
+            if count == prefix.count { return true }
         }
         return false
     }

@@ -105,6 +105,11 @@ enum FrameFuzz {
             case .closed, .reply, .keepalive, .busy, .position: return
             case .settle(let key, let range):
                 ForwardFrame.append(.settle, body: body.span.extracting(range), key, to: &bytes)
+            case .batch(let key, let range):
+                _ = try? ReadBatch(decoding: body, in: range)
+                ForwardFrame.append(.batch, body: body.span.extracting(range), key, to: &bytes)
+            case .batchReply(let key, let range):
+                ForwardFrame.append(.batchReply, body: body.span.extracting(range), key, to: &bytes)
             case .receipt(let key, let range):
                 ForwardFrame.append(.receipt, body: body.span.extracting(range), key, to: &bytes)
             case .verdict(let key, let range):

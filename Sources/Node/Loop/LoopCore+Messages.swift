@@ -156,7 +156,22 @@ extension LoopCore {
                     from: ChannelAddress(
                         key: key, origin: origin, incarnation: reader.incarnation, attempt: 0),
                     now: now)
-            case .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict, .receipt,
+            case .batch(let key, let range):
+                let loop = services.cluster.loop(of: key.group)
+                guard loop == services.settings.loopIndex || isRelayed else {
+                    ForwardFrame.append(
+                        .batch, body: frame.body.span.extracting(range), key,
+                        to: &elsewhere[loop, default: header])
+                    continue
+                }
+                let batch = try ReadBatch(decoding: frame.body, in: range)
+                let session = incoming.session(
+                    key, attempt: 0, of: origin, now: now, using: &services)
+                // That keeps the channel from being closed as idle.
+                incoming.take(0, in: session, now: now)
+                followerReads.add(batch, of: session, now: now, replicas, &services)
+            case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,
+                .receipt,
                 .position:
                 services.statistics.badFrames += 1
             }
@@ -190,7 +205,8 @@ extension LoopCore {
             if note.path == .read, ahead.peek(after: 1)?.note.path == .read,
                 ahead.peek(after: 1)?.note.item.channel == item.channel,
                 let end = PipelineRuns.read(
-                    &ahead, in: frame, of: index, now: now, &replicas, &incoming, &services)
+                    &ahead, in: frame, of: index, now: now, &replicas, &incoming, &keyGate,
+                    &services)
             {
                 (offset, last) = (end, (item.channel, index))
                 continue
@@ -392,6 +408,9 @@ extension LoopCore {
         guard services.outbox.isOwn(reader.incarnation) else { return }
         defer {
             while let message = forwarding.cutOffMessages.popLast() { announcements.add(message) }
+            while let range = forwarding.batchReplies.popLast() {
+                delegation.receive(frame.body, in: range, now: now, &services)
+            }
         }
         for chunk in try forwarding.receiveReplies(frame, from: node, now: now, using: &services) {
             subscribers.receive(
@@ -418,6 +437,7 @@ extension LoopCore {
         if kind == .bulk, isUp { requestBaselines(now: now.boot) }
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)
+            delegation.linkLost(to: node, now: now, &services)
             incoming.linkLost(to: node, now: now, using: &services)
             replicas.endCancelledWaits(now: now, using: &services)
             subscribers.linkLost(to: node, now: now.boot, using: &services)

@@ -126,7 +126,9 @@ extension LoopCore {
         guard
             case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
                 bytes, into: &frame), frame.count > 1,
-            byteCount == bytes.count || followerReads.follower(of: database, replicas) != nil
+            byteCount == bytes.count
+                || followerReads.follower(of: database, replicas) != nil
+                    && !services.cluster.routesByRules(database)
         else { return false }
         let request = Request(bytes: bytes.extracting(first: byteCount), frame: frame)
         let name = request[1]
@@ -143,7 +145,9 @@ extension LoopCore {
         }
         services.connections[index].firstRequest.keep(request, hints)
         guard byteCount == bytes.count else { return false }
-        replicas.awaitKey(name, at: KeyLocation(slot: slot, database: database))
+        let routed =
+            services.cluster.spreads(database) ? services.cluster.slot(byRules: name) : slot
+        replicas.awaitKey(name, at: KeyLocation(slot: routed, database: database))
         services.connections[index].input.append(copying: bytes)
         services.connections[index].hasArrived = true
         arrivals.append(
@@ -180,6 +184,12 @@ extension LoopCore {
         in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
         if followerReads.suspend(index, before: bytes, now: now, replicas, &services) { return 0 }
+        if services.statistics.forwards >= delegation.leastForwardCount, !followerReads.isServing,
+            case .current = access.knowledge,
+            delegation.delegate(bytes, of: index, now: now, replicas, subscribers, &services)
+        {
+            return 0
+        }
         services.executor.calls.pause()
         var ahead = RequestsAhead(blank: RequestHints())
         var (mayHaveKeys, mayHaveRun) = (true, false)
@@ -437,7 +447,13 @@ extension LoopCore {
         let database = services.connections[index].database
         let slot =
             if let slot = database.slot {
-                services.connections[index].shardSlot ?? slot
+                if let chosen = services.connections[index].shardSlot {
+                    chosen
+                } else if services.cluster.spreads(database) {
+                    if let hint { hint } else { services.cluster.slot(byRules: request[1]) }
+                } else {
+                    slot
+                }
             } else if let hint { hint } else { SlotID(key: request[1]) }
         let location = KeyLocation(slot: slot, database: database)
         let mayForward = services.connections[index].forwardsToPeers
@@ -446,7 +462,9 @@ extension LoopCore {
             replicas.servesAnyKey(shard, now: now),
             !services.cluster.hasHadRules
                 || keyGate.isClear(
-                    request[1], in: database, of: index, on: shard, replicas, services),
+                    request[1], in: database, of: index, on: shard, replicas, services)
+                    && (!mayForward || database != .whole(0)
+                        || beginRequest(row, byRulesAt: slot, of: index)),
             !mayForward || beginRequestHere(of: index, on: shard)
         else { return nil }
         if requester.sequence == nil { services.statistics.commands += 1 }
@@ -496,9 +514,10 @@ extension LoopCore {
         let used =
             path == .write
             ? PipelineRuns.write(
-                &ahead, in: bytes, of: index, now: now, &replicas, &forwarding, &services)
+                &ahead, in: bytes, of: index, now: now, &replicas, &forwarding, &keyGate, &services)
             : PipelineRuns.read(
                 &ahead, in: bytes, of: index, now: now, &replicas, &followerReads, &forwarding,
+                &keyGate,
                 &services)
         mayHaveRun = used > 0
         return used

@@ -472,10 +472,7 @@ extension LoopCore {
         }
         if services.cluster.hasHadRules, location.database == SpreadRules.database,
             requester.sequence == nil,
-            !services.connections[requester.session].beginRequest(
-                on: location.slot == SpreadRules.homeSlot
-                    ? .home
-                    : services.executor.table.rows[row].mayRunScript ? .scriptAtOwner : .owner)
+            !beginRequest(row, byRulesAt: location.slot, of: requester.session)
         {
             return .wait(.replies)
         }
@@ -542,6 +539,16 @@ extension LoopCore {
                 request, ticket, isWrite: isWrite, at: location, of: group, using: services)
         }
         return disposition
+    }
+
+    /// Whether a new request in database 0 may start without overtaking one to another shard.
+    @inline(never)
+    mutating func beginRequest(_ row: Int, byRulesAt slot: SlotID, of index: SessionIndex) -> Bool {
+        followerReads.noteRequest(to: replicas.shard(of: slot))
+        let isScriptAtOwner =
+            slot != SpreadRules.homeSlot && services.executor.table.rows[row].mayRunScript
+        return services.connections[index].beginRequest(
+            on: isScriptAtOwner ? .scriptAtOwner : SpreadRoute(slot))
     }
 
     /// Where the shard of `slot` is led; `nil` while no leader is known that can be reached.

@@ -27,10 +27,13 @@ enum PipelineRuns {
         let sizeLimit = min(
             services.settings.limits.writeByteCount, services.settings.partByteCount,
             replicas.memory.obtainable)
+        let hasRules = services.cluster.routesByRules(database)
+        let fixedSlot = hasRules ? nil : database.slot
         var used = 0
         while let first = ahead.peek()?.note, first.path.isSimple,
             services.connections.replyWaitReason(of: index) == nil,
-            let firstSlot = database.slot ?? first.slot,
+            let firstSlot = fixedSlot ?? first.slot,
+            !hasRules || services.connections[index].beginRequest(on: SpreadRoute(firstSlot)),
             let group = services.cluster.directory.shard(of: firstSlot)
         {
             let countLimit =
@@ -46,8 +49,10 @@ enum PipelineRuns {
                 parsed.byteCount < sizeLimit,
                 hints.row == row
                     || services.executor.table.rows[Int(hints.row)].kind.isWrite == run.isWrite,
-                let slot = database.slot ?? hints.slot,
-                slot == firstSlot || services.cluster.directory.shard(of: slot) == group
+                let slot = fixedSlot ?? hints.slot,
+                slot == firstSlot
+                    || services.cluster.directory.shard(of: slot) == group
+                        && (!hasRules || SpreadRoute(slot) == SpreadRoute(firstSlot))
             {
                 run.append(slot: slot, byteCount: Int(parsed.byteCount))
                 row = hints.row
@@ -78,7 +83,7 @@ enum PipelineRuns {
     static func write(
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
         now: Moment, _ replicas: inout Replicas, _ forwarding: inout Forwarding,
-        _ services: inout LoopServices
+        _ gate: inout KeyGate, _ services: inout LoopServices
     ) -> Int {
         guard RequestAdmission.allowsRun(index, &services),
             services.connections[index].roundReadCount == 0,
@@ -88,15 +93,22 @@ enum PipelineRuns {
         let mayForward = services.connections[index].forwardsToPeers
         let limit =
             services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
+        let hasRules = services.cluster.routesByRules(database)
+        let fixedSlot = hasRules ? nil : database.slot
         var operation = PendingOperation(ticket: nextTicket(of: index, services), location: .none)
         var run = RequestRun(database: database, isWrite: true)
         var (count, used, shard) = (0, 0, ShardIndex(-1))
         while count < limit, let (parsed, hints) = ahead.peek(after: count), hints.path == .write,
-            let slot = database.slot ?? hints.slot
+            let slot = fixedSlot ?? hints.slot
         {
             if count == 0 || slot != operation.location.slot {
                 guard let next = replicas.shard(of: slot),
-                    next == shard || replicas.servesAnyKey(next, now: now)
+                    next == shard
+                        || replicas.servesAnyKey(next, now: now)
+                            && (!services.cluster.hasHadRules
+                                || gate.isOpen(
+                                    in: database, to: index, on: next, replicas, services)),
+                    !hasRules || services.connections[index].beginRequest(on: SpreadRoute(slot))
                 else { break }
                 if run.count > 0, next != shard {
                     forwarding.noteRunHere(
@@ -210,12 +222,14 @@ enum PipelineRuns {
     static func read(
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
         now: Moment, _ replicas: inout Replicas, _ followerReads: inout FollowerReads,
-        _ forwarding: inout Forwarding, _ services: inout LoopServices
+        _ forwarding: inout Forwarding, _ gate: inout KeyGate, _ services: inout LoopServices
     ) -> Int {
         let database = services.connections[index].database
         let mayForward = services.connections[index].forwardsToPeers
         guard let first = ahead.peek()?.note, RequestAdmission.allowsRun(index, &services)
         else { return 0 }
+        let hasRules = services.cluster.routesByRules(database)
+        let fixedSlot = hasRules ? nil : database.slot
         let room =
             services.settings.limits.outputPauseByteCount
             - services.connections[index].unsentByteCount
@@ -227,15 +241,21 @@ enum PipelineRuns {
         var (count, used, row, isFollower) = (0, 0, 0, false)
         services.executor.calls.begin()
         while let (parsed, hints) = ahead.peek(after: count), hints.path == .read,
-            let slot = database.slot ?? hints.slot, let shard = replicas.shard(of: slot),
+            let slot = fixedSlot ?? hints.slot, let shard = replicas.shard(of: slot),
             services.connections.writer.buffer.count &- start <= room, !services.isTurnSpent
         {
             if shard != reader.shard {
-                if let clock = followerReads.clock(of: shard, for: index), !database.isSharded {
+                if isFollower { break }
+                if hasRules { followerReads.noteRequest(to: shard) }
+                if let clock = followerReads.clock(of: shard, in: database, for: index),
+                    !database.isSharded
+                {
                     machine = reader.select(shard, present: clock, replicas)
                     isFollower = true
                 } else {
                     guard replicas.servesAtOnce(shard, for: index, now: now, services),
+                        !services.cluster.hasHadRules
+                            || gate.isOpen(in: database, to: index, on: shard, replicas, services),
                         !mayForward
                             || forwarding.beginRequest(
                                 of: Requester(index), to: replicas.shards[shard].group,
@@ -251,7 +271,9 @@ enum PipelineRuns {
             guard let machine, reader.run(request, command, at: location, on: machine, &services)
             else { break }
             (count, used, row) = (count &+ 1, used &+ request.bytes.count, Int(hints.row))
-            if isFollower { followerReads.accesses.add(reader.usedKeyHash, in: database) }
+            if isFollower {
+                followerReads.accesses.add(reader.usedKeyHash, in: database, on: shard)
+            }
             reader.finish(request, command, isFollowed: used < bytes.count, &services)
         }
         guard count > 0 else {
@@ -259,6 +281,9 @@ enum PipelineRuns {
             return 0
         }
         services.endReply(reply)
+        if hasRules, let slot = ahead.peek(after: count - 1)?.note.slot {
+            _ = services.connections[index].beginRequest(on: SpreadRoute(slot))
+        }
         ahead.skip(count)
         services.connections[index].noteCommand(row)
         services.statistics.commands += count
@@ -277,7 +302,7 @@ enum PipelineRuns {
     static func read(
         _ ahead: inout RequestsAhead<ForwardedAhead>, in frame: Span<UInt8>, of index: SessionIndex,
         now: Moment, _ replicas: inout Replicas, _ incoming: inout IncomingChannels,
-        _ services: inout LoopServices
+        _ gate: inout KeyGate, _ services: inout LoopServices
     ) -> Int? {
         guard let next = ahead.peek()?.note, next.path == .read, case let first = next.item,
             !first.isSubrequest,
@@ -288,7 +313,10 @@ enum PipelineRuns {
             let term = incoming.term(ifNext: first.number, in: index),
             replicas.leads(first.location.slot, in: first.channel.group, term: term, now: now),
             let shard = replicas.shard(of: first.location.slot),
-            replicas.servesAtOnce(shard, for: index, now: now, services), !services.isTurnSpent
+            replicas.servesAtOnce(shard, for: index, now: now, services), !services.isTurnSpent,
+            !services.cluster.hasHadRules
+                || gate.isOpen(
+                    in: first.location.database, to: index, on: shard, replicas, services)
         else { return nil }
         services.connections[index].beginAdmission(of: first, isWrite: false)
         var reader = PlainReader(for: index, services)
@@ -305,7 +333,9 @@ enum PipelineRuns {
         {
             if item.head != head {
                 guard item.channel == first.channel, item.version == first.version,
-                    item.touchesKeys == first.touchesKeys, !item.isSubrequest
+                    item.touchesKeys == first.touchesKeys, !item.isSubrequest,
+                    item.location.database == first.location.database
+                        || !services.cluster.hasHadRules
                 else { break }
                 head = item.head
             }

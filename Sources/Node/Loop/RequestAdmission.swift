@@ -62,11 +62,10 @@ extension RequestAdmission {
         guard services.settings.takesShortWay,
             case .admitted = RequestAdmission(session, &services).verdict(level: level)
         else { return false }
-        // Only general routing looks for the keys of known sharded streams, and for spread keys.
+        // Only general routing looks for the keys of known sharded streams.
         guard services.connections[session].forwardsToPeers else { return true }
         let database = services.connections[session].database
         return !services.cluster.shardedStreams.hasAny(in: database)
-            && (!services.cluster.hasHadRules || database != .whole(0))
     }
 
     /// The same for a whole run, whatever its commands.

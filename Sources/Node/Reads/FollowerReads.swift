@@ -1,5 +1,6 @@
 import Commands
 import Consensus
+import DequeModule
 import Keyspace
 import NodeProtocol
 import Primitives
@@ -7,6 +8,7 @@ import RESP
 import Replication
 import Sessions
 import ShardState
+import Topology
 
 /// Serves standalone clients' reads of numbered databases from this event loop's followers (docs/internals/consensus.md).
 ///
@@ -19,6 +21,10 @@ struct FollowerReads: ~Copyable {
         var receivedByteCount: Int
         /// If this changes, the session may have written something that the read index lacks.
         var nextReply: UInt64
+        /// If this changes, the session may have read from another shard after the read index was taken.
+        var usedByteCount: Int
+        /// Whether it stands for the next of ``Follower/batches`` instead of input.
+        var isBatch: Bool
     }
 
     /// Not private: Swift 6.3 would fail to link its metadata into the targets that own a ``LoopCore``.
@@ -26,7 +32,11 @@ struct FollowerReads: ~Copyable {
         var queue: ReadIndexQueue<Waiter>
         /// Of the unanswered requests.
         var term = Term.zero
+        var batches = Deque<ReadBatch>()
     }
+
+    /// How often a client's input is forwarded after a follower could serve only a part of it.
+    static var skipCount: UInt8 { 15 }
 
     private let addressOnly = OwnedAddressOnly()
     private var followers = TypedArray<ShardIndex, Follower>()
@@ -34,9 +44,12 @@ struct FollowerReads: ~Copyable {
     private var active: [ShardIndex] = []
     /// Set while a session's input is executed at a read index.
     private var grant: (session: SessionIndex, shard: ShardIndex, clock: Int64)?
+    /// Whether the read index can't be used in database 0, where it could reorder reads of different shards.
+    private var isGrantOutdated = false
     var accesses = KeyAccesses()
 
     var isIdle: Bool { active.isEmpty }
+    var isServing: Bool { grant != nil }
 
     // MARK: Waiting
 
@@ -47,6 +60,9 @@ struct FollowerReads: ~Copyable {
         _ replicas: borrowing Replicas, _ services: inout LoopServices
     ) -> Bool {
         let database = services.connections[index].database
+        if services.cluster.routesByRules(database) {
+            return suspend(index, byRulesBefore: input, now: now, replicas, &services)
+        }
         guard let shard = follower(of: database, replicas) else { return false }
         return suspend(index, before: input, on: shard, now: now, &services)
     }
@@ -54,7 +70,13 @@ struct FollowerReads: ~Copyable {
     /// The follower of a numbered database, unless input is being executed at a read index.
     @inline(always)
     func follower(of database: DatabaseID, _ replicas: borrowing Replicas) -> ShardIndex? {
-        guard let slot = database.slot, let shard = replicas.shard(of: slot),
+        guard let slot = database.slot else { return nil }
+        return follower(of: slot, replicas)
+    }
+
+    @inline(always)
+    private func follower(of slot: SlotID, _ replicas: borrowing Replicas) -> ShardIndex? {
+        guard let shard = replicas.shard(of: slot),
             !replicas.shards[shard].isLeader, grant == nil,
             replicas.shards[shard].level >= ApplyLevel.followerReads
         else { return nil }
@@ -66,21 +88,77 @@ struct FollowerReads: ~Copyable {
         _ index: SessionIndex, before input: Span<UInt8>, on shard: ShardIndex, now: Moment,
         _ services: inout LoopServices
     ) -> Bool {
-        guard services.settings.raft.servesFollowerReads, services.connections[index].isOrdinary,
-            services.connections[index].isStandaloneClient,
-            services.connections[index].hasNoPendingReplies,
-            // A read index could be older than what the same pipeline has read from another shard.
-            !services.cluster.spreads(services.connections[index].database),
-            !services.connections[index].hasInputEnded,
-            !services.connections[index].transaction.isExecuting,
-            services.connections.replyWaitReason(of: index) == nil,
-            Self.beginsWithPlainRead(input, of: index, &services)
+        guard Self.mayWait(index, services), Self.beginsWithPlainRead(input, of: index, &services)
         else { return false }
+        return wait(index, byteCount: input.count, on: shard, now: now, &services)
+    }
+
+    @inline(never)
+    private mutating func suspend(
+        _ index: SessionIndex, byRulesBefore input: Span<UInt8>, now: Moment,
+        _ replicas: borrowing Replicas, _ services: inout LoopServices
+    ) -> Bool {
+        guard !replicas.shardIndexes.isEmpty, grant == nil, Self.mayWait(index, services),
+            let first = Self.slot(ofFirstRead: input, of: index, services),
+            let shard = follower(of: first.slot, replicas)
+        else { return false }
+        // A pipeline over many shards is forwarded whole.
+        if first.byteCount < input.count {
+            guard
+                let second = Self.slot(
+                    ofFirstRead: input.extracting(first.byteCount...), of: index, services),
+                replicas.shard(of: second.slot) == shard
+            else { return false }
+        }
+        return wait(index, byteCount: input.count, on: shard, now: now, &services)
+    }
+
+    /// Whether it is a standalone client that has nothing in progress.
+    @inline(always)
+    static func mayWait(_ index: SessionIndex, _ services: borrowing LoopServices) -> Bool {
+        services.settings.raft.servesFollowerReads && services.connections[index].isOrdinary
+            && services.connections[index].isStandaloneClient
+            && services.connections[index].hasNoPendingReplies
+            && !services.connections[index].hasInputEnded
+            && !services.connections[index].transaction.isExecuting
+            && services.connections.replyWaitReason(of: index) == nil
+    }
+
+    /// The slot and length of the first request, if that is a short plain read of one slot of a numbered database.
+    static func slot(
+        ofFirstRead input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices
+    ) -> (slot: SlotID, byteCount: Int)? {
+        var frame = RequestFrame()
+        guard
+            case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
+                input.extracting(first: 8 << 10), into: &frame)
+        else { return nil }
+        let request = Request(bytes: input.extracting(first: byteCount), frame: frame)
+        var hints = RequestHints()
+        services.executor.classify(
+            request, byteLimit: services.settings.limits.writeByteCount, &hints)
+        guard PlainReader.accepts(request, hints, services) else { return nil }
+        let database = services.connections[index].database
+        guard services.cluster.spreads(database) else {
+            return database.slot.map { ($0, byteCount) }
+        }
+        guard
+            case .one(let slot) = services.executor.table.rows[Int(hints.row)].slot(
+                of: request, by: services.cluster.spreadRules, else: nil)
+        else { return nil }
+        return (slot, byteCount)
+    }
+
+    @inline(always)
+    private mutating func wait(
+        _ index: SessionIndex, byteCount: Int, on shard: ShardIndex, now: Moment,
+        _ services: inout LoopServices
+    ) -> Bool {
         guard services.connections[index].skippedFollowerReadCount == 0 else {
             services.connections[index].skippedFollowerReadCount -= 1
             return false
         }
-        guard add(index, to: shard, now: now, services) else { return false }
+        guard add(index, byteCount: byteCount, to: shard, now: now, services) else { return false }
         services.connections[index].partial = PartialRequest()
         services.connections[index].waitReason = .readIndex
         return true
@@ -121,13 +199,30 @@ struct FollowerReads: ~Copyable {
         _ services: borrowing LoopServices
     ) {
         guard let slot = services.connections[index].database.slot,
-            let shard = replicas.shard(of: slot)
+            let shard = replicas.shard(of: slot),
+            !services.cluster.routesByRules(services.connections[index].database)
         else { return }
-        _ = add(index, to: shard, now: now, services)
+        _ = add(
+            index, byteCount: services.connections[index].input.count, to: shard, now: now, services
+        )
+    }
+
+    /// Keeps the reads that another node has delegated until there is a read index, or refuses them.
+    @inline(never)
+    mutating func add(
+        _ batch: ReadBatch, of index: SessionIndex, now: Moment, _ replicas: borrowing Replicas,
+        _ services: inout LoopServices
+    ) {
+        guard services.settings.raft.servesFollowerReads,
+            let shard = follower(of: batch.location.slot, replicas),
+            add(index, byteCount: 0, to: shard, now: now, services)
+        else { return batch.refuse(for: index, &services) }
+        followers[shard].batches.append(batch)
     }
 
     private mutating func add(
-        _ index: SessionIndex, to shard: ShardIndex, now: Moment, _ services: borrowing LoopServices
+        _ index: SessionIndex, byteCount: Int, to shard: ShardIndex, now: Moment,
+        _ services: borrowing LoopServices
     ) -> Bool {
         while followers.endIndex <= shard {
             followers.append(
@@ -137,7 +232,9 @@ struct FollowerReads: ~Copyable {
         let waiter = Waiter(
             session: services.connections.reference(to: index),
             receivedByteCount: services.connections[index].receivedByteCount,
-            nextReply: services.connections[index].replies.next)
+            nextReply: services.connections[index].replies.next,
+            usedByteCount: services.connections[index].receivedByteCount &- byteCount,
+            isBatch: services.connections[index].isRemote)
         return followers[shard].queue.add(waiter, now: now.boot)
     }
 
@@ -185,6 +282,10 @@ struct FollowerReads: ~Copyable {
                 followers[shard].queue.fail(now: now.boot)
             }
             while let waiter = followers[shard].queue.takeFailed() {
+                if waiter.isBatch {
+                    answerBatch(of: waiter.session, on: shard, clock: nil, replicas, &services)
+                    continue
+                }
                 guard let index = Self.session(of: waiter, services) else { continue }
                 services.connections[index].waitReason = nil
                 return (index, .max)
@@ -192,17 +293,43 @@ struct FollowerReads: ~Copyable {
             while let clock = followers[shard].queue.readIndex?.clock, !services.isTurnSpent,
                 let waiter = followers[shard].queue.takeCovered()
             {
+                if waiter.isBatch {
+                    answerBatch(of: waiter.session, on: shard, clock: clock, replicas, &services)
+                    continue
+                }
                 guard let index = Self.session(of: waiter, services) else { continue }
                 let laterByteCount =
                     services.connections[index].receivedByteCount - waiter.receivedByteCount
                 guard services.connections[index].input.count > laterByteCount else { continue }
                 services.connections[index].waitReason = nil
                 grant = (index, shard, clock)
+                isGrantOutdated =
+                    services.cluster.hasHadRules
+                    && (waiter.usedByteCount != services.connections[index].usedByteCount
+                        || replicas.shards[shard].ownedMachine.spreadRules.version
+                            < services.cluster.spreadRules.version)
                 return (index, services.connections[index].input.count - laterByteCount)
             }
             replicas.shards[shard].applyLimit = followers[shard].queue.readIndex?.index
         }
         return nil
+    }
+
+    /// `clock` is `nil` without a read index.
+    @inline(never)
+    private mutating func answerBatch(
+        of session: SessionReference, on shard: ShardIndex, clock: Int64?,
+        _ replicas: borrowing Replicas, _ services: inout LoopServices
+    ) {
+        let batch = followers[shard].batches.removeFirst()
+        guard let index = services.connections.session(session) else { return }
+        guard let clock else { return batch.refuse(for: index, &services) }
+        batch.serve(for: index, on: shard, clock: clock, &accesses, replicas, &services)
+    }
+
+    /// A request in database 0 goes to `shard`. Another shard's reply may be newer than the read index.
+    mutating func noteRequest(to shard: ShardIndex?) {
+        if shard != grant?.shard { isGrantOutdated = true }
     }
 
     mutating func finish(_ services: inout LoopServices) {
@@ -211,7 +338,7 @@ struct FollowerReads: ~Copyable {
         let awaitsLeader =
             if case .leader? = services.connections[index].waitReason { true } else { false }
         if awaitsLeader || !services.connections[index].hasNoPendingReplies {
-            services.connections[index].skippedFollowerReadCount = 15
+            services.connections[index].skippedFollowerReadCount = Self.skipCount
         }
     }
 
@@ -254,8 +381,10 @@ struct FollowerReads: ~Copyable {
 
     /// The leader's clock, if the session may read from this follower now.
     @inline(always)
-    func clock(of shard: ShardIndex, for session: SessionIndex) -> Int64? {
-        guard let grant, grant.session == session, grant.shard == shard else { return nil }
+    func clock(of shard: ShardIndex, in database: DatabaseID, for session: SessionIndex) -> Int64? {
+        guard let grant, grant.session == session, grant.shard == shard,
+            !isGrantOutdated || database != .whole(0)
+        else { return nil }
         return grant.clock
     }
 
@@ -270,7 +399,7 @@ struct FollowerReads: ~Copyable {
             accesses.report(replicas, &services)
         }
         guard let shard = replicas.shard(of: location.slot),
-            let clock = clock(of: shard, for: requester.session),
+            let clock = clock(of: shard, in: location.database, for: requester.session),
             services.executor.table.rows[row].isPlainRead, !location.database.isSharded,
             services.connections[requester.session].hasNoPendingReplies
         else { return false }
@@ -284,14 +413,7 @@ struct FollowerReads: ~Copyable {
         }
         services.endReply(reply)
         services.statistics.followerReads += 1
-        guard reader.usedKeyCount > 1 else {
-            accesses.add(reader.usedKeyHash, in: location.database)
-            return true
-        }
-        for position in services.executor.table.rows[row].keys.indices(in: request) ?? [] {
-            let key = machine.prefetchTable(of: request[position], at: location)
-            accesses.add(key.hash, in: location.database)
-        }
+        accesses.add(keysOf: request, row, at: location, reader, machine, services)
         return true
     }
 }

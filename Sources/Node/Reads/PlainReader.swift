@@ -35,6 +35,17 @@ struct PlainReader: ~Copyable {
         context.touchesKeys = services.touchesKeys(session)
     }
 
+    /// Whether a request is a valid plain read.
+    @inline(always)
+    static func accepts(
+        _ request: borrowing Request, _ hints: RequestHints, _ services: borrowing LoopServices
+    ) -> Bool {
+        if hints.path.isSimple || hints.row < 0 { return hints.path == .read }
+        let row = services.executor.table.rows[Int(hints.row)]
+        return row.isPlainRead && row.subcommands.isEmpty && row.acceptsCount(request.count)
+            && request.count > 1 && !PartitionKey.isOne(request[1])
+    }
+
     /// How many keys the last read has used.
     var usedKeyCount: Int { context.uses.count }
     /// The last of them.

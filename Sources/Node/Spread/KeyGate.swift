@@ -56,9 +56,7 @@ struct KeyGate {
         _ key: Span<UInt8>, in database: DatabaseID, of session: SessionIndex, on shard: ShardIndex,
         _ replicas: borrowing Replicas, _ services: borrowing LoopServices
     ) -> Bool {
-        guard chains.chain(of: session, on: shard) == nil, waits.index(of: session) == nil else {
-            return false
-        }
+        guard !holds(session, on: shard) else { return false }
         guard database == SpreadRules.database else { return true }
         guard Self.isCurrent(shard, replicas, services),
             replicas.shards[shard].ownedMachine.custody(of: key) == .own
@@ -66,6 +64,30 @@ struct KeyGate {
         if steps.isEmpty { return true }
         removeAppliedSteps(replicas)
         return !steps.contains { $0.shard == shard && $0.keys.index(of: key) != nil }
+    }
+
+    /// The same for all simple requests that this event loop's rules route to the shard.
+    @inline(never)
+    mutating func isOpen(
+        in database: DatabaseID, to session: SessionIndex, on shard: ShardIndex,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Bool {
+        guard !holds(session, on: shard) else { return false }
+        guard database == SpreadRules.database else { return true }
+        let machine = replicas.shards[shard].ownedMachine
+        guard Self.isCurrent(shard, replicas, services), machine.ledger.isEmpty,
+            machine.spreadRules.version == services.cluster.spreadRules.version,
+            !services.cluster.spreadRules.isChanging
+        else { return false }
+        if steps.isEmpty { return true }
+        removeAppliedSteps(replicas)
+        return !steps.contains { $0.shard == shard }
+    }
+
+    @inline(always)
+    private func holds(_ session: SessionIndex, on shard: ShardIndex) -> Bool {
+        !chains.isEmpty && chains.chain(of: session, on: shard) != nil
+            || !waits.isEmpty && waits.index(of: session) != nil
     }
 
     /// The shard must be led here, and have its state.

@@ -32,6 +32,8 @@ struct RequestChains {
     /// The keys that each session's last detour at the home shard has revealed.
     private var lessons = SortedMap<SessionIndex, Lesson>()
 
+    var isEmpty: Bool { chains.isEmpty }
+
     func chain(of session: SessionIndex, on shard: ShardIndex) -> Chain? {
         chains[Self.key(session, shard)]
     }

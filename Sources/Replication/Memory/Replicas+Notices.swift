@@ -182,7 +182,8 @@ extension Replicas {
         case .reads(let database, let count, let hashes):
             guard shards[index].isLeader, let machine = shards[index].machine, machine.isReady
             else { return }
-            (machine.readCount, machine.lastSlot) = (machine.readCount &+ count, database.slot)
+            machine.readCount &+= count
+            if database != .whole(0) || machine.isHome { machine.lastSlot = database.slot }
             let (time, seed) = (
                 shards[index].stamp(now: now), UInt64(truncatingIfNeeded: machine.readCount)
             )

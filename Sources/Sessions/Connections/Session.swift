@@ -22,6 +22,9 @@ package enum SpreadRoute: Sendable {
     case owner
     /// A script or transaction, which may use undeclared keys of any shard.
     case scriptAtOwner
+
+    /// That of a request without a script.
+    package init(_ slot: SlotID) { self = slot == DatabaseID.whole(0).slot ? .home : .owner }
 }
 
 /// Why a session's next request has to wait.
@@ -40,7 +43,7 @@ package enum WaitReason: Equatable, Sendable {
     case longReply
     /// Reads that wait for a round of heartbeats must be answered before the session may write.
     case round(GroupID)
-    /// A read waits for the leader's read index, to be served by a follower.
+    /// A read waits for the leader's read index, to be served by a follower here or on another node.
     case readIndex
     /// What the session asked for before must be answered first.
     case replies
@@ -114,6 +117,8 @@ package struct Session: ~Copyable, Sendable {
     package var input: [UInt8] = []
     /// All bytes received so far, used or not.
     package var receivedByteCount = 0
+    /// Those before ``input``. Not valid while the input is being executed.
+    package var usedByteCount: Int { receivedByteCount - input.count }
     /// How many more times its input is forwarded without trying a follower read.
     package var skippedFollowerReadCount: UInt8 = 0
     /// Whether ``input`` waits for the end of the turn, see ``LoopCore/useArrivals(now:)``.

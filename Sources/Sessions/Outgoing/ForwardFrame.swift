@@ -74,6 +74,8 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 20 receipt  UInt32 byte count · ``ReceiptPart``
 /// 22 detour  as 4, and those of database 0 are to go to its home shard at once (from level 15 on)
 /// 23 numbered stream  UInt8 database · the rest as 9 (from apply level 15 on). Without a key: `FLUSHDB` must go to all shards
+/// 24 batch   UInt32 byte count · ``ReadBatch``, for a follower (from level 15 on)
+/// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply``, from a follower
 /// ```
 ///
 /// From level 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -113,6 +115,8 @@ package enum ForwardFrame {
         case continuation = 21
         case detour = 22
         case numberedStream = 23
+        case batch = 24
+        case batchReply = 25
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -265,7 +269,7 @@ package enum ForwardFrame {
         append(.busy, channel, to: &bytes)
     }
 
-    /// `kind` is `settle`, `verdict`, `receipt` or `position`.
+    /// `kind` is `settle`, `verdict`, `receipt`, `position`, `batch` or `batchReply`.
     package static func append(
         _ kind: Kind, body: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
     ) {
@@ -334,6 +338,8 @@ package struct ForwardReader {
         case settle(ChannelKey, bytes: Range<Int>)
         case verdict(ChannelKey, bytes: Range<Int>)
         case receipt(ChannelKey, bytes: Range<Int>)
+        case batch(ChannelKey, bytes: Range<Int>)
+        case batchReply(ChannelKey, bytes: Range<Int>)
         case position(GroupID, bytes: Range<Int>)
     }
 
@@ -384,6 +390,8 @@ package struct ForwardReader {
         case .settle: return .settle(channel, bytes: try readBytes())
         case .verdict: return .verdict(channel, bytes: try readBytes())
         case .receipt: return .receipt(channel, bytes: try readBytes())
+        case .batch: return .batch(channel, bytes: try readBytes())
+        case .batchReply: return .batchReply(channel, bytes: try readBytes())
         case .position: return .position(channel.group, bytes: try readBytes())
         case .request, .subrequest, .again, .replica, .shadow:
             let occasion: ForwardOccasion =

@@ -187,6 +187,13 @@ package struct Outbox: Sendable {
         }
     }
 
+    /// Adds an encoded ``ReadBatch``.
+    package mutating func send(batch: [UInt8], of channel: ChannelKey, to node: NodeID) {
+        let place = requests.index(of: node) ?? beginRequests(to: node)
+        ForwardFrame.append(.batch, body: batch.span, channel, to: &requests[valueAt: place])
+        if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
+    }
+
     /// Tells a node that this loop runs, so that it keeps serving this loop's blocked clients.
     package mutating func sendKeepalive(to node: NodeID, isNewLink: Bool = false) {
         let header = header
@@ -367,7 +374,7 @@ package struct Outbox: Sendable {
         longItems[node, default: LongItems()].add(.verdict(verdict.encode(), to: address), [])
     }
 
-    /// Sends a `verdict`, a `receipt` or a `position`.
+    /// Sends a `verdict`, a `receipt`, a `position` or a `batchReply`.
     package mutating func send(
         _ kind: ForwardFrame.Kind, _ body: [UInt8], to address: ChannelAddress
     ) {

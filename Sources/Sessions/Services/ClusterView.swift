@@ -142,6 +142,16 @@ package struct ClusterView: Sendable {
     @inline(always)
     package func spreads(_ database: DatabaseID) -> Bool { hasSpreadKeys && database == .whole(0) }
 
+    /// Whether the database's requests may go to several shards, or may have done so.
+    @inline(always)
+    package func routesByRules(_ database: DatabaseID) -> Bool {
+        hasHadRules && database == .whole(0)
+    }
+
+    /// The slot of a key of database 0. The fast paths stay small if it isn't inlined.
+    @inline(never)
+    package func slot(byRules key: Span<UInt8>) -> SlotID { spreadRules.slot(of: key) }
+
     package func slot(of key: Span<UInt8>, in database: DatabaseID) -> SlotID {
         if PartitionKey.isOne(key) { return SlotID(key: key) }
         if spreads(database) { return spreadRules.slot(of: key) }

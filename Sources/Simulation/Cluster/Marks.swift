@@ -21,6 +21,8 @@ package struct Marks: Equatable, Sendable {
     package var leaseReads = 0
     package var roundReads = 0
     package var followerReads = 0
+    /// Only seeds with spread keys have them.
+    package var delegatedReads = 0
     package var boundReads = 0
     package var tickReads = 0
     package var jointConfigurations = 0
@@ -118,7 +120,11 @@ package struct Marks: Equatable, Sendable {
             ("acknowledgements kept", acknowledgementsKept), ("large clusters", largeClusters),
             ("lines of waiting clients", lines), ("several nodes damaged", severalDamaged),
             ("writes beside silent links", writesBesideSilentLinks),
-        ]
+        ] + optional
+    }
+
+    private var optional: [(name: String, count: Int)] {
+        delegatedReads > 0 ? [("delegated reads", delegatedReads)] : []
     }
 
     /// Those that were never reached.
@@ -140,6 +146,7 @@ package struct Marks: Equatable, Sendable {
         peeks += statistics.dryRuns
         leaseReads += statistics.leaseReads
         roundReads += statistics.roundReads
+        delegatedReads += statistics.delegatedReads
         followerReads += statistics.followerReads
         boundReads += statistics.boundReads
         tickReads += statistics.tickReads
@@ -173,6 +180,7 @@ package struct Marks: Equatable, Sendable {
         left.peeks += right.peeks
         left.leaseReads += right.leaseReads
         left.roundReads += right.roundReads
+        left.delegatedReads += right.delegatedReads
         left.followerReads += right.followerReads
         left.boundReads += right.boundReads
         left.tickReads += right.tickReads

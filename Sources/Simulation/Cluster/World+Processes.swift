@@ -140,6 +140,7 @@ extension World {
         settings.tracksHistory = isJudged
         settings.takesShortWay = takesShortWay
         settings.compactsRuns = plan.compactsRuns
+        settings.delegationLoad = plan.hasSpreadKeys ? (requestsPerTick: 0, clientCount: 1) : nil
         settings.applyPauseMilliseconds = plan.applyPauseMilliseconds
         settings.fault = bug?.nodeFault
         return settings

@@ -29,6 +29,8 @@ package struct LoopStatistics: Equatable, Sendable {
     /// Reads served as a follower, and requests for their read indexes.
     package var followerReads = 0
     package var readIndexRequests = 0
+    /// Those of ``forwards`` that followers have answered.
+    package var delegatedReads = 0
     /// Replies that were lost with a leader or a link, and delivered from receipts.
     package var recoveredReplies = 0
     /// Attempts (see ``ForwardFrame``) of other loops and nodes that were refused here.
@@ -115,6 +117,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.redirections -= baseline.redirections
         rest.forwards -= baseline.forwards
         rest.followerReads -= baseline.followerReads
+        rest.delegatedReads -= baseline.delegatedReads
         rest.readIndexRequests -= baseline.readIndexRequests
         rest.forwardRefusals -= baseline.forwardRefusals
         rest.recoveredReplies -= baseline.recoveredReplies

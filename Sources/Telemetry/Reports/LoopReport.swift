@@ -139,6 +139,7 @@ package struct LoopReport: Sendable {
         }
         statistics.forwards += other.statistics.forwards
         statistics.followerReads += other.statistics.followerReads
+        statistics.delegatedReads += other.statistics.delegatedReads
         statistics.readIndexRequests += other.statistics.readIndexRequests
         statistics.forwardRefusals += other.statistics.forwardRefusals
         statistics.recoveredReplies += other.statistics.recoveredReplies
