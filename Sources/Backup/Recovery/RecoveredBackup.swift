@@ -2,6 +2,7 @@ import EventLoop
 import Glibc
 import Primitives
 import Replication
+import ShardState
 import Topology
 
 /// Writes the backup that a ``RecoveryPlan`` describes. One shard at a time is in memory.
@@ -45,9 +46,35 @@ package final class RecoveredBackup {
                     version: version, clusterName: metadata.name,
                     clusterID: "\(metadata.clusterID)", time: plan.time,
                     parameters: metadata.backupParameters)))
+        var cut = try CausalCut(
+            plan, home: metadata.shard(of: SpreadRules.homeSlot) ?? .directory,
+            hasHadRules: metadata.spreadRules.version > 0)
+        let start = writer
+        while try !writeShards(at: &cut, of: plan, in: metadata, spoolingIn: folder) {
+            (writer, progress) = (start, BackupProgress())
+        }
+        try write(.end(shardCount: progress.shardCount))
+        try output.finish(at: writer.byteCount)
+    }
+
+    /// - Returns: `false` if the cut has moved.
+    private func writeShards(
+        at cut: inout CausalCut, of plan: RecoveryPlan, in metadata: DirectoryState,
+        spoolingIn folder: String
+    ) throws -> Bool {
         var ownerCounts = [Int](repeating: 0, count: SlotID.count)
-        for (history, index) in plan.cuts.dropFirst() where metadata.isFormed {
+        var settlement: LoanSettlement?
+        for (history, index) in cut.shards where metadata.isFormed {
             let replay = try rebuild(history, through: index, in: metadata)
+            if let settlement {
+                guard
+                    try cut.confirm(
+                        history.group, slots: replay.slots, openLoans: Set(settlement.openLoans),
+                        unsettled: replay.settle(by: settlement))
+                else { return false }
+            } else {
+                settlement = replay.settleAsHome()
+            }
             for slot in replay.slots.joined() { ownerCounts[Int(slot)] += 1 }
             let time = max(plan.time, try history.log.entry(at: index)?.stamp ?? 0)
             let shard = BackupShard(group: history.group, index: index, time: time, byteCount: 0)
@@ -59,8 +86,7 @@ package final class RecoveredBackup {
                     + "being created. Choose another time, or add the data directories of other nodes"
             )
         }
-        try write(.end(shardCount: progress.shardCount))
-        try output.finish(at: writer.byteCount)
+        return true
     }
 
     /// With `child`, the entry at `index` is its split, and the result is the child's first state.

@@ -96,6 +96,14 @@ package final class ShardReplay {
         local.recentChannels = RecentChannels()
     }
 
+    /// Ends the home shard's loans. No entry may follow.
+    package func settleAsHome() -> LoanSettlement { LoanSettlement(home: machine) }
+
+    /// See ``LoanSettlement/settle(owner:)``. No entry may follow.
+    package func settle(by settlement: LoanSettlement) throws -> [(loan: UInt64, slot: SlotID)] {
+        try settlement.settle(owner: machine)
+    }
+
     /// Passes the bytes of the state's snapshot file to `write`.
     package func writeSnapshot(_ write: ([UInt8]) throws -> Void) throws {
         var file = SnapshotFileWriter()
