@@ -147,7 +147,6 @@ struct ShardReader {
     private var isBehindFirstBlock = false
     /// Those of the first block, until they are taken.
     var scripts: ScriptStore?
-    private(set) var spreadPrefixes: [String] = []
 
     init(_ shard: BackupShard, extending ttlExtension: TTLExtension? = nil) {
         self.ttlExtension = ttlExtension
@@ -177,10 +176,10 @@ struct ShardReader {
                 }
             } else {
                 guard
-                    let head = try? ShardHead.summary(
+                    let found = try? ShardHead.scripts(
                         in: blocks.pending, at: block, level: blocks.level)
                 else { throw damaged("first block") }
-                (scripts, spreadPrefixes) = (head.scripts, head.spreadPrefixes)
+                scripts = found
             }
             isBehindFirstBlock = true
         }

@@ -51,6 +51,8 @@ struct BackupOutput: ~Copyable {
         }
     }
 
+    func canRewrite(from offset: Int) -> Bool { offset >= passedByteCount }
+
     /// Writes at a place of the backup that has not been passed on.
     mutating func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
         if isDirect {

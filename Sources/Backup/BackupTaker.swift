@@ -91,14 +91,17 @@ package final class BackupTaker {
                 BackupHeader(
                     version: version, clusterName: facts.name, clusterID: facts.id,
                     time: Int64(time(nil)) * 1000, parameters: facts.parameters)))
-        try caller.forEachShard { slot throws(BackupFailure) in
-            let shard = try takeShard(slot)
+        let start = writer
+        try ClusterCut.read(caller) {
+            (writer, progress) = (start, BackupProgress())
+            return output.canRewrite(from: start.byteCount)
+        } _: { copier throws(BackupFailure) in
+            let shard = try takeShard(copier)
             try output.passOn(through: writer.byteCount)
             progress.shardCount += 1
             report(progress)
             return shard
         }
-        try caller.checkSpreadRulesUnchanged()
         try write(.end(shardCount: progress.shardCount))
         try output.finish(at: writer.byteCount)
     }
@@ -108,9 +111,9 @@ package final class BackupTaker {
         try output.write(writer.bytes(of: part), at: offset)
     }
 
-    private func takeShard(_ slot: SlotID) throws(BackupFailure) -> ShardFacts {
+    private func takeShard(_ copier: ShardCopier) throws(BackupFailure) -> ShardFacts {
         let (writerBefore, progressBefore) = (writer, progress)
-        return try ShardCopier(caller: caller, slot: slot).run { part throws(BackupFailure) in
+        return try copier.run { part throws(BackupFailure) in
             if case .shard = part { (writer, progress) = (writerBefore, progressBefore) }
             try write(part)
             guard case .snapshot(let bytes) = part else { return }

@@ -42,6 +42,7 @@ final class ClusterCaller: ShardSource {
     /// How many requests may be unanswered when a wait for them ends.
     private var awaitedCount = 0
     private var isClosed = false
+    private var isRefreshingRules = false
     private var failure: BackupFailure?
     /// When the bytes so far are within the limit.
     private var due = ContinuousClock.now
@@ -50,7 +51,7 @@ final class ClusterCaller: ShardSource {
     let keepsExisting: Bool
     /// The keys that were not written for that reason, or because they have expired.
     private(set) var skipped = SkippedKeys()
-    /// As of the last ``clusterFacts()``.
+    /// As of the last ``clusterFacts()`` or failed write.
     private(set) var spreadRules = SpreadRules()
 
     init(_ access: ClusterAccess, keepsExisting: Bool = false) throws(BackupFailure) {
@@ -80,18 +81,26 @@ final class ClusterCaller: ShardSource {
 
     /// Waits for the reply of the node that leads a slot; an error is a reply too.
     func ask(_ words: [[UInt8]], slot: SlotID) throws(BackupFailure) -> Reply {
+        try askAll([(words, slot)])[0]
+    }
+
+    func askAll(_ requests: [ShardRequest]) throws(BackupFailure) -> [Reply] {
         poll()
-        var answer: Result<Reply, ClientError>?
-        client.send(words, slot: slot, isRepeatable: true) { [loop] result in
-            answer = result
-            loop.stop()
+        var replies = [Reply](repeating: .null, count: requests.count)
+        var (openCount, failure): (Int, ClientError?) = (requests.count, nil)
+        for (position, request) in requests.enumerated() {
+            client.send(request.words, slot: request.slot, isRepeatable: true) { [loop] result in
+                switch result {
+                case .success(let reply): replies[position] = reply
+                case .failure(let error): failure = error
+                }
+                openCount -= 1
+                loop.stop()
+            }
         }
-        while answer == nil { loop.run() }
-        switch answer {
-        case .success(let reply)?: return reply
-        case .failure(let error)?: throw .unavailable(error.description)
-        case nil: preconditionFailure("the loop ended without an answer")
-        }
+        while openCount > 0 { loop.run() }
+        if let failure { throw .unavailable(failure.description) }
+        return replies
     }
 
     /// Sends a request that may be done twice and answers `OK`. It waits while too many are unanswered; an error of an
@@ -129,14 +138,19 @@ final class ClusterCaller: ShardSource {
         return database.slot ?? SlotID(key: key)
     }
 
-    /// Sends a `BACKUP.WRITE … NX` and waits for its result.
-    func writeIfAbsent(_ words: [[UInt8]], slot: SlotID, isCounted: Bool = true)
+    /// Sends a `BACKUP.WRITE … NX` and waits for its result. The `earlier` parts are repeated if the key's shard lacks them.
+    func writeIfAbsent(
+        _ words: [[UInt8]], slot: SlotID, after earlier: [[[UInt8]]] = [], isCounted: Bool = true
+    )
         throws(BackupFailure) -> RestoreResult
     {
         pace(words.reduce(0) { $0 + $1.count })
         var reply = try ask(words, slot: slot)
         for _ in 1..<Self.attemptLimit {
-            guard case .error(let error) = reply, error.hasPrefix("UNCERTAIN") else { break }
+            guard case .error(let error) = reply,
+                error.hasPrefix("UNCERTAIN") || error.hasPrefix("NOPARTS") && !earlier.isEmpty
+            else { break }
+            for part in earlier where error.hasPrefix("NOPARTS") { _ = try ask(part, slot: slot) }
             reply = try ask(words, slot: slot)
         }
         guard let result = reply.text.flatMap(RestoreResult.init) else {
@@ -170,6 +184,7 @@ final class ClusterCaller: ShardSource {
             pipeline: batch.bytes, count: batch.count, to: pipeline.address, onReply: onReply
         ) {
             [self] failed in
+            if !failed.isEmpty { refreshRules() }
             for index in failed where failure == nil && !isClosed {
                 let (words, key, slot) = batch.request(index)
                 start(words, slot: slot, orDone: nil) { "key \(quoted(key: key))" }
@@ -283,16 +298,15 @@ final class ClusterCaller: ShardSource {
             name: name, id: id, writeByteLimit: Int(limit), parameters: texts.compactMap(\.text))
     }
 
-    /// Shards that were read before and after a change of the rules can hold the same key.
-    func checkSpreadRulesUnchanged() throws(BackupFailure) {
-        let reply = try ask(words("BACKUP.CLUSTER"), slot: SlotID(UInt16(SlotID.count - 1)))
-        guard let texts = reply.elements?.last?.elements else {
-            throw Self.unexpected(reply, to: "BACKUP.CLUSTER")
-        }
-        guard SpreadRules(among: texts.compactMap(\.text)).version == spreadRules.version else {
-            throw .unavailable(
-                "the spread rules changed during the backup, which could duplicate a key: run it again"
-            )
+    /// Nodes redirect a write by their own rules, so outdated ones only cost time.
+    private func refreshRules() {
+        guard !isRefreshingRules, !isClosed else { return }
+        isRefreshingRules = true
+        client.send(words("BACKUP.CLUSTER"), slot: SlotID(0), isRepeatable: true) { [self] result in
+            isRefreshingRules = false
+            guard let texts = try? result.get().elements?.last?.elements else { return }
+            let rules = SpreadRules(among: texts.compactMap(\.text))
+            if rules.version > spreadRules.version { spreadRules = rules }
         }
     }
 

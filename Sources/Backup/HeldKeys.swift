@@ -13,9 +13,12 @@ struct HeldKeys {
         report: (Int) -> Void
     ) throws(BackupFailure) {
         var byteCount = 0
-        try caller.forEachShard { slot throws(BackupFailure) in
+        try ClusterCut.read(caller) {
+            fingerprints = []
+            return true
+        } _: { copier throws(BackupFailure) in
             let countBefore = fingerprints.count
-            return try ShardCopier(caller: caller, slot: slot).fingerprints { shardTime in
+            return try copier.fingerprints { shardTime in
                 fingerprints.removeLast(fingerprints.count - countBefore)
                 time = max(time, shardTime)
             } visit: { key, name, database in

@@ -125,9 +125,13 @@ package struct Importer {
         throws(BackupFailure) -> ImportVerifier.Verdict
     {
         var (time, byteCount) = (Int64.min, 0)
-        try caller.forEachShard { slot throws(BackupFailure) in
+        let start = verifier
+        try ClusterCut.read(caller) {
+            verifier = start
+            return true
+        } _: { copier throws(BackupFailure) in
             let checkpoint = verifier
-            return try ShardCopier(caller: caller, slot: slot).fingerprints { shardTime in
+            return try copier.fingerprints { shardTime in
                 (verifier, time) = (checkpoint, max(time, shardTime))
             } visit: { key, _, _ in
                 verifier.find(name: key.name, contents: key.contents)

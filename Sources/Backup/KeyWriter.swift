@@ -1,6 +1,7 @@
 import Client
 import Keyspace
 import Primitives
+import Topology
 
 /// Writes what a snapshot holds of keys to a cluster, by `BACKUP.WRITE`.
 final class KeyWriter {
@@ -25,6 +26,8 @@ final class KeyWriter {
         let transfer = Int64.random(in: 1...Int64.max)
         /// Whether the key has turned out to exist.
         var isSkipped = false
+        /// The requests so far, if a move could take the key away from its staged parts.
+        var staged: [[[UInt8]]] = []
     }
 
     init(_ caller: ClusterCaller, writeByteLimit: Int) {
@@ -47,6 +50,7 @@ final class KeyWriter {
         }
         value.unsent += piece.records
         guard piece.isLast else { return large[source] = value }
+        large[source] = nil
         try send(&value, piece.key, isLast: true, to: database)
         progress.keyCount += 1
     }
@@ -109,7 +113,11 @@ final class KeyWriter {
         if caller.keepsExisting { words += Client.words("NX \(value.transfer)") }
         let slot = caller.slot(of: key.span, in: database)
         if caller.keepsExisting, isPart || !isLast {
-            value.isSkipped = try caller.writeIfAbsent(words, slot: slot) != .written
+            value.isSkipped =
+                try caller.writeIfAbsent(words, slot: slot, after: value.staged) != .written
+            if database == SpreadRules.database, caller.spreadRules.version > 0 {
+                value.staged.append(words)
+            }
         } else {
             // Where the last part was done and its reply was lost, there are no parts any more.
             try caller.send(

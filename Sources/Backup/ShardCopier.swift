@@ -7,12 +7,13 @@ struct ShardCopier {
     /// How often a shard is begun again when its node is lost or its snapshot is gone.
     private static let attemptLimit = 20
     /// After so long without any progress, more attempts are in vain: no majority of the shard's servers is there.
-    private static let patience = Duration.seconds(50)
+    static let patience = Duration.seconds(50)
     /// How often it asks for a snapshot that is being taken, every 50 ms: for ten minutes.
     private static let waitLimit = 12_000
 
     let caller: any ShardSource
     let slot: SlotID
+    let cut: ClusterCut
 
     /// Gives `write` a ``BackupPart/shard(_:)``, and then the snapshot's bytes. Where another such part comes, the copy has
     /// begun again, and all before it is void.
@@ -20,19 +21,25 @@ struct ShardCopier {
         _ write: (BackupPart) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> ShardFacts {
         var attempt = 1
+        let pinned = cut.takePin(of: slot)
         while true {
             let begin = ContinuousClock.now
             var hasProgress = false
             do throws(BackupFailure) {
-                let shard = try caller.shardFacts(of: slot)
-                let isWhole = try copy(shard) { part throws(BackupFailure) in
+                // A pin outlasts a pause of the client, which ends the first attempt.
+                let pin = attempt <= 2 ? pinned : nil
+                let shard = if let pin { pin } else { try caller.shardFacts(of: slot) }
+                if pin == nil { try cut.checkUnpinned(shard) }
+                let isWhole = try copy(shard, isPinned: pin != nil) { part throws(BackupFailure) in
                     if case .snapshot = part { hasProgress = true }
                     try write(part)
                 }
                 if isWhole { return shard }
             } catch {
                 let isInVain = !hasProgress && ContinuousClock.now - begin > Self.patience
-                guard case .unavailable = error, attempt < Self.attemptLimit, !isInVain else {
+                guard case .unavailable = error, attempt < Self.attemptLimit, !isInVain,
+                    !cut.isBroken
+                else {
                     throw error
                 }
             }
@@ -46,7 +53,7 @@ struct ShardCopier {
 
     /// - Returns: `false` when the snapshot is gone: its node is lost, or the shard has moved or split.
     private func copy(
-        _ shard: ShardFacts, _ write: (BackupPart) throws(BackupFailure) -> Void
+        _ shard: ShardFacts, isPinned: Bool, _ write: (BackupPart) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> Bool {
         var index = shard.index
         var offset = 0
@@ -54,6 +61,7 @@ struct ShardCopier {
         var waitCount = 0
         var blocks: SnapshotBlocks?
         while offset < total {
+            cut.renewPins()
             let reply = try caller.ask(
                 [
                     Array("BACKUP.READ".utf8), Array("\(slot)".utf8), Array("\(index)".utf8),
@@ -72,14 +80,19 @@ struct ShardCopier {
             if offset == 0 {
                 (index, total) = (found, Int(byteCount))
                 blocks = SnapshotBlocks(index: LogIndex(UInt64(found)))
-                // The snapshot may have been taken long after the shard was asked first.
-                let present = try caller.shardFactsKeepingRoute(of: slot)
-                guard present.group == shard.group else { return false }
+                var time = shard.time
+                if !isPinned || found != shard.index {
+                    // The snapshot may have been taken long after the shard was asked first.
+                    let present = try caller.shardFactsKeepingRoute(of: slot)
+                    guard present.group == shard.group else { return false }
+                    try cut.checkUnpinned(present)
+                    time = max(time, present.time)
+                }
                 try write(
                     .shard(
                         BackupShard(
                             group: shard.group, index: LogIndex(UInt64(found)),
-                            time: max(shard.time, present.time), byteCount: total)))
+                            time: time, byteCount: total)))
             }
             // Whatever the network did to it is found now, while there is another copy.
             guard found == index, Self.isIntact(bytes, &blocks) else { return false }

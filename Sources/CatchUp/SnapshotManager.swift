@@ -5,7 +5,7 @@ import Primitives
 /// The snapshots of one event loop. Each part keeps its own state, knows neither Raft nor the WAL, and appends what the host must do
 /// to a list of ``SnapshotEffect``.
 package struct SnapshotManager {
-    package var writer: SnapshotWriter
+    package var writers: SnapshotWriters
     package var sender: SnapshotSender
     package var receiver = SnapshotReceiver()
     package var loader: SnapshotLoader
@@ -14,7 +14,7 @@ package struct SnapshotManager {
     private var purposes = Deque<SnapshotPurpose>()
 
     package init(_ settings: borrowing LoopSettings) {
-        writer = SnapshotWriter(settings)
+        writers = SnapshotWriters(settings)
         sender = SnapshotSender(chunkByteCount: settings.snapshotChunkByteCount)
         loader = SnapshotLoader(chunkByteCount: settings.snapshotChunkByteCount)
     }
@@ -33,13 +33,13 @@ package struct SnapshotManager {
             purposes[position] = .none
         }
         reserve.forgetSize()
-        writer.refused(group, index, into: &effects)
+        writers.update(group) { $0.refused(group, index, into: &effects) }
         if receiver.progress(of: group)?.index == index { receiver.abandon(group, into: &effects) }
     }
 
     /// Ends everything for a replica that is given up.
     package mutating func remove(_ group: GroupID, into effects: inout [SnapshotEffect]) {
-        writer.remove(group, into: &effects)
+        writers.update(group) { $0.remove(group, into: &effects) }
         sender.remove(group, into: &effects)
         receiver.abandon(group, into: &effects)
         loader.cancel(group, into: &effects)

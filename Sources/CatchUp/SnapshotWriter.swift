@@ -55,6 +55,13 @@ package struct SnapshotWriter {
             || job?.phase == .writing && pendingBlockCount < Self.pendingBlockLimit
     }
 
+    var isDraining: Bool { job?.phase == .draining }
+
+    /// Whether a chunk of changed keys has accumulated, or a split may be waiting for the scan's end.
+    func isUrgent(_ machine: StateMachine) -> Bool {
+        isDraining || machine.snapshotOutputByteCount >= chunkByteCount
+    }
+
     package mutating func begin(
         _ metadata: SnapshotMetadata, of group: GroupID, _ machine: StateMachine,
         into effects: inout [SnapshotEffect]
@@ -143,7 +150,7 @@ package struct SnapshotWriter {
         if job?.phase == .syncing { job = nil } else { job?.phase = .draining }
     }
 
-    private func isWriting(_ group: GroupID, _ index: LogIndex) -> Bool {
+    func isWriting(_ group: GroupID, _ index: LogIndex) -> Bool {
         job?.group == group && job?.metadata.index == index
     }
 

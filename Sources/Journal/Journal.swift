@@ -93,6 +93,7 @@ package struct Journal: Sendable {
     var leftoverSegments: [SegmentFile]
     /// Files that nothing refers to any more; removed once that is durable.
     var supersededFiles: [JournalFile]
+    private var heldFiles: [JournalFile] = []
     /// Snapshot files that were written and whose record has not come yet.
     private var unrecordedFiles: [JournalFile] = []
     /// Whether a segment may have become free since the last ``reclaim(into:)``.
@@ -201,6 +202,13 @@ package struct Journal: Sendable {
         mayReclaim = true
     }
 
+    /// Keeps these snapshot files even if they are superseded, until a later call omits them.
+    package mutating func hold(_ files: [JournalFile], into requests: inout [DiskRequest]) {
+        guard exchange(&heldFiles, with: files) != files, !supersededFiles.isEmpty else { return }
+        mayReclaim = true
+        reclaimIfSynced(into: &requests)
+    }
+
     /// Called when a snapshot's record is being written.
     mutating func noteRecorded(_ file: JournalFile) {
         unrecordedFiles.removeAll { $0 == file }
@@ -209,11 +217,12 @@ package struct Journal: Sendable {
     /// The superseded files, except those that were written again since: a group may have been removed and
     /// created again, with a snapshot at the same index.
     mutating func takeSupersededFiles() -> [JournalFile] {
-        defer { supersededFiles.removeAll() }
+        defer { supersededFiles = supersededFiles.filter(heldFiles.contains) }
         return supersededFiles.filter { file in
             switch file {
             case .snapshot(let group, let index):
-                !unrecordedFiles.contains(file) && groups[group]?.state.keptSnapshotIndex != index
+                !heldFiles.contains(file) && !unrecordedFiles.contains(file)
+                    && groups[group]?.state.keptSnapshotIndex != index
             case .partialSnapshot(let group, let index):
                 !unrecordedFiles.contains(.snapshot(group, index))
             // It is no longer needed: the amnesia that follows from it is on record.

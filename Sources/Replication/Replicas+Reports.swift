@@ -143,7 +143,7 @@ extension Replicas {
         report.hindrance = hindrance
         report.reservedByteCount = snapshots.reserve.byteCount ?? 0
         report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
-        report.takingSnapshotCount = snapshots.writer.group == nil ? 0 : 1
+        report.takingSnapshotCount = snapshots.writers.groups.count
         report.saves = saves.status
         report.isSnapshotRefused = diskWatch.isSnapshotRefused
         report.outgoingSnapshotCount = snapshots.sender.targets.count

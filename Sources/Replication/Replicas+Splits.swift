@@ -15,11 +15,12 @@ extension Replicas {
 
     /// Does the next step of the splits that the directory has planned, or that a log has.
     mutating func continueSplits(now: Moment, using services: inout LoopServices) {
-        if let group = snapshots.writer.group, let index = shardIndexes[group],
-            shards[index].appliedIndex.next == shards[index].lifecycle.splitIndex,
-            shards[index].raft.commitIndex > shards[index].appliedIndex
-        {
-            snapshots.writer.drain(into: &snapshotEffects)
+        for group in snapshots.writers.groups {
+            guard let index = shardIndexes[group],
+                shards[index].appliedIndex.next == shards[index].lifecycle.splitIndex,
+                shards[index].raft.commitIndex > shards[index].appliedIndex
+            else { continue }
+            snapshots.writers.update(group) { $0.drain(into: &snapshotEffects) }
             handleSnapshotEffects(using: &services)
         }
         for index in splits.endDraining() { shards[index].viewTurn = 0 }

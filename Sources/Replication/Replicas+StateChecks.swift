@@ -29,6 +29,7 @@ extension Replicas {
                 >= services.settings.stateCheckMilliseconds, let machine = shards[index].machine
         else { return false }
         return machine.kind == .shard && machine.isReady && !machine.isSnapshotUnderWay
+            && !copies.pins.isPrepared(shards[index].group, now: now.boot)
             && shards[index].raft.hasCommittedOwnTerm && !shards[index].raft.lacksRoom(now: now)
             && !shards[index].isHalted && !shards[index].raft.isTransferring
             && shards[index].raft.configuration.members.count > 1

@@ -1,6 +1,8 @@
 /// Where an export goes. A shard that restarts overwrites its earlier bytes.
 protocol ExportOutput: AnyObject {
     func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure)
+    /// Whether the export can still start over.
+    var canRestart: Bool { get }
     /// The bytes before `end` are final.
     func passOn(through end: Int) throws(BackupFailure)
     func finish(at end: Int) throws(BackupFailure)
@@ -11,6 +13,8 @@ final class FileExportOutput: ExportOutput {
     private var output: BackupOutput
 
     init(_ output: consuming BackupOutput) { self.output = output }
+
+    var canRestart: Bool { output.canRewrite(from: 0) }
 
     func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
         try output.write(bytes, at: offset)
@@ -30,6 +34,8 @@ final class RelayedExportOutput: ExportOutput {
     private var sentByteCount = 0
 
     init(_ relay: ExportRelay) { self.relay = relay }
+
+    var canRestart: Bool { sentByteCount == 0 }
 
     func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
         guard offset >= sentByteCount else {

@@ -31,6 +31,12 @@ package struct ExportRelay: ShardSource {
         return reply
     }
 
+    func askAll(_ requests: [ShardRequest]) throws(BackupFailure) -> [Reply] {
+        try requests.map { request throws(BackupFailure) in
+            try ask(request.words, slot: request.slot)
+        }
+    }
+
     func shardFactsKeepingRoute(of slot: SlotID) throws(BackupFailure) -> ShardFacts {
         try shardFacts(of: slot)
     }

@@ -31,8 +31,6 @@ package final class Exporter {
     private static let bufferByteCount = 256 << 10
 
     private let output: any ExportOutput
-    /// Those of the shards that have been read.
-    private var spreadPrefixes: [String]?
     private var converter: SnapshotConverter
     private let report: (ExportSummary) -> Void
 
@@ -120,10 +118,7 @@ package final class Exporter {
             }
             contents.libraries.payload = payload
         } else {
-            try relay.forEachShard { slot throws(BackupFailure) in
-                try exporter.convertShard(
-                    ShardCopier(caller: relay, slot: slot), contents: &contents)
-            }
+            try exporter.convertShards(of: relay, contents: &contents)
         }
         return try exporter.finish(with: contents)
     }
@@ -166,10 +161,20 @@ package final class Exporter {
             header: BackupHeader(
                 version: "", clusterName: facts.name, clusterID: facts.id, time: 0,
                 parameters: facts.parameters))
-        try caller.forEachShard { slot throws(BackupFailure) in
-            try convertShard(ShardCopier(caller: caller, slot: slot), contents: &contents)
-        }
+        try convertShards(of: caller, contents: &contents)
         return contents
+    }
+
+    private func convertShards(of source: any ShardSource, contents: inout BackupSummary)
+        throws(BackupFailure)
+    {
+        let start = converter
+        try ClusterCut.read(source) {
+            converter = start
+            return output.canRestart
+        } _: { copier throws(BackupFailure) in
+            try convertShard(copier, contents: &contents)
+        }
     }
 
     private func convertShard(
@@ -188,12 +193,6 @@ package final class Exporter {
             }
             try flush()
         }
-        guard spreadPrefixes == nil || spreadPrefixes == reader?.spreadPrefixes else {
-            throw .unavailable(
-                "the spread rules changed during the export, which could duplicate a key: run it again"
-            )
-        }
-        spreadPrefixes = reader?.spreadPrefixes
         if let scripts = reader?.scripts { contents.add(scripts) }
         try commit()
         return facts

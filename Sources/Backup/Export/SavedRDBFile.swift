@@ -18,6 +18,8 @@ final class SavedRDBFile: ExportOutput {
         }
     }
 
+    var canRestart: Bool { true }
+
     func write(_ bytes: [UInt8], at offset: Int) throws(BackupFailure) {
         try onDisk { () throws(SystemError) in try file.write(bytes, at: offset) }
         cleanByteCount = min(cleanByteCount, offset)

@@ -10,7 +10,7 @@ package enum BackupCommands {
             since: "0.1.0", group: .server, complexity: "O(N) for N parameters.",
             flags: [.admin, .noScript], does: .server(.long), body: .session(.backupCluster)),
         Command(
-            "BACKUP.SHARD slot:integer",
+            "BACKUP.SHARD slot:integer [PREPARE] [HOLD holder:integer milliseconds:integer] [PIN owner:integer version:integer]",
             "Answers how far a slot's shard is: what a backup of it must have.",
             since: "0.1.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
             does: .server(.brief), body: .session(.backupShard)),

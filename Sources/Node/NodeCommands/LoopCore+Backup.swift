@@ -83,7 +83,8 @@ extension LoopCore {
                 return disposition
             }
             let disposition = replicas.write(
-                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+                request, row, at: location, on: shard, terms: terms, for: requester, now: now,
+                using: &services)
             if isGated { leaveGate(disposition, of: requester.session, on: shard) }
             return disposition ?? waitForLeader(group, for: requester, now: now)
         }
@@ -99,8 +100,18 @@ extension LoopCore {
                 SpreadCommand.check(machine, at: location.slot, mover, into: &$0.connections.writer)
             }
         }
+        do throws(CommandError) {
+            if request.count > 2, try !take(BackupCutStep(request), on: shard, now: now) {
+                return services.answer(requester) { $0.connections.writer.null() }
+            }
+        } catch {
+            return services.refuse(requester, error)
+        }
+        let machine = replicas.shards[shard].ownedMachine
+        let token =
+            machine.checksOwnership ? [machine.spreadRules.version, machine.ledger.takenCount] : []
         let reply = services.connections.beginReply(to: requester)
-        services.connections.writer.array(5)
+        services.connections.writer.array(5 + token.count)
         services.connections.writer.integer(Int(group.rawValue))
         services.connections.writer.integer(
             Int(clamping: replicas.lastSeenIndex(of: shard).rawValue))
@@ -113,8 +124,29 @@ extension LoopCore {
             services.connections.writer.integer(Int(range.lowerBound))
             services.connections.writer.integer(Int(range.upperBound))
         }
+        for number in token { services.connections.writer.integer(Int(clamping: number)) }
         services.endReply(reply)
         return .executed
+    }
+
+    /// - Returns: `false` if the client must ask again.
+    private mutating func take(_ step: BackupCutStep, on shard: ShardIndex, now: Moment)
+        throws(CommandError) -> Bool
+    {
+        let machine = replicas.shards[shard].ownedMachine
+        switch step {
+        case .prepare: return replicas.prepareToPin(shard, now: now, using: services)
+        case .hold(let holder, let milliseconds):
+            guard machine.isHome, machine.checksOwnership else {
+                throw CommandError("ERR HOLD is for slot 0 of a cluster with spread rules")
+            }
+            let request = KeyLoanRequest(.hold, id: UInt64(holder), number: UInt64(milliseconds))
+            let isHeld = borrower?.holdWithRules(request, now: now.boot) == true
+            return milliseconds == 0 || isHeld && machine.ledger.isEmpty
+        case .pin(let owner, let version):
+            guard machine.spreadRules.version >= version else { return false }
+            return replicas.pinSnapshot(of: shard, for: owner, now: now, using: &services)
+        }
     }
 
     private func backupLocation(

@@ -68,6 +68,7 @@ struct KeyBorrower {
     var wants = KeyWants()
     private(set) var mover = KeyMover()
     private var holds = LoanHolds()
+    private var rulesHeldUntil = Instant.zero
     private var loans = SortedMap<UInt64, Loan>()
     /// `nil` until `begin` is answered.
     private var lastID: UInt64?
@@ -95,6 +96,12 @@ struct KeyBorrower {
             request.id, milliseconds: Int(min(request.number, 60_000)),
             isDrained: lastID != nil && loans.isEmpty,
             isLoanWanted: isLoanWanted(now: now), now: now)
+    }
+
+    /// Like ``hold(_:now:)``, but a move's window stands still too.
+    mutating func holdWithRules(_ request: KeyLoanRequest, now: Instant) -> Bool {
+        rulesHeldUntil = now.advanced(milliseconds: Int(request.number))
+        return (request.number == 0 || !mover.isPublishing) && hold(request, now: now)
     }
 
     private func isLoanWanted(now: Instant) -> Bool {
@@ -133,7 +140,7 @@ struct KeyBorrower {
         if isFree, isLoanWanted(now: now), holds.takeTurn(now: now) {
             start(lastID + 1, cluster, now: now, isReachable: isReachable)
         }
-        switch home.isPaused ? nil : mover.nextStep(now: now) {
+        switch home.isPaused || now < rulesHeldUntil ? nil : mover.nextStep(now: now) {
         case .scan(let slot, let cursor):
             send([KeyLoanRequest(.scan, number: cursor)], to: slot, .scan(round: mover.round))
         case .publish(let rules):

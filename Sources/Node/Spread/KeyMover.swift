@@ -33,6 +33,9 @@ struct KeyMover {
     private var width = widths.lowerBound
     private var movedInWindow = 0
 
+    /// Whether the next version of the rules is on its way.
+    var isPublishing: Bool { isWaiting && source == nil && found.isEmpty }
+
     /// Follows the rules that the home shard has applied.
     mutating func follow(_ applied: SpreadRules, now: Instant) {
         guard applied.version != rules.version else { return }

@@ -1,4 +1,6 @@
+import CatchUp
 import Commands
+import Journal
 import Primitives
 import Sessions
 import ShardState
@@ -24,6 +26,7 @@ struct SnapshotCopies: Sendable {
     /// One for each group at most.
     var wanted: [Wanted] = []
     var copies: [Copy] = []
+    var pins = SnapshotPins()
     /// How many parts are being read from the disk, for clients that may have gone.
     var readCount = 0
 
@@ -61,12 +64,16 @@ extension Replicas {
         using services: inout LoopServices
     ) -> Disposition {
         let group = shards[shard].group
+        let pin = copies.pins.renew(group, index, now: now.boot)
+        if let pin, pin.stored == nil { return answerLater(requester, using: &services) }
         if offset == 0, copies.index(of: group, index) == nil {
             // The client would take the snapshot for one of all the slots that the shard had at `index`.
-            if index < shards[shard].slotsSince, hasSplit(shard, by: services.cluster) {
+            if pin == nil, index < shards[shard].slotsSince, hasSplit(shard, by: services.cluster) {
                 return services.refuse(requester, CommandError(snapshotGone))
             }
-            guard let stored = shards[shard].storedSnapshot, stored.metadata.index >= index else {
+            guard let stored = pin?.stored ?? shards[shard].storedSnapshot,
+                stored.metadata.index >= index
+            else {
                 return wantSnapshot(
                     of: group, index, for: requester, now: now, using: &services)
             }
@@ -136,6 +143,7 @@ extension Replicas {
             return services.fail(ticket, snapshotGone)
         }
         guard let bytes else {
+            dropPins(unreadable: .snapshot(group, index), now: now)
             copies.copies.remove(at: position)
             return services.fail(ticket, snapshotGone)
         }
@@ -146,8 +154,13 @@ extension Replicas {
                 byteCount: min(services.settings.snapshotChunkByteCount, total - offset))
         } catch {
             copies.copies.remove(at: position)
+            dropPins(unreadable: .snapshot(group, index), now: now)
             renewSnapshot(of: group, index, because: error, now: now, using: &services)
             return services.fail(ticket, snapshotGone)
+        }
+        if offset + bytes.count == total {
+            copies.pins.release(group, index)
+            journal.hold(copies.pins.files, into: &diskRequests)
         }
         let reply = services.connections.beginReply(ticket)
         services.connections.writer.array(3)
@@ -162,10 +175,27 @@ extension Replicas {
         func isStale(_ lastAskedAt: Instant) -> Bool {
             now.boot.milliseconds(since: lastAskedAt) > staleMilliseconds
         }
+        dropPins(now: now)
         copies.wanted.removeAll { isStale($0.lastAskedAt) }
         if copies.copies.contains(where: { isStale($0.lastAskedAt) }) {
             dropCopies(using: &services) { isStale($0.lastAskedAt) }
         }
+    }
+
+    /// Drops the pins that have expired or lost their file, and with `needsSpace` those that keep a superseded one.
+    mutating func dropPins(needsSpace: Bool = false, unreadable: JournalFile? = nil, now: Moment) {
+        guard !copies.pins.isEmpty else { return }
+        var pins = copies.pins
+        pins.remove(now: now.boot) { pin in
+            guard let shard = shardIndexes[pin.group], unreadable != .snapshot(pin.group, pin.index)
+            else { return true }
+            guard pin.stored != nil else {
+                return !snapshots.writers.willFinish(pin.group, pin.index)
+            }
+            return needsSpace && shards[shard].storedSnapshot?.metadata.index != pin.index
+        }
+        copies.pins = pins
+        journal.hold(pins.files, into: &diskRequests)
     }
 
     /// Forgets copies and closes their files: one that a later snapshot has replaced takes room on the disk until then.

@@ -12,7 +12,7 @@ extension Replicas {
     /// Begins a snapshot of a shard whose log has grown too long, or keeps old segments in use, or
     /// that a follower waits for, or whose last one is damaged. There is one at a time.
     mutating func snapshotLongLogs(now: Moment, using services: inout LoopServices) {
-        guard snapshots.writer.group == nil, !isStopping, now.boot >= diskWatch.snapshotRetryAt
+        guard snapshots.writers.isEmpty, !isStopping, now.boot >= diskWatch.snapshotRetryAt
         else { return }
         let pinning = journal.groupsToSnapshot
         var longest: (index: ShardIndex, byteCount: Int)?
@@ -30,12 +30,42 @@ extension Replicas {
                 isWanted || pinning.contains(group)
                     || isLogTooLong(byteCount, of: index, using: services), maySnapshot(index),
                 !isNeededByChild(index, using: services),
-                !isReceivingLongRequest(index, now: now.boot)
+                !isReceivingLongRequest(index, now: now.boot),
+                !copies.pins.isPrepared(group, now: now.boot) || shards[index].view.lacksRoom
             else { continue }
             let weight = isWanted ? Int.max : byteCount
             if weight > longest?.byteCount ?? -1 { longest = (index, weight) }
         }
         if let longest { beginSnapshot(of: longest.index, using: &services) }
+    }
+
+    /// Postpones other scans of the shard, and returns whether those in progress have ended.
+    package mutating func prepareToPin(
+        _ index: ShardIndex, now: Moment, using services: borrowing LoopServices
+    ) -> Bool {
+        copies.pins.prepare(shards[index].group, now: now.boot)
+        return !snapshots.writers.groups.contains(shards[index].group)
+            && shards[index].check.digest == nil && !isNeededByChild(index, using: services)
+    }
+
+    /// Begins a snapshot of the applied state beside those of other shards, and keeps its file until it has been read.
+    ///
+    /// - Returns: `false` if it can't begin now.
+    package mutating func pinSnapshot(
+        of index: ShardIndex, for owner: Int64, now: Moment, using services: inout LoopServices
+    ) -> Bool {
+        let (group, seen) = (shards[index].group, lastSeenIndex(of: index))
+        var stored = shards[index].storedSnapshot
+        if stored?.metadata.index != seen { stored = nil }
+        if stored == nil, !snapshots.writers.willFinish(group, seen) {
+            guard prepareToPin(index, now: now, using: services), maySnapshot(index), !isStopping,
+                !isReceivingLongRequest(index, now: now.boot)
+            else { return false }
+            beginSnapshot(of: index, using: &services)
+        }
+        copies.pins.add(group, seen, stored: stored, owner: owner, now: now.boot)
+        journal.hold(copies.pins.files, into: &diskRequests)
+        return true
     }
 
     private func isLogTooLong(
@@ -86,7 +116,7 @@ extension Replicas {
             configuration: shards[index].appliedConfiguration,
             stamp: services.settings.fault == .snapshotWithoutClock ? 0 : shards[index].appliedStamp
         )
-        snapshots.writer.begin(
+        snapshots.writers.begin(
             metadata, of: group, shards[index].ownedMachine, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
     }
@@ -94,18 +124,18 @@ extension Replicas {
     // MARK: Writing
 
     /// Whether ``continueSnapshot(using:)`` has something to do.
-    var canContinueSnapshot: Bool {
-        guard let group = snapshots.writer.group, let index = shardIndexes[group] else {
-            return false
-        }
-        return scannableMachine(of: index) != nil && !isStopping && snapshots.writer.canContinue
+    var canContinueSnapshot: Bool { !snapshots.writers.isEmpty && groupToScan != nil }
+
+    private var groupToScan: GroupID? {
+        guard !isStopping else { return nil }
+        return snapshots.writers.next { shardIndexes[$0].flatMap { scannableMachine(of: $0) } }
     }
 
     mutating func continueSnapshot(using services: inout LoopServices) {
-        guard canContinueSnapshot, let group = snapshots.writer.group,
-            let index = shardIndexes[group], let machine = scannableMachine(of: index)
+        guard let group = groupToScan, let index = shardIndexes[group],
+            let machine = scannableMachine(of: index)
         else { return }
-        snapshots.writer.writeSlice(of: machine, into: &snapshotEffects)
+        snapshots.writers.update(group) { $0.writeSlice(of: machine, into: &snapshotEffects) }
         handleSnapshotEffects(using: &services)
     }
 
@@ -118,9 +148,11 @@ extension Replicas {
     private mutating func snapshotTaken(
         _ group: GroupID, _ snapshotIndex: LogIndex, now: Moment, using services: inout LoopServices
     ) {
-        guard let index = shardIndexes[group],
-            let done = snapshots.writer.finish(group, snapshotIndex)
-        else { return }
+        guard let index = shardIndexes[group] else { return }
+        var done: StoredSnapshot?
+        snapshots.writers.update(group) { done = $0.finish(group, snapshotIndex) }
+        guard let done else { return }
+        copies.pins.noteStored(done, of: group)
         snapshots.reserve.forgetSize()
         diskWatch.isSnapshotRefused = false
         services.statistics.snapshotsTaken += 1
@@ -147,11 +179,11 @@ extension Replicas {
 
     /// Keeps as much room as the next snapshot of every replica may take. Each replaces its predecessor before the next one begins.
     mutating func keepSnapshotReserve(now: Moment, using services: inout LoopServices) {
-        let isWriting = snapshots.writer.group != nil || !snapshots.receiver.groups.isEmpty
+        let isWriting = !snapshots.writers.isEmpty || !snapshots.receiver.groups.isEmpty
         guard journal.isOpen, !isStopping,
             snapshots.reserve.isDue(isWriting: isWriting, now: now.boot)
         else { return }
-        var (largest, growth, written) = (0, 0, snapshots.writer.writtenByteCount)
+        var (largest, growth, written) = (0, 0, snapshots.writers.writtenByteCount)
         for index in shards.indices where !shards[index].isRetired {
             let stored = shards[index].storedSnapshot?.byteCount ?? 0
             largest = max(largest, stored)
@@ -227,12 +259,14 @@ extension Replicas {
                     milliseconds: snapshotRetryMilliseconds)
                 saves.noteFullDisk()
                 dropCopies(using: &services)
+                dropPins(needsSpace: true, now: now)
                 snapshots.refused(file.group, file.index, into: &snapshotEffects)
             }
             return
         case .reserved(let byteCount):
             if snapshots.reserve.changed(to: byteCount, now: now.boot) {
                 journal.giveBackSpares(into: &diskRequests)
+                dropPins(needsSpace: true, now: now)
             }
         case .bytes(let read): bytes = read
         case .done: break
@@ -244,7 +278,8 @@ extension Replicas {
         case .loadedChunk(let number, let byteCount):
             snapshots.loader.chunkRead(bytes, expecting: byteCount, of: number)
             mayHaveBackgroundWork = true
-        case .ownBlock(let group, let index): snapshots.writer.blockWritten(group, index)
+        case .ownBlock(let group, let index):
+            snapshots.writers.update(group) { $0.blockWritten(group, index) }
         case .ownFile(let group, let index): snapshotTaken(group, index, now: now, using: &services)
         case .receivedChunk(let group, let index, let byteCount):
             snapshots.receiver.chunkWritten(

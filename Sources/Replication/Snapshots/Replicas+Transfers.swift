@@ -203,7 +203,7 @@ extension Replicas {
         }
         store(received.snapshot, of: index)
         services.statistics.snapshotsInstalled += 1
-        snapshots.writer.stateReplaced(of: group, into: &snapshotEffects)
+        snapshots.writers.update(group) { $0.stateReplaced(of: group, into: &snapshotEffects) }
         snapshots.loader.cancel(group, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
         abandonStateCheck(of: index)

@@ -50,12 +50,10 @@ package struct ShardHead: ~Copyable {
 
     static let spreadRulesMark: UInt8 = 2
 
-    package static func summary(
+    package static func scripts(
         in bytes: [UInt8], at block: Range<Int>, level: UInt16
-    ) throws(DecodingFailure) -> (scripts: ScriptStore, spreadPrefixes: [String]) {
-        let head = try ShardHead(bytes, in: block, level: level)
-        let prefixes = head.spreadRules.prefixes
-        return (head.scripts, prefixes)
+    ) throws(DecodingFailure) -> ScriptStore {
+        try ShardHead(bytes, in: block, level: level).scripts
     }
 
     fileprivate init(_ bytes: [UInt8], in block: Range<Int>, level: UInt16) throws(DecodingFailure)
