@@ -64,6 +64,10 @@ extension Replicas {
         guard raft.configuration.members.allSatisfy({ $0.replica.rawValue < nextReplica }) else {
             return nil
         }
+        // Metadata that has lost entries can give a voter's ID to another node. No configuration can hold both.
+        let voters = raft.configuration.voters
+        guard target.allSatisfy({ voters.contains($0) || !raft.configuration.hasVote($0.replica) })
+        else { return nil }
         let next = configuration(after: raft, toward: target, now: now, using: &services)
         return next == raft.configuration ? nil : next
     }

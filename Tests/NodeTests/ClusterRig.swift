@@ -273,6 +273,8 @@ final class ClusterRig {
             ? nil : core(node, hosting: group).core.stateHash(of: GroupID(group))
     }
 
+    func metadata(_ node: Int) -> DirectoryState { core(node).core.services.cluster.directory }
+
     func counters(_ node: Int) -> LoopStatistics { core(node).core.counters }
 
     /// What the loops of a node are still asked to do for commands that concern all its shards.

@@ -137,6 +137,22 @@ import Topology
         #expect(rig.quarantines(2) == [original])
     }
 
+    @Test("a leader survives a plan that reuses a voter's ID, as after a forced recovery")
+    func reusedID() throws {
+        let rig = try ClusterRig(count: 5, spareCount: 2)
+        var recovered = rig.metadata(0)
+        let leaving = try #require(rig.inspect(2)?.replica)
+        try Self.move(from: 2, in: rig, to: 3)
+        rig.advance(milliseconds: 2000)
+        let moved = try #require(rig.inspect(0)?.configuration)
+        _ = recovered.apply(.moveReplica(GroupID(1), leaving: leaving, to: ClusterRig.nodeID(4)))
+        rig.tell(0, .directory(recovered))
+        let reused = try #require(
+            rig.metadata(0).shards[GroupID(1)]?.replica(on: ClusterRig.nodeID(4)))
+        rig.advance(milliseconds: 500)
+        #expect(moved.hasVote(reused) && rig.inspect(0)?.configuration == moved)
+    }
+
     @Test("a replica that a leader talks to is not dropped")
     func heardReplica() throws {
         let rig = try ClusterRig()
