@@ -16,7 +16,7 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     /// A page of the keys that have yet to move.
     case scan
 
-    package var name: String { "loan-\(rawValue)" }
+    package var name: String { "LOAN-\(rawValue.uppercased())" }
 
     package static let rows: [Command] = allCases.map { step in
         Command(
