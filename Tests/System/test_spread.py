@@ -38,7 +38,7 @@ def rules(nodes, number=1):
 
 
 def spread(nodes, *words, **options):
-    said = martlet("spread", connect(nodes), *words, **options)
+    said = martlet("spread", connect(nodes), "--quiet", *words, **options)
     wait_until(lambda: len({rules(nodes, number + 1) for number in range(nodes.count)}) == 1, 30, "all nodes have the rules")
     return said
 
@@ -134,19 +134,15 @@ def test_atomic_requests_within_one_slot(client):
 
 
 @pytest.mark.parametrize("words", [
-    ("RENAME", "home", "cache:1"), ("MSETNX", "cache:2", "x", "cache:3", "x"), ("BLPOP", "list", "cache:2", "0"),
-    ("SORT", "list", "GET", "cache:*"), ("SORT_RO", "list", "BY", "*"), ("WATCH", "home", "cache:1"),
-    ("EVAL", "redis.call('del', 'home') return redis.pcall('get', 'cache:1')", "0"),
-    ("EVAL", "redis.call('del', 'home') for i = 1, 3e6 do end pcall(redis.call, 'del', 'cache:1')", "0"),
-    ("EVAL", "redis.call('del', KEYS[1]) return redis.call('get', 'home')", "1", "cache:1"),
-    ("EVAL_RO", "return redis.call('hscan', 'cache:1', 0)", "0"),
+    ("BLPOP", "list", "cache:2", "0"), ("SORT", "list", "GET", "cache:*"), ("SORT_RO", "list", "BY", "*"),
+    ("EVAL", "redis.call('del', 'home', 'cache:1') return redis.pcall('keys', 'c*')", "0"),
     *(("EVAL", f"return redis.call({call})", "0") for call in ("'keys', '*'", "'scan', 0", "'dbsize'", "'flushdb'"))])
-def test_an_atomic_request_across_slots_changes_nothing(nodes, client, words):
+def test_a_request_that_no_loan_can_serve_names_the_rule(nodes, client, words):
     client.mset({"home": "h", "cache:1": "c"})
     client.rpush("list", 1)
     with raw(nodes, 2) as connection:
         reply = connection.run(*words)
-    assert reply.startswith(b"-CROSSSLOT") and b"martlet spread" in reply
+    assert reply.startswith(b"-CROSSSLOT") and b"martlet spread --remove 'cache:'" in reply
     assert contents(client) == {"home": "h", "cache:1": "c", "list": None}
 
 
@@ -176,20 +172,17 @@ def test_notifications_and_tracking(nodes, client):
     client.config_set("notify-keyspace-events", "")
 
 
-def test_a_rule_changes_only_without_keys(nodes, client):
-    client.mset(KEYS | {f"filler:{number}": "" for number in range(9000)} | {"last": ""})
-    client.execute_command("CACHE.FETCH leased 600000")
+def test_a_mistake_changes_no_rule(nodes, client):
     before = rules(nodes)
-    assert "'leased' exists" in spread(nodes, "--add", "leased", succeeds=False)
-    for words, complaint in ((("--add", "last"), "'last' exists"), (("--remove", "cache:"), "exists"), (("--add", "new:*"), "without '*'"),
+    for words, complaint in ((("--cancel",), "nothing to cancel"), (("--cancel", "--add", "a"), "combined"), (("--add", "new:*"), "without '*'"),
                              (("--add", ""), "not a prefix"), (("--remove", "cahce:"), "no rule"), (("--add", "x" * 1000), "exceed")):
         assert complaint in spread(nodes, *words, succeeds=False)
     assert rules(nodes) == before
     with pytest.raises(redis.ResponseError, match="changed meanwhile"):
-        client.execute_command("SPREAD.SET", "2 0 =home:")
+        client.execute_command("SPREAD.SET", f"{int(before.split()[0]) + 1} 0 =home:")
 
 
-def test_requests_that_were_routed_before_a_rule_fail(nodes, client):
+def test_requests_that_were_routed_before_a_rule_follow_their_keys(nodes, client):
     with raw(nodes) as queued, raw(nodes, 2) as watching, raw(nodes, 3) as popping, raw(nodes) as reading, raw(nodes) as tracked:
         for words in (("MULTI",), ("SET", "home", "1"), ("SET", "new:1", "1")):
             queued.run(*words)
@@ -202,29 +195,18 @@ def test_requests_that_were_routed_before_a_rule_fail(nodes, client):
         wait_until(lambda: sum("b" in row["flags"] for row in client.client_list()) == 2, 30, "both are blocked")
         spread(nodes, "--add", "new:")
         client.set("new:2", "changed")
-        for reply in (queued.run("EXEC"), watching.run("EXEC"), popping.reply(), reading.reply()):
-            assert reply.startswith(b"-TRYAGAIN")
-        assert b"invalidate" in tracked.reply()
-        assert contents(client) == {"new:2": "changed"}
+        client.rpush("new:list", "element")
+        client.xadd("new:stream", {"field": 1})
+        assert queued.run("EXEC") == b"*2\r\n+OK\r\n+OK\r\n" and watching.run("EXEC") == b"*-1\r\n"
+        assert b"element" in popping.reply() and b"field" in reading.reply() and b"invalidate" in tracked.reply()
+        assert contents(client) == {"home": "1", "new:1": "1", "new:2": "changed", "new:stream": None}
         client.flushdb()
         queued.run("MULTI")
         queued.run("SET", "new:1", "1")
         assert "(none)" in spread(nodes, "--remove", "new:", "--remove", "cache:")
-        assert queued.run("EXEC").startswith(b"-TRYAGAIN")
-    assert client.eval("return redis.call('dbsize')", 0) == 0
+        assert queued.run("EXEC") == b"*1\r\n+OK\r\n"
+    assert client.eval("return redis.call('dbsize')", 0) == 1
     spread(nodes, "--add", "cache:")
-
-
-def test_an_interrupted_change_is_reported_and_can_be_cancelled(nodes, client):
-    version, rest = rules(nodes).split(" ", 1)
-    client.execute_command("SPREAD.SET", f"{int(version) + 1} {rest} +new:")
-    with raw(nodes) as connection:
-        wait_until(lambda: b"is being changed" in connection.run("GET", "new:1"), 30, "the prefix is fenced")
-        assert b"is being changed" in connection.run("SET", "new:1", "1")
-    client.mset(KEYS)
-    assert "unfinished change to: cache: new:" in spread(nodes)
-    assert spread(nodes, "--remove", "new:") == "spread prefixes: cache:\n"
-    assert client.set("new:1", "1") and contents(client) == KEYS | {"new:1": "1"}
 
 
 def test_backup_export_and_recovery(nodes, client, tmp_path):

@@ -8,16 +8,16 @@ import Topology
     }
 
     @Test(
-        "consecutive versions never serve a key in two slots",
+        "a key changes sides only through a window that moves it there",
         arguments: 1...5 as ClosedRange<UInt64>)
     func ownership(seed: UInt64) throws {
         var (generator, rules) = (SeededGenerator(seed: seed), SpreadRules())
-        for _ in 0..<40 {
+        for _ in 0..<80 {
             let former = rules
             if former.isChanging {
                 rules =
                     generator.below(10) < 7
-                    ? former.committed(lastToken: 7) : former.cancelled()
+                    ? former.advanced(by: 1 + generator.below(9000)) : former.reversed()
             } else {
                 rules = try former.changing(
                     to: (0..<generator.below(4)).map { _ in Self.word(from: "ab+", &generator) })
@@ -26,10 +26,13 @@ import Topology
             #expect(rules.mayFollow(former) && !former.mayFollow(rules))
             for _ in 0..<30 {
                 let key = Array(Self.word(from: "ab+{}", &generator).utf8)
-                let slots = [former, rules].filter { !$0.relocates(key.span) }.map {
-                    $0.slot(of: key.span)
-                }
-                #expect(Set(slots).count == 1, "\(key) under \(former.text) and \(rules.text)")
+                let (before, after) = (
+                    former.placement(of: key.span), rules.placement(of: key.span)
+                )
+                if case .moving = after { continue }
+                #expect(
+                    before.destination == after.destination,
+                    "\(key) under \(former.text) and \(rules.text)")
             }
         }
     }
@@ -38,7 +41,7 @@ import Topology
         "malformed rules are refused",
         arguments: [
             "", "2", "2 0 +a", "1 0 +", "1 0 ?a", "1 0 +a*", "2 0 =b =a", "2 0 =a =a", "2 0 =é",
-            "-2 0",
+            "-2 0", "2 5>5 +a", "2 9>5 +a", "2 0>16385 +a", "2 0<>1 +a",
         ])
     func malformed(text: String) { #expect(SpreadRules(text: text) == nil) }
 }

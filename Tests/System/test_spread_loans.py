@@ -1,0 +1,203 @@
+"""Atomic requests across the shards of database 0, and moves of its keys."""
+import concurrent.futures
+import contextlib
+import itertools
+import random
+import threading
+
+import harness
+import proxies
+import pytest
+import redis
+from harness import wait_until
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+from test_spread import SETTINGS, client_of, configure, connect, key_counts, martlet, raw, spread
+
+NAMES = [f"cache:{number}" for number in range(8)]
+TRANSFER = "redis.call('decr', ARGV[1]) return redis.call('incr', ARGV[2])"
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3, (*SETTINGS, "node.loops=2")) as nodes:
+        spread(nodes, "--add", "cache:")
+        yield nodes
+
+
+@pytest.fixture
+def client(nodes):
+    client = client_of(nodes)
+    client.flushdb()
+    return client
+
+
+@contextlib.contextmanager
+def load(work, count):
+    """Calls work(number) again and again in each of so many threads, and at least once."""
+    stop = threading.Event()
+
+    def repeat(number):
+        work(number)
+        while not stop.is_set():
+            work(number)
+
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        futures = [pool.submit(repeat, number) for number in range(count)]
+        try:
+            yield
+        finally:
+            stop.set()
+        for future in futures:
+            future.result()
+
+
+def random_request(draw):
+    a, b, c = (draw.choice([*NAMES, "home:1", "home:2"]) for _ in range(3))
+    value = str(draw.randrange(5))
+    return draw.choice([
+        ("SET", a, value), ("INCR", a), ("RPUSH", a, value), ("ZADD", a, value, value), ("HSET", a, value, value), ("DEL", a, b), ("MGET", a, b),
+        ("RENAME", a, b), ("COPY", a, b, "REPLACE"), ("MSETNX", a, value, b, value), ("LMOVE", a, b, "LEFT", "RIGHT"), ("LRANGE", a, "0", "-1"),
+        ("ZUNIONSTORE", a, "2", b, c), ("ZUNION", "2", a, b), ("EXPIRE", a, "9999"), ("PERSIST", a), ("TYPE", a),
+        ("EVAL", "redis.call('del', KEYS[1]) return redis.call('copy', ARGV[1], ARGV[2] .. 'x', 'replace')", "1", a, b, c),
+        ("EVAL", "redis.call('set', ARGV[1], 1) for i = 1, 3e5 do end return redis.call('del', ARGV[2] .. 'x')", "0", a, b)])
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_replies_equal_those_of_a_database_without_rules(nodes, client, number):
+    draw = random.Random(number)
+    with raw(nodes, number) as tested, raw(nodes, number) as whole:
+        whole.run("SELECT", str(number))
+        for _ in range(80):
+            requests = [random_request(draw) for _ in range(draw.randint(1, 4))]
+            for words in [("MULTI",), *requests, ("EXEC",)] if draw.random() < 0.5 else requests:
+                assert tested.run(*words) == whole.run(*words), requests
+        assert tested.run("DBSIZE") == whole.run("DBSIZE")
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+@pytest.mark.parametrize("log", ["log", "cache:log"])
+def test_a_pipeline_keeps_its_order_around_undeclared_keys(nodes, client, number, log):
+    pipeline = client_of(nodes, number).pipeline(transaction=False)
+    for name in NAMES:
+        pipeline.eval("redis.call('incr', ARGV[1]) return redis.call('incr', KEYS[1])", 1, log, name)
+        pipeline.eval("return redis.call('incr', KEYS[1])", 1, log).incr(log).get(name)
+        pipeline.eval_ro("return redis.call('get', ARGV[1]) + redis.call('get', KEYS[1])", 1, log, name)
+    assert pipeline.execute() == [reply for n in range(0, 24, 3) for reply in (n + 1, n + 2, n + 3, "1", n + 4)]
+
+
+def test_a_script_finds_thousands_of_keys_in_a_few_runs(client):
+    """One run per key would exceed the limit of runs."""
+    client.mset({f"cache:{number}": number for number in range(5000)})
+    assert client.eval("local sum = 0 for i = 0, 4999 do sum = sum + redis.call('getdel', 'cache:' .. i) end return sum", 0) == sum(range(5000))
+    assert client.dbsize() == 0
+
+
+def test_a_script_can_search_the_keys_without_a_rule(client):
+    client.mset({"limits:1": 1, "cache:1": 1})
+    assert client.eval("return redis.call('keys', 'limits:*')", 0) == ["limits:1"]
+
+
+def test_watch_sees_the_changes_of_every_shard(client):
+    client.mset(dict.fromkeys([*NAMES, "home"], 1))
+    for changed in [None, "home", "cache:absent", *NAMES]:
+        with client.pipeline() as pipeline:
+            pipeline.watch(*NAMES[:4], "home", "cache:absent")
+            for name in NAMES[4:]:
+                pipeline.watch(name)
+            assert client.pipeline().mget(NAMES).execute() == [["1"] * 8]
+            if changed:
+                client.set(changed, 1)
+            pipeline.multi()
+            with pytest.raises(redis.WatchError) if changed else contextlib.nullcontext():
+                pipeline.incr("runs").execute()
+    assert client.get("runs") == "1"
+
+
+def test_a_transaction_wakes_clients_on_other_shards(nodes, client):
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        popped = [pool.submit(client_of(nodes, 2).blpop, name, 50) for name in NAMES]
+        wait_until(lambda: sum("b" in row["flags"] for row in client.client_list()) == 8, 30, "all are blocked")
+        pipeline = client.pipeline()
+        for name in NAMES:
+            pipeline.rpush(name, "x")
+        pipeline.execute()
+        assert [future.result()[0] for future in popped] == NAMES
+
+
+def test_large_values_travel_in_pages(client):
+    values = {name: name * 150_000 for name in NAMES}
+    client.pipeline().mset(values).execute()
+    assert client.pipeline().mget(NAMES).execute() == [list(values.values())] == [client.mget(NAMES)]
+
+
+def test_a_transaction_respects_the_quota_of_other_shards(nodes, client):
+    configure(nodes, "maxmemory-databases", "0:noeviction:4mb")
+    try:
+        with pytest.raises(redis.ResponseError, match="quota|maxmemory"):
+            for number in range(100):
+                client.pipeline().set("home", 1).set(f"cache:{{a}}{number}", "x" * 100_000).execute()
+        assert client.pipeline().delete(*client.keys()).execute() == [number + 1]
+    finally:
+        configure(nodes, "maxmemory-databases", "")
+
+
+def test_every_type_moves_in_both_directions(nodes, client):
+    for number in range(12):
+        for line in ("SET {}s v EX 9999", "HSET {}h a 1 b 2", "HEXPIRE {}h 9999 FIELDS 1 a", "RPUSH {}l" + " x" * 300, "SADD {}set 1 a",
+                     "ZADD {}z 1 a", "STREAM.SET {}q GROUP g MAXDELIVER 1", "XADD {}q 1 a 1", "XADD {{{}q}}:dead 1 a 1", "LOCK.ACQUIRE {}lock me PX 999999"):
+            client.execute_command(*line.format(f"new:{number}").split())
+
+    def state():
+        reads = ("GET {}s", "HGETALL {}h", "LLEN {}l", "SMEMBERS {}set", "ZSCORE {}z a", "XINFO GROUPS {}q", "XLEN {{{}q}}:dead", "TYPE {}lock")
+        return ([client.execute_command(*line.format(f"new:{number}").split()) for number in range(12) for line in reads],
+                {key: client.ttl(key) > 0 for key in client.keys()})
+
+    before, others = state(), key_counts(nodes)
+    spread(nodes, "--add", "new:")
+    assert state() == before
+    wait_until(lambda: key_counts(nodes) != others and min(key_counts(nodes)) > 0, 30, "every shard has keys")
+    spread(nodes, "--remove", "new:")
+    assert state() == before
+    wait_until(lambda: key_counts(nodes)[1:] == [0, 0, 0], 30, "only the home shard has keys")
+
+
+def test_a_move_waits_for_memory_and_can_be_cancelled(nodes, client):
+    values = {f"new:{{a}}{number}": "x" * 50_000 for number in range(36)} | {f"new:{number}": "y" for number in range(100)}
+    client.mset(values)
+    configure(nodes, "maxmemory-databases", "0:noeviction:5mb")
+    try:
+        assert "moving: " in martlet("spread", connect(nodes), "--add", "new:", "--detach")
+        wait_until(lambda: "waiting (OOM" in martlet("spread", connect(nodes)), 60, "the move reports its obstacle")
+        assert "another move" in martlet("spread", connect(nodes), "--add", "other:", succeeds=False)
+        assert client.blpop("new:{a}list", 0.1) is None
+        assert spread(nodes, "--cancel") == "spread prefixes: cache:\n"
+    finally:
+        configure(nodes, "maxmemory-databases", "")
+    assert client.mget(values) == list(values.values()) and client.dbsize() == len(values)
+
+
+def test_transfers_stay_atomic_through_moves_and_crashes():
+    accounts = [f"{prefix}:{number}" for prefix in ("bank", "bank", "home") for number in range(20)]
+    ballast = {f"bank:ballast:{number}": str(number) for number in range(5000)}
+    with harness.cluster(3, (*SETTINGS[1:], "raft.election-timeout=1s")) as nodes, proxies.running(nodes, "proxy.timeout=60s") as proxy:
+        clients = [redis.Redis(port=proxy.port, decode_responses=True, socket_timeout=120, retry=Retry(NoBackoff(), 0)) for _ in range(50)]
+        clients[0].mset(dict.fromkeys(accounts, 0) | ballast)
+        counts = [itertools.count(1) for _ in clients]
+
+        def work(number):
+            client, (source, target), own = clients[number], random.sample(accounts, 2), f"bank:count:{number}"
+            assert client.pipeline().decr(source).incr(target).incr(own).execute()[2] == next(counts[number])
+            assert client.incr(own) == next(counts[number])
+            client.eval(TRANSFER, 1, source, source, target)
+            assert sum(map(int, client.pipeline().mget(set(accounts)).execute()[0])) == 0
+
+        with load(work, 50):
+            for number, option in ((1, "--add"), (2, "--remove"), (3, "--add")):
+                martlet("spread", connect(nodes), option, "bank:", "--detach")
+                wait_until(lambda: "moving: 0 %" not in martlet("spread", connect(nodes)), 60, "keys have moved")
+                nodes.kill(number)
+                nodes.restart(number)
+                nodes.wait_ready(60)
+                wait_until(lambda: "moving" not in martlet("spread", connect(nodes)), 120, "the move is done")
+        assert clients[0].mget(ballast) == list(ballast.values()) and clients[0].dbsize() == len(ballast) + 90
