@@ -174,9 +174,12 @@ struct EntryTable {
 
     /// Calls `visit` once with each entry whose hash is in the range.
     func forEach(ofHashes hashes: ClosedRange<UInt64>, secret: UInt64, _ visit: (Entry) -> Void) {
-        guard let block else { return }
-        _ = Self.visit(hashes, of: block, secret: secret, visit)
-        if let older = block.older { _ = Self.visit(hashes, of: older, secret: secret, visit) }
+        var next: UInt64? = hashes.lowerBound
+        while let start = next, start <= hashes.upperBound {
+            next = scan(from: start, limit: 16, secret: secret) {
+                if $0.hash(secret: secret) <= hashes.upperBound { visit($0) }
+            }
+        }
     }
 
     /// Visits entries in ranges of their hashes, from `start` on.

@@ -243,8 +243,7 @@ struct KeyLoanExecution {
         }
     }
 
-    /// Visits the table in segments of about 256 keys. In hash order, the keys would crowd one end of their destination's table, so
-    /// the segments' numbers are bit-reversed. A cursor has the count of bits in its upper half.
+    /// Visits the table in segments of about 256 keys. A cursor has the count of bits in its upper half, and the segment below.
     private func scan(_ context: inout ExecutionContext) throws(CommandError) -> KeyListing {
         guard machine.spreadRules.version == loan.rulesVersion,
             loan.number > 0 || machine.ledger.isEmpty
@@ -261,10 +260,10 @@ struct KeyLoanExecution {
                 : Int.bitWidth - (database.keyspace.keyCount / 256).leadingZeroBitCount)
         var listing = KeyListing()
         listing.lastSlot = slots.lastSlot(ofRangeWith: slot).rawValue
-        var ordinal = Int(loan.number & 0xFFFF_FFFF)
-        let end = min(1 << bits, ordinal + 128)
-        while ordinal < end, listing.items.count < 1024 {
-            let segment = (0..<bits).reduce(0) { $0 << 1 | (ordinal >> $1) & 1 }
+        var segment = Int(loan.number & 0xFFFF_FFFF)
+        let end = min(1 << bits, segment + 128)
+        while segment < end, listing.items.count < 1024 {
+
             database.keyspace.forEachEntry(inSegment: segment, bits: bits) { key in
                 let placement = rules.placement(of: key)
                 return if case .moving = placement { !slots.serves(placement.destination) } else {
@@ -278,10 +277,10 @@ struct KeyLoanExecution {
                     listing.items.append((member, member == name ? UInt64(byteCount) : 0))
                 }
             }
-            ordinal += 1
+            segment += 1
             context.report.work += 256 * 64
         }
-        listing.head = ordinal < 1 << bits ? UInt64(bits << 32 | ordinal) : 0
+        listing.head = segment < 1 << bits ? UInt64(bits << 32 | segment) : 0
         return listing
     }
 
