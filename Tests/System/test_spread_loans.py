@@ -93,6 +93,13 @@ def test_a_script_finds_thousands_of_keys_in_a_few_runs(client):
     assert client.dbsize() == 0
 
 
+def test_a_transaction_reveals_the_keys_of_all_its_scripts_at_once(client):
+    pipeline = client.pipeline().incr("runs")
+    for number in range(400):
+        pipeline.eval("return redis.call('incr', KEYS[1] .. ':window')", 1, f"cache:{number}")
+    assert pipeline.execute() == [1] * 401
+
+
 def test_a_script_can_search_the_keys_without_a_rule(client):
     client.mset({"limits:1": 1, "cache:1": 1})
     assert client.eval("return redis.call('keys', 'limits:*')", 0) == ["limits:1"]

@@ -139,7 +139,7 @@ struct KeyGate {
         var ownership = KeyOwnership(
             request, row: row, at: location.slot, on: machine, changing: changing, services.executor
         )
-        if machine.isHome,
+        if machine.isHome, terms.kind != .chained,
             let lesson = chains.lesson(of: session, fingerprint: fingerprint, now: now)
         {
             guard lesson.runCount < RequestChains.runLimit else {

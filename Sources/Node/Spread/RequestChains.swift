@@ -22,6 +22,8 @@ struct RequestChains {
         let keys: [[UInt8]]
         let runCount: Int
         var usedAt: Instant
+        /// Whether its request was admitted, so that an equal one is a new request.
+        var isSpent = false
     }
 
     /// A script that follows a linked list reveals one key per run.
@@ -72,17 +74,19 @@ struct RequestChains {
                 $0.sequence == ticket.sequence
             })?.value
         else { return }
-        let runCount =
-            lessons[session].flatMap { $0.fingerprint == fingerprint ? $0.runCount : nil } ?? 0
+        let earlier = lessons[session].flatMap { $0.fingerprint == fingerprint ? $0 : nil }
+        var all = NameTable<Void>()
+        for key in (earlier?.keys ?? []) + keys { all.insert(key.span, ()) }
         lessons[session] = Lesson(
-            fingerprint: fingerprint, keys: keys, runCount: runCount + 1, usedAt: now)
+            fingerprint: fingerprint, keys: all.items.map(\.name),
+            runCount: (earlier?.runCount ?? 0) + 1, usedAt: now)
     }
 
     /// What the earlier runs of a request have revealed, and how many there were.
     mutating func lesson(of session: SessionIndex, fingerprint: UInt64, now: Instant) -> (
         keys: [[UInt8]], runCount: Int
     )? {
-        guard let lesson = lessons[session], lesson.fingerprint == fingerprint, !lesson.keys.isEmpty
+        guard let lesson = lessons[session], lesson.fingerprint == fingerprint, !lesson.isSpent
         else {
             lessons[session] = nil
             return nil
@@ -91,12 +95,8 @@ struct RequestChains {
         return (lesson.keys, lesson.runCount)
     }
 
-    /// The request was admitted or refused. Only its count of runs remains, in case of another detour.
-    mutating func spendLesson(of session: SessionIndex) {
-        lessons[session] = lessons[session].map {
-            Lesson(fingerprint: $0.fingerprint, keys: [], runCount: $0.runCount, usedAt: $0.usedAt)
-        }
-    }
+    /// The request was admitted or refused. Another detour would continue its lesson.
+    mutating func spendLesson(of session: SessionIndex) { lessons[session]?.isSpent = true }
 
     mutating func removeOld(now: Instant, isOpen: (SessionReference) -> Bool) {
         lessons.removeAll { now.milliseconds(since: $1.usedAt) >= Self.lessonMilliseconds }

@@ -316,7 +316,11 @@ extension ExecutionServices where Self: ~Copyable {
     private mutating func endsEarly(
         on machine: StateMachine, replyStart: Int, _ context: inout ExecutionContext
     ) -> Bool {
-        guard context.report.wait != nil || machine.transactionUndo?.hasAbortedScript == true else {
+        guard
+            context.report.wait != nil
+                || machine.transactionUndo?.hasAbortedScript == true
+                    && machine.discovery.miss == nil
+        else {
             return false
         }
         let cause = [UInt8](copying: writer.buffer.span.extracting(writer.replyStart...))

@@ -73,7 +73,9 @@ extension CommandExecutor {
             resume(&script)
         } else {
             script.time = time(ofRead: isRead, on: machine, context)
-            if machine.checksOwnership { machine.discovery = KeyDiscovery() }
+            if machine.checksOwnership, machine.transactionUndo == nil {
+                machine.discovery = KeyDiscovery()
+            }
         }
         if !isResumed, script.canRollBack {
             // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
@@ -233,12 +235,14 @@ extension CommandExecutor {
         machine.lastToken = miss.lastToken
         // The other replicas skip this script, and run the rest of the transaction.
         if !miss.isReplicated, machine.transactionUndo != nil {
+            machine.discovery.forgetMiss()
             throw CommandError(
                 "CROSSSLOT in a transaction that writes, a read-only script must declare its keys in KEYS (see martlet spread)"
             )
         }
         reply.dropReply()
-        context.report.wait = .detour
+        // The rest of a transaction runs too, to reveal the keys of its other scripts.
+        if machine.transactionUndo == nil { context.report.wait = .detour } else { reply.null() }
     }
 
     /// Suspends a request whose script was rolled back at its allowance.
@@ -255,6 +259,7 @@ extension CommandExecutor {
     ) -> CommandError {
         context.report.isSuspended = false
         lua.messages.removeAll()
+        if machine.discovery.miss?.isReplicated == false { machine.discovery.forgetMiss() }
         end(script, isAborted: false, on: machine, &context)
         return .lostRead
     }

@@ -2,7 +2,7 @@ import Commands
 import Primitives
 import RESP
 
-/// Collects the keys that the running script needs from other shards.
+/// Collects the keys that the running script, or the scripts of a transaction, need from other shards.
 ///
 /// From its first missing key on, the script is certain to be rolled back, and continues only to reveal more keys. Replicas needn't agree
 /// on how far it gets.
@@ -45,6 +45,8 @@ package struct KeyDiscovery {
         repetitionCount = used.count > before ? 0 : repetitionCount + 1
         return standIns[row] ?? (isWrite ? Array(":1\r\n".utf8) : nil)
     }
+
+    mutating func forgetMiss() { miss = nil }
 
     mutating func keep(_ reply: borrowing ReplyWriter, row: Int) {
         awaitsReply = false

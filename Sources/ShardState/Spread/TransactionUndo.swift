@@ -14,6 +14,7 @@ extension CommandExecutor {
     package func beginTransactionUndo(
         on machine: StateMachine, _ context: borrowing ExecutionContext
     ) {
+        machine.discovery = KeyDiscovery()
         machine.transactionUndo = TransactionUndo(
             checkpoint: (machine.loggedMessages.count, machine.heldNotifications.eventCount),
             before: (context.madeByteCount, context.storedByteCount))
@@ -27,6 +28,9 @@ extension CommandExecutor {
         guard !context.report.isSuspended || continuation.awaitsGrant,
             let undo = machine.transactionUndo.take()
         else { return }
+        if let miss = machine.discovery.miss {
+            (context.report.wait, machine.lastToken) = (.detour, miss.lastToken)
+        }
         if undo.hasAbortedScript || context.report.isSuspended || context.report.wait != nil {
             machine.rollBack(to: undo.checkpoint, in: context.database)
             context.resetGrowth(made: undo.before.made, stored: undo.before.stored)
