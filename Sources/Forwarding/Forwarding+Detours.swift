@@ -21,6 +21,7 @@ extension Forwarding {
         using services: inout LoopServices
     ) -> Bool {
         let hasDetour = exchange(&clients[session].channels[channel].hasDetour, with: false)
+        if hasDetour { clients[session].resendLimit = 2 }
         for index in refused
         where clients[session].requests[index].location.database == SpreadRules.database {
             let record = clients[session].requests[index]
@@ -55,6 +56,18 @@ extension Forwarding {
             move(index, of: session, to: slot, using: &services)
         }
         return true
+    }
+
+    /// The refused requests to resend now. Each script of a pipeline may take a detour, and resending all the rest every time
+    /// would take quadratic time.
+    mutating func pace(_ refused: [Int], of session: SessionIndex, now: Moment) -> ArraySlice<Int> {
+        let limit = Int(exchange(&clients[session].resendLimit, with: 0))
+        guard limit > 0, limit < refused.count else { return refused[...] }
+        clients[session].resendLimit = Int32(2 * limit)
+        for index in refused[limit...] {
+            clients[session].requests.restartWait(at: index, now: now.boot)
+        }
+        return refused[..<limit]
     }
 
     private mutating func move(

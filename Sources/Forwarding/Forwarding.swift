@@ -17,6 +17,8 @@ package struct Forwarding: ~Copyable {
     struct Client {
         var requests = UnansweredRequests()
         var channels: [OutgoingChannel] = []
+        /// How many requests are resent at once after a detour; 0 for all.
+        var resendLimit: Int32 = 0
 
         func channel(to group: GroupID) -> Int? {
             channels.firstIndex { $0.group == group }
@@ -544,7 +546,7 @@ package struct Forwarding: ~Copyable {
                 || now.boot.milliseconds(since: first) >= services.settings.unknownMilliseconds,
             !services.stalls.isRecovering(now: now.boot)
         else {
-            return refused.map { clients[session].requests[$0] }
+            return pace(refused, of: session, now: now).map { clients[session].requests[$0] }
         }
         services.statistics.refusals += refused.count
         for record in refused {

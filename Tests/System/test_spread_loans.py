@@ -86,6 +86,13 @@ def test_a_pipeline_keeps_its_order_around_undeclared_keys(nodes, client, number
     assert pipeline.execute() == [reply for n in range(0, 24, 3) for reply in (n + 1, n + 2, n + 3, "1", n + 4)]
 
 
+def test_pipelined_scripts_of_different_shards_keep_their_order(client):
+    pipeline = client.pipeline(transaction=False)
+    for name in NAMES * 3:
+        pipeline.eval("return redis.call('incr', 'home')", 1, name)
+    assert pipeline.execute() == list(range(1, 25))
+
+
 def test_a_script_finds_thousands_of_keys_in_a_few_runs(client):
     """One run per key would exceed the limit of runs."""
     client.mset({f"cache:{number}": number for number in range(5000)})

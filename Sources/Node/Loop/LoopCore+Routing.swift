@@ -545,10 +545,16 @@ extension LoopCore {
     @inline(never)
     mutating func beginRequest(_ row: Int, byRulesAt slot: SlotID, of index: SessionIndex) -> Bool {
         followerReads.noteRequest(to: replicas.shard(of: slot))
-        let isScriptAtOwner =
-            slot != SpreadRules.homeSlot && services.executor.table.rows[row].mayRunScript
-        return services.connections[index].beginRequest(
-            on: isScriptAtOwner ? .scriptAtOwner : SpreadRoute(slot))
+        var route = SpreadRoute(slot)
+        if route == .owner, services.executor.table.rows[row].isBlocking {
+            route = .blockingAtOwner
+        } else if route == .owner,
+            services.executor.table.rows[row].script != nil
+                || row == services.executor.table.row(of: .growing)
+        {
+            route = .script(at: services.cluster.directory.shard(of: slot) ?? .directory)
+        }
+        return services.connections[index].beginRequest(on: route)
     }
 
     /// Where the shard of `slot` is led; `nil` while no leader is known that can be reached.

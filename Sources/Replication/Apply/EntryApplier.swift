@@ -658,6 +658,11 @@ struct EntryApplier {
             services.executor.shardedStream(
                 in: request, row: row, of: machine, in: location.database, now: context.now) == nil
         else { return }
+        if machine.checksOwnership,
+            !services.executor.hasCustody(row, request, on: machine, in: location.database)
+        {
+            return
+        }
         services.executor.prepare(&context, forReadAt: location, isLast: false)
         (context.mayWait, context.inlineWork) = (false, max(context.inlineWork, leastShadowWork))
         let reply = services.beginReply(nil, tag: tag)

@@ -17,11 +17,13 @@ package enum SessionOrigin: Equatable, Sendable {
 }
 
 /// The classes of requests in database 0 that keep their order among each other.
-package enum SpreadRoute: Sendable {
+package enum SpreadRoute: Equatable, Sendable {
     case home
     case owner
-    /// A script or transaction, which may use undeclared keys of any shard.
-    case scriptAtOwner
+    /// A script may use undeclared keys of any shard, and its detour could be overtaken at another owner.
+    case script(at: GroupID)
+    /// An earlier request's detour would wait behind it.
+    case blockingAtOwner
 
     /// That of a request without a script.
     package init(_ slot: SlotID) { self = slot == DatabaseID.whole(0).slot ? .home : .owner }
