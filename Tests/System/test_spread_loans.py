@@ -107,6 +107,13 @@ def test_a_transaction_reveals_the_keys_of_all_its_scripts_at_once(client):
     assert pipeline.execute() == [1] * 401
 
 
+def test_scripts_that_compete_for_the_next_key_all_get_their_turn(nodes, client):
+    clients = [client_of(nodes, number % 3 + 1) for number in range(8)]
+    with load(lambda number: clients[number].eval("redis.call('set', 'cache:' .. redis.call('incr', 'id'), 1)", 0), 8):
+        wait_until(lambda: int(client.get("id") or 0) > 300, 120, "more scripts have run than one may be repeated")
+    assert client.dbsize() == int(client.get("id")) + 1
+
+
 def test_a_script_can_search_the_keys_without_a_rule(client):
     client.mset({"limits:1": 1, "cache:1": 1})
     assert client.eval("return redis.call('keys', 'limits:*')", 0) == ["limits:1"]

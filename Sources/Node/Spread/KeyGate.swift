@@ -16,8 +16,8 @@ struct KeyGate {
     enum Verdict {
         /// ``KeyGate/noteAdmitted(of:on:_:_:)`` must follow, unless the request then has to wait.
         case admit(WriteTerms)
-        /// For the session's own earlier request.
-        case waitForChain
+        /// For a request that goes first, without a timeout.
+        case giveWay
         case wait
         case detour
         case refuse(CommandError)
@@ -41,6 +41,7 @@ struct KeyGate {
 
     /// Paces the detours of a command on all keys while two nodes have different rules.
     private static let misroutedMilliseconds = 50
+    private static let yieldMilliseconds = 15
     /// A wait without a retry for this long has ended.
     private static let lagMilliseconds = 500
 
@@ -49,6 +50,8 @@ struct KeyGate {
     private var note = Note.nothing
     private var waits = SortedMap<SessionIndex, (since: Instant, seenAt: Instant)>()
     private var nextSweepAt = Instant.zero
+    /// By shard: until when no client may begin a long request, because a step waits for the present one.
+    private var longRequestsYieldUntil = SortedMap<ShardIndex, Instant>()
 
     /// Whether a simple request may skip ``verdict(on:_:at:on:for:_:now:_:_:)``.
     @inline(never)
@@ -98,10 +101,11 @@ struct KeyGate {
         _ services: borrowing LoopServices
     ) -> Verdict {
         let (session, command) = (requester.session, services.executor.table.rows[row])
+        let isLong = replicas.isSentInParts(request.bytes.count, to: shard, using: services)
         let isChainable =
             command.kind(onOneShard: true).isWrite && location.database == SpreadRules.database
             && !command.isBlocking
-            && !replicas.isSentInParts(request.bytes.count, to: shard, using: services)
+            && !isLong
         let isBehind =
             replicas.isBehindOwnWrite(session, shard, services)
             || replicas.mustWaitForLongRequest(session, isLong: false, on: shard)
@@ -113,11 +117,18 @@ struct KeyGate {
         } else if let chain = chains.chain(of: session, on: shard) {
             guard chain.mayGrow, isChainable,
                 replicas.shards[shard].open.chainSession == session.rawValue
-            else { return .waitForChain }
+            else { return .giveWay }
             terms.kind = .chained
         }
         guard location.database == SpreadRules.database else { return .admit(terms) }
         guard Self.isCurrent(shard, replicas, services) else { return .wait }
+        if command.loanStep != nil {
+            if replicas.shards[shard].hasLongSpreadRequest {
+                longRequestsYieldUntil[shard] = now.advanced(milliseconds: Self.yieldMilliseconds)
+            }
+        } else if isLong, now < longRequestsYieldUntil[shard] ?? .zero {
+            return .giveWay
+        }
         removeAppliedSteps(replicas)
         let changing = steps.filter { $0.shard == shard }.map(\.keys)
         if let step = command.loanStep {
@@ -147,7 +158,7 @@ struct KeyGate {
             }
             ownership.add(lesson.keys)
         }
-        if ownership.hasForeignKey, !machine.isHome { return isBehind ? .waitForChain : .detour }
+        if ownership.hasForeignKey, !machine.isHome { return isBehind ? .giveWay : .detour }
         if let refusal = ownership.refusal { return .refuse(refusal) }
         if ownership.lacksKeys {
             guard machine.isHome else { return .wait }
@@ -170,11 +181,16 @@ struct KeyGate {
             // Either this shard or the client's node has yet to learn the rules. The node then asks all shards.
             if waitedMilliseconds(session, now: now) < Self.misroutedMilliseconds { return .wait }
             if case .session(let name) = command.kind, name.concernsAllKeys {
-                return isBehind ? .waitForChain : .detour
+                return isBehind ? .giveWay : .detour
             }
         }
+        if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }
         if let cause = want?.memoryError {
-            if let error = services.executor.memoryError(row, request, cause: cause) {
+            if let error = services.executor.memoryError(row, request, cause: cause),
+                !Self.isRepeatedOnce(
+                    request, row, on: machine, now: replicas.shards[shard].appliedStamp,
+                    services.executor)
+            {
                 return .refuse(error)
             }
             terms.isMemoryFull = true
@@ -184,7 +200,7 @@ struct KeyGate {
             return .admit(terms)
         }
         // A read behind the session's write gets no number of its own, by which its end could be awaited.
-        if isBehind, !command.kind(onOneShard: true).isWrite { return .waitForChain }
+        if isBehind, !command.kind(onOneShard: true).isWrite { return .giveWay }
         if isChainable, terms.kind == .request { terms.kind = .chainHead }
         note = .link(
             sequence: requester.sequence ?? services.connections[session].replies.next,
@@ -219,7 +235,8 @@ struct KeyGate {
             // Without disk space no loan can start, and reads must still be served.
             let isStopped = replicas.shards[shard].view.lacksRoom && machine.ledger.isEmpty
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
-        case .room, .read, .return, .forget: break
+        case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
+        case .room, .read, .forget: break
         }
         var terms = WriteTerms()
         terms.kind = .keyLoan
@@ -308,6 +325,18 @@ struct KeyGate {
             && replicas.shards[shard].ownedMachine.spreadRules.version
                 >= services.cluster.spreadRules.version
             || replicas.shards[shard].view.lacksRoom
+    }
+
+    /// Whether it is a transaction that has run before under its `ONCE`, and so needs no memory.
+    private static func isRepeatedOnce(
+        _ request: borrowing Request, _ row: Int, on machine: StateMachine, now: Int64,
+        _ executor: borrowing CommandExecutor
+    ) -> Bool {
+        guard executor.beginsWithOnce(row, request) else { return false }
+        var context = ExecutionContext(
+            now: now, level: machine.level, database: SpreadRules.database)
+        var reply = ReplyWriter(isDiscarding: true)
+        return (try? machine.dryRun(TransactionRequest.peekOnce, request, &context, &reply)) == true
     }
 
     /// - Returns: `nil` if there are too many.

@@ -26,7 +26,7 @@ extension LoopCore {
         case .admit(let admitted):
             terms = admitted
             return nil
-        case .waitForChain: return .wait(.backlog(group))
+        case .giveWay: return .wait(.backlog(group))
         case .wait:
             let patience = services.leaderPatience(of: session)
             guard keyGate.waitedMilliseconds(session, now: now.boot) >= patience,

@@ -29,6 +29,7 @@ struct RequestChains {
     /// A script that follows a linked list reveals one key per run.
     static let runLimit = 256
     private static let lessonMilliseconds = 5000
+    private static let rivalMilliseconds = 200
 
     private var chains = SortedMap<Int, Chain>()
     /// The keys that each session's last detour at the home shard has revealed.
@@ -93,6 +94,16 @@ struct RequestChains {
         }
         lessons[session]?.usedAt = now
         return (lesson.keys, lesson.runCount)
+    }
+
+    /// Whether another request has needed the same key in more runs. Scripts that name keys after a counter all want the same
+    /// one, and only the first to run gets it.
+    func hasOlderRival(_ session: SessionIndex, now: Instant) -> Bool {
+        guard let own = lessons[session], !own.isSpent else { return false }
+        return lessons.contains { _, other in
+            !other.isSpent && other.runCount > own.runCount && other.keys.last == own.keys.last
+                && now.milliseconds(since: other.usedAt) < Self.rivalMilliseconds
+        }
     }
 
     /// The request was admitted or refused. Another detour would continue its lesson.
