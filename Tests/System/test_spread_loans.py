@@ -11,6 +11,7 @@ import pytest
 import redis
 from harness import wait_until
 from redis.backoff import NoBackoff
+from redis.crc import key_slot
 from redis.retry import Retry
 from test_spread import SETTINGS, client_of, configure, connect, key_counts, martlet, raw, spread
 
@@ -196,6 +197,21 @@ def test_a_move_waits_for_memory_and_can_be_cancelled(nodes, client):
     finally:
         configure(nodes, "maxmemory-databases", "")
     assert client.mget(values) == list(values.values()) and client.dbsize() == len(values)
+
+
+def test_a_hung_owner_blocks_no_key_of_another_shard():
+    with harness.cluster(3, (*SETTINGS, "cluster.replicas=1")) as nodes:
+        spread(nodes, "--add", "cache:")
+        ports = [node["cluster_port"] for node in nodes.nodes]
+        leaders = [ports.index(row[2][1]) + 1 for row in sorted(redis.Redis(port=ports[0]).execute_command("CLUSTER", "SLOTS"))]
+        names = {leaders[key_slot(name.encode()) // 4096]: name for name in NAMES}
+        healthy, hung = set(leaders) - {leaders[0]}
+        client = client_of(nodes, leaders[0])
+        nodes.pause(hung)
+        with raw(nodes, leaders[0]) as connection:
+            assert connection.run("MSETNX", names[healthy], "5", names[hung], "5").startswith(b"-CLUSTERDOWN")
+        assert client.pipeline().incr(names[healthy]).incr("home").execute() == [1, 1]
+        nodes.resume(hung)
 
 
 def test_transfers_stay_atomic_through_moves_and_crashes():

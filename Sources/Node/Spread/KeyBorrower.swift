@@ -10,7 +10,7 @@ import Topology
 /// Invariants:
 /// - A key is in at most one loan that is not yet returned.
 /// - Once `take` is sent, only the closed ledger decides what the owners get back.
-/// - `forget` follows the acknowledged `return` of every key, and precedes the next `take`.
+/// - A key's `forget` follows its acknowledged `return`, and precedes its next `take`.
 struct KeyBorrower {
     enum Call {
         case begin
@@ -21,6 +21,7 @@ struct KeyBorrower {
         case collect(UInt64, keys: [[UInt8]])
         case giveBack(UInt64, keys: [[UInt8]], count: Int)
         case forget(UInt64)
+        case forgetReturned(UInt64, keys: [[UInt8]])
         case void(GroupID)
         case scan(round: Int)
         case publish(round: Int)
@@ -40,8 +41,10 @@ struct KeyBorrower {
     private struct Loan {
         enum Phase { case lending, taking, open, closing, returning, forgetting }
 
-        let keys: [[UInt8]]
-        let startedAt: Instant
+        /// Those that no other loan may have.
+        var keys: [[UInt8]]
+        /// Zero makes it overdue.
+        var startedAt: Instant
         var phase = Phase.lending
         /// The phase's unanswered calls.
         var callCount = 0
@@ -54,11 +57,15 @@ struct KeyBorrower {
         /// The keys that are still to be read from their owners, or returned to them.
         var remaining: [[UInt8]] = []
         var mayBeTaken = false
+        var returned: [[UInt8]] = []
+        /// Whether all owners have lent, and large values are on their way.
+        var isReadingPages = false
     }
 
     /// The next loan starts when this one is returned, or after this time.
     private static let overlapMilliseconds = 200
     private static let openMilliseconds = 50
+    private static let patience = 500...4000
     private static let retryMilliseconds = 50
     private static let voidMilliseconds = 5000
     /// Smaller differences between shard clocks are ignored, so that absolute deadlines normally stay exact.
@@ -76,6 +83,10 @@ struct KeyBorrower {
     private var beginAt: Instant? = .zero
     private var voidAt = SortedMap<GroupID, Instant>()
     private var nextCheckAt = Instant.zero
+    /// How long owners may take to lend. It grows while they miss it, as they do with slow disks.
+    private var patienceMilliseconds = Self.patience.lowerBound
+    /// The owners that an overdue loan is waiting for. No new loan involves them.
+    private var lateOwners: [GroupID] = []
     private var home: Home
     private var outgoing: [(requests: [[[UInt8]]], slot: SlotID, call: Call)] = []
 
@@ -126,11 +137,7 @@ struct KeyBorrower {
             nextCheckAt = now.advanced(milliseconds: Self.retryMilliseconds)
             wants.removeSilent(now: now)
             sendVoids(through: lastID, cluster, now: now)
-            // The other owners' keys shouldn't stay frozen while this one has no leader.
-            for case .lend(let id, let keys, _) in unanswered()
-            where loans[id]?.phase == .lending && !isReachable(Self.slot(of: keys[0])) {
-                beginReturn(of: id, now: now)
-            }
+            isolateLateOwners(unanswered(), cluster, now: now, isReachable: isReachable)
         }
         for id in loans.keys { advance(id, cluster, now: now) }
         let isFree = loans.allSatisfy {
@@ -150,6 +157,49 @@ struct KeyBorrower {
         }
     }
 
+    /// Keeps an owner that doesn't answer from blocking the keys of the others.
+    private mutating func isolateLateOwners(
+        _ unanswered: [Call], _ cluster: borrowing ClusterView, now: Instant,
+        isReachable: (SlotID) -> Bool
+    ) {
+        let overdue = loans.filter { now.milliseconds(since: $1.startedAt) >= patienceMilliseconds }
+            .map(\.0)
+        var late: [[UInt8]] = []
+        for call in unanswered {
+            if case .giveBack(let id, let keys, _) = call, overdue.contains(id) {
+                late.append(keys[0])
+            }
+            guard case .lend(let id, let keys, _) = call, let loan = loans[id],
+                loan.phase == .lending
+            else { continue }
+            if overdue.contains(id), !loan.isReadingPages {
+                patienceMilliseconds = min(2 * patienceMilliseconds, Self.patience.upperBound)
+            } else if isReachable(Self.slot(of: keys[0])) {
+                continue
+            }
+            late.append(keys[0])
+            beginReturn(of: id, now: now)
+            loans[id]?.startedAt = .zero
+        }
+        for id in overdue {
+            guard let loan = loans[id], loan.phase == .returning else { continue }
+            late += loan.remaining
+            guard !loan.returned.isEmpty else { continue }
+            loans[id]?.returned = []
+            loans[id]?.callCount += 1
+            send(
+                [KeyLoanRequest(.forget, id: id, names: loan.returned)],
+                .forgetReturned(id, keys: loan.returned))
+        }
+        lateOwners = []
+        for key in late {
+            guard let owner = cluster.directory.shard(of: Self.slot(of: key)),
+                !lateOwners.contains(owner)
+            else { continue }
+            lateOwners.append(owner)
+        }
+    }
+
     private mutating func start(
         _ id: UInt64, _ cluster: borrowing ClusterView, now: Instant, isReachable: (SlotID) -> Bool
     ) {
@@ -157,8 +207,11 @@ struct KeyBorrower {
         for loan in loans.values where loan.phase != .forgetting {
             for key in loan.keys { busy.insert(key.span, ()) }
         }
+        let (lateOwners, table) = (lateOwners, cluster.directory.slotTable)
         func isAvailable(_ key: [UInt8]) -> Bool {
-            busy.index(of: key.span) == nil && isReachable(SlotID(key: key.span))
+            let slot = Self.slot(of: key)
+            return busy.index(of: key.span) == nil && isReachable(slot)
+                && !lateOwners.contains(table.range(of: slot)?.shard ?? .directory)
         }
         let takesMore = wants.assign(to: id, keys: &keys, isAvailable: isAvailable)
         var batch = takesMore && !home.isPaused ? mover.batch(now: now) : []
@@ -196,6 +249,7 @@ struct KeyBorrower {
             wants.noteTooLarge(id)
             return beginReturn(of: id, now: now)
         case .lending where !loan.remaining.isEmpty:
+            loan.isReadingPages = true
             for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
                 send(
                     [KeyLoanRequest(.read, id: id, number: 1, names: part)],
@@ -204,6 +258,9 @@ struct KeyBorrower {
         case .lending:
             guard !loans.contains(where: { $1.phase == .forgetting }) else { return }
             (loan.phase, loan.mayBeTaken) = (.taking, true)
+            if now.milliseconds(since: loan.startedAt) < Self.patience.lowerBound {
+                patienceMilliseconds = Self.patience.lowerBound
+            }
             let requests = exchange(&loan.parcels, with: []).map {
                 words(KeyLoanRequest(.take, id: id, names: $0.keys), $0.parcel)
             }
@@ -311,7 +368,13 @@ struct KeyBorrower {
             endCall(of: id, dueAt: retryAt)
         case .giveBack(let id, let keys, let count):
             loans[id]?.remaining += keys.dropFirst(bytes == nil ? 0 : count)
+            if bytes != nil { loans[id]?.returned += keys.prefix(count) }
             endCall(of: id, dueAt: bytes == nil ? retryAt : now)
+        case .forgetReturned(let id, let keys):
+            loans[id]?.callCount -= 1
+            guard bytes != nil else { return _ = loans[id]?.returned.append(contentsOf: keys) }
+            let forgotten = NameTable(keys)
+            loans[id]?.keys.removeAll { forgotten.index(of: $0.span) != nil }
         case .forget(let id):
             if bytes == nil { endCall(of: id, dueAt: retryAt) } else { loans[id] = nil }
         case .void(let group):
@@ -352,8 +415,7 @@ struct KeyBorrower {
             if loans[id]?.batch != nil, keys.contains(where: leavesHome) {
                 return beginReturn(of: id, obstacle: error, now: now)
             }
-            var affected = NameTable<Void>()
-            for key in keys { affected.insert(key.span, ()) }
+            let affected = NameTable(keys)
             wants.note(CommandError(error), in: id) { affected.index(of: $0.span) != nil }
         }
         let shift = min(max(parcel.time, times.lowerBound), times.upperBound) - parcel.time

@@ -251,8 +251,7 @@ struct KeyGate {
         switch exchange(&note, with: .nothing) {
         case .nothing: break
         case .step(let keys):
-            var table = NameTable<Void>()
-            for key in keys { table.insert(key.span, ()) }
+            let table = NameTable(keys)
             let isInParts = replicas.shards[shard].hasLongSpreadRequest
             steps.append(
                 UnappliedStep(

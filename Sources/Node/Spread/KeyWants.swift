@@ -100,3 +100,10 @@ struct KeyWants {
         }
     }
 }
+
+extension NameTable<Void> {
+    init(_ keys: [[UInt8]]) {
+        self.init()
+        for key in keys { insert(key.span, ()) }
+    }
+}

@@ -76,8 +76,7 @@ struct RequestChains {
             })?.value
         else { return }
         let earlier = lessons[session].flatMap { $0.fingerprint == fingerprint ? $0 : nil }
-        var all = NameTable<Void>()
-        for key in (earlier?.keys ?? []) + keys { all.insert(key.span, ()) }
+        let all = NameTable((earlier?.keys ?? []) + keys)
         lessons[session] = Lesson(
             fingerprint: fingerprint, keys: all.items.map(\.name),
             runCount: (earlier?.runCount ?? 0) + 1, usedAt: now)

@@ -170,7 +170,10 @@ struct KeyLoanExecution {
     }
 
     private func forget(now: Int64) throws(CommandError) {
-        let keys = machine.ledger.keys(of: loan.id)
+        let keys =
+            loan.names.isEmpty
+            ? machine.ledger.keys(of: loan.id)
+            : loan.names.filter { machine.ledger.record(of: $0.span)?.loan == loan.id }
         guard keys.allSatisfy({ machine.ledger.custody(of: $0.span) == .frozen }) else {
             throw Self.refusal("has not closed the loan")
         }
