@@ -449,6 +449,8 @@ extension CommandExecutor {
             let standIn = machine.discovery.note(
                 ownership, row: row, isWrite: table.rows[row].kind(onOneShard: true).isWrite,
                 mayWrite: script.mayWrite, lastToken: machine.lastToken)
+            // The run will be repeated, and its remaining calls count then.
+            if ownership.lacksKeys { script.isMeasured = false }
             if machine.discovery.isExhausted { machine.refuseScript(.outOfCustody, &context) }
             if let standIn { return reply.raw(standIn) }
         }

@@ -17,7 +17,7 @@ package struct ScriptRun {
     /// Whether its reply is needed: this node has the client, or `ONCE` keeps it.
     package let counts: Bool
     /// Whether its commands enter the statistics.
-    let isMeasured: Bool
+    var isMeasured: Bool
     /// Of its user; `nil`: all.
     package let rights: Rights?
     /// From ``ApplyLevel/longCommands`` on, where its commands also count against its memory limit.
