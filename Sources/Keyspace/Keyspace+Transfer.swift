@@ -79,12 +79,38 @@ extension Keyspace {
     /// - Parameters:
     ///   - bytes: From ``encodeForTransfer(at:)``.
     ///   - key: The key.
-    ///   - shift: Milliseconds to add to the deadline and to the value's own times, except those inside a stream.
+    ///   - shift: Milliseconds to add to the deadline and to the value's own times, except a stream's IDs and schedule.
     ///   - now: A key, field, holder or lease that had ended at its source ends no later than this. It is stored nevertheless.
     /// - Throws: What is wrong with the bytes; nothing has changed then.
     package mutating func receiveTransfer(
         _ bytes: [UInt8], as key: Span<UInt8>, shift: Int64, now: Int64
     ) throws(DecodingFailure) {
+        /// Keeps idle times, acknowledgement timeouts, backoffs and the rate limit. A delivery time of 0 is no time.
+        func shiftTimes(of group: inout StreamGroup) {
+            func shifted(_ time: Int64) -> Int64 {
+                time <= 0 || time > StreamGroup.latestTime ? time : max(1, time + shift)
+            }
+            var pending: [(id: StreamID, entry: PendingEntry)] = []
+            group.pendingEntries.forEach(in: .first ... .last) { key, payload in
+                pending.append(
+                    (StreamID(key), StoredPendingEntry(trusted: payload, StreamID(key)).entry))
+                return true
+            }
+            for (id, var entry) in pending
+            where entry.deliveryTime > 0
+                && (entry.consumer.map { !group.consumers[$0].value.isLeaving } ?? true)
+            {
+                entry.deliveryTime = shifted(entry.deliveryTime)
+                group.replace(id, with: entry)
+            }
+            guard group.isQueue else { return }
+            group.queue.value.present = shifted(group.queue.value.present)
+            group.queue.value.resumption = shifted(group.queue.value.resumption)
+            if let rate = group.queue.value.deliveries.shifted(by: shift) {
+                group.queue.value.deliveries = rate
+            }
+        }
+
         var reader = ByteReader(bytes)
         let clock = ClockShift(
             milliseconds: shift, sourceTime: try reader.read(Int64.self, "time of a transfer"),
@@ -116,6 +142,12 @@ extension Keyspace {
         } else {
             entry = try decodeRecord(of: type, bytes, from: reader.offset, as: key)
             if type == .hash { convertFieldDeadlines(of: entry, by: clock) }
+            if type == .stream, shift != 0, entry.stream.groupCount > 0 {
+                for number in 0..<entry.stream.groupCount {
+                    shiftTimes(of: &entry.stream[group: number])
+                }
+                entry.stream.parts.value.findGroupsDue()
+            }
         }
         entry.deadline = clock.convert(deadline)
         var place = locate(key, now: now)
