@@ -418,12 +418,20 @@ struct KeyBorrower {
             let affected = NameTable(keys)
             wants.note(CommandError(error), in: id) { affected.index(of: $0.span) != nil }
         }
-        let shift = min(max(parcel.time, times.lowerBound), times.upperBound) - parcel.time
-        for index in parcel.items.indices where abs(shift) > Self.clockSlackMilliseconds {
+        // The home shard's clock is ahead by at most this, so no deadline comes early.
+        let (shift, slack) = (times.upperBound - parcel.time, Self.clockSlackMilliseconds)
+        let roundTrip = times.upperBound - times.lowerBound
+        if answers.count > 1, shift > slack, roundTrip > slack {
+            // A slow `lend` hides the difference of the clocks. A `read` alone measures it again.
+            parcel.items = []
+        }
+        for index in parcel.items.indices where shift < -slack || shift > roundTrip + slack {
             parcel.items[index].shift = shift
         }
         if answers.count > 1 { loans[id]?.byteCount += parcel.totalByteCount }
-        loans[id]?.parcels.append((Array(keys.prefix(parcel.items.count)), parcel))
+        if !parcel.items.isEmpty {
+            loans[id]?.parcels.append((Array(keys.prefix(parcel.items.count)), parcel))
+        }
         loans[id]?.remaining += keys.dropFirst(parcel.items.count)
         loans[id]?.callCount -= 1
     }
