@@ -107,7 +107,7 @@ package struct SimulationPlan: Sendable {
     package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
     package var isDrill: Bool { seed >= Self.firstDrillSeed && !hasSpreadKeys }
     package var hasSpreadKeys: Bool { seed >= Self.firstSpreadSeed }
-    /// Whether nothing fails in a run with spread keys. Shards still split, and leaderships are transferred.
+    /// Whether nothing fails and clocks agree in a run with spread keys. Shards still split, and leaderships are transferred.
     var isCalm: Bool { hasSpreadKeys && seed % 4 == 3 }
     package var isAboutScripts: Bool { seed >= Self.firstScriptSeed && isDrill }
 
@@ -266,7 +266,11 @@ package struct SimulationPlan: Sendable {
         // That write needs a client of the cluster port.
         endsWithSilentLinks = false
         partitionKinds = [.transactions, .several, .transactions] + partitionKinds
+        // With smaller parts, every step of a loan would take many entries.
+        partByteCount = max(partByteCount, 80)
         guard isCalm else { return }
+        driftPartsPerMillion = driftPartsPerMillion.map { _ in 0 }
+        wallOffsetMilliseconds = wallOffsetMilliseconds.map { _ in 0 }
         (kinds, faults, machineStops, lossOfMajority) = ([], [], [], nil)
         splits = splits.map { (.none, $0.time) }
         diskSpeed.stallPercent = 0

@@ -146,7 +146,7 @@ final class World {
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
             seed: random.next(), memory: plan.memory,
             hasSpreadKeys: plan.hasSpreadKeys)
-        workload.expectsCustody = plan.isCalm
+        (workload.expectsCustody, workload.spreadsSchedules) = (plan.isCalm, plan.isCalm)
         if let memory = plan.memory {
             memoryBound = MemoryBound(memory)
             cache = CacheWorkload(

@@ -42,7 +42,10 @@ package struct SpreadRequest: Sendable {
     private var slot: SlotID?
 
     /// Names for a partition's keys, mostly in different slots.
-    static func names(count: Int, number: Int, _ generator: inout SeededGenerator) -> [[UInt8]] {
+    static func names(count: Int, number: Int, staysHome: Bool, _ generator: inout SeededGenerator)
+        -> [[UInt8]]
+    {
+        let prefixes = staysHome ? [homePrefix] : prefixes
         let shared =
             count == 1 || generator.chance(percent: 25) ? generator.choice(of: prefixes) : nil
         return (0..<count).map {

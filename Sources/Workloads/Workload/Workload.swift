@@ -75,6 +75,8 @@ package struct Workload: Sendable {
     package private(set) var spreadMarks = SpreadMarks()
     /// Whether it is a fault if a request is refused because its keys are changing shards.
     package var expectsCustody = false
+    /// Whether streams with delayed entries may change shards. Their due times are IDs, and so need shard clocks that agree.
+    package var spreadsSchedules = false
     /// What database 0 of plain clients is; `nil` if all clients use the cluster listener.
     private let plainDatabaseZero: DatabaseID?
     /// Whether ``endings`` are kept.
@@ -240,7 +242,8 @@ package struct Workload: Sendable {
                 prefix: keyPrefix))
         if hasSpreadKeys {
             partitions[number].names = SpreadRequest.names(
-                count: partitions[number].names.count, number: number, &generator)
+                count: partitions[number].names.count, number: number,
+                staysHome: kind == .delayed && !spreadsSchedules, &generator)
         }
         return number
     }
