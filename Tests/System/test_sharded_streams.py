@@ -133,7 +133,7 @@ def test_the_status_names_the_stream_and_its_database(nodes: LocalCluster) -> No
     client.xgroup_create("events", "audit", 0)
 
     def listed() -> list[tuple[object, ...]]:
-        streams = json.loads(harness.admin(nodes.nodes[0], "/status")[1])["streams"]
+        streams = json.loads(harness.admin(nodes.nodes[0], "/status")[1]).get("streams", [])
         return [(stream.get("key"), stream.get("database"), stream["lag"]) for stream in streams]
 
     wait_until(lambda: listed() == [("events", 5, 20)], 30, lambda: f"{listed()} has the stream")
