@@ -103,6 +103,13 @@ def test_streams_of_one_name_are_separate(nodes: LocalCluster) -> None:
     await_keys(nodes, [4, 6, 4, 4])
 
 
+def test_flushall_reaches_the_databases_after_one_with_a_stream(nodes: LocalCluster) -> None:
+    for number in (1, 2, 3):
+        fill(client_of(nodes, number))
+        last = client_of(nodes, number, db=15)
+        assert last.set("key", 1) and last.flushall() and last.dbsize() == 0
+
+
 @pytest.mark.parametrize("command", ["DEL events", "PEXPIRE events 50"])
 def test_partitions_end_with_their_stream(nodes: LocalCluster, command: str) -> None:
     fill(client_of(nodes))
@@ -133,7 +140,7 @@ def test_the_status_names_the_stream_and_its_database(nodes: LocalCluster) -> No
     client.xgroup_create("events", "audit", 0)
 
     def listed() -> list[tuple[object, ...]]:
-        streams = json.loads(harness.admin(nodes.nodes[0], "/status")[1]).get("streams", [])
+        streams = json.loads(harness.admin(nodes.nodes[0], "/topology")[1]).get("streams", [])
         return [(stream.get("key"), stream.get("database"), stream["lag"]) for stream in streams]
 
     wait_until(lambda: listed() == [("events", 5, 20)], 30, lambda: f"{listed()} has the stream")

@@ -287,6 +287,7 @@ extension LoopCore {
                 services.connections[index].subrequestUsed()
             case .executedThenWait, .acceptedThenWait:
                 services.connections.requestUsed(by: index)
+                services.connections[index].subrequestUsed()
                 services.connections.suspend(index, until: .replies, now: now)
                 return used + usedByteCount
             case .wait(let reason):

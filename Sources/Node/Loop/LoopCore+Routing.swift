@@ -340,17 +340,6 @@ extension LoopCore {
         _ requester: Requester, to address: ChannelAddress, sharding: [UInt8], of key: Span<UInt8>,
         in database: DatabaseID
     ) -> Disposition {
-        let node = address.origin.node
-        guard
-            database.isSharded || services.cluster.directory.nodes[node] != nil
-                || services.cluster.knows(ApplyLevel.numberedStreams, node)
-        else {
-            return services.refuse(
-                requester,
-                CommandError(
-                    "ERR upgrade the proxy: it can't use or flush the sharded streams of a numbered database"
-                ))
-        }
         services.outbox.sendSharding(sharding, of: key, in: database, to: address)
         _ = refuseForwarded(requester)
         return .accepted
