@@ -20,7 +20,7 @@ SETTINGS = (*harness.CALM, proxies.SECRET, "cluster.shards-per-node=0")
 
 
 def martlet(*words: object) -> str:
-    done = subprocess.run([MARTLET, *map(str, words)], capture_output=True, text=True, timeout=300)
+    done = subprocess.run([MARTLET, *map(str, words)], check=False, capture_output=True, text=True, timeout=300)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout + done.stderr
 
