@@ -289,6 +289,7 @@ package struct DispatchTable: Sendable {
             && command.keys.positions.isFirstArgument && abs(command.arity) > 1
             && command.subcommands.isEmpty && !command.flags.contains(.blocking)
             && command.shardedUse != .streamSet
+            && !(behavior.reach == .anyKeys && command.categories.contains(.list))
         if row.isSimple, kind.isWrite, bodies.growthEstimate == nil {
             row.onlyLoggedCount = Int16(peekCount)
         }
