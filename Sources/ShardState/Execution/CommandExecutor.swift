@@ -334,6 +334,11 @@ package struct CommandExecutor: ~Copyable {
             : machine.waiters.count(
                 waitingFor: WaiterQueue.hash(of: request[key], in: context.database),
                 before: context.waiter ?? .max)
+        if machine.checksOwnership, context.database == .whole(0), key < request.count,
+            machine.ledger.record(of: request[key])?.hasWaiters == true
+        {
+            context.shard.waitersAhead += 1
+        }
     }
 
     /// Runs a write without changing anything, to see whether its reply is final already, like that of `SET

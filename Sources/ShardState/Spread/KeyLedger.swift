@@ -33,6 +33,8 @@ package struct KeyLedger {
         let version: UInt32
         /// Milliseconds by which the home shard's clock was ahead of the owner's.
         let shift: Int64
+        /// Whether clients are blocked on the key at its owner. They keep their turn for a lock.
+        let hasWaiters: Bool
     }
 
     /// A loan's ID is its epoch, followed by a number of so many bits.
@@ -140,6 +142,8 @@ package struct KeyLedger {
 
     // MARK: Format
 
+    private static var waitersBit: UInt8 { 0x80 }
+
     var stateHash: UInt64 {
         var bytes: [UInt8] = []
         encode(into: &bytes)
@@ -156,7 +160,10 @@ package struct KeyLedger {
         bytes.append(littleEndian: UInt32(borrowed.count))
         for item in borrowed.items {
             bytes.append(sized: item.name)
-            bytes += [item.value.source.rawValue, item.value.state.rawValue]
+            bytes += [
+                item.value.source.rawValue | (item.value.hasWaiters ? Self.waitersBit : 0),
+                item.value.state.rawValue,
+            ]
             bytes.append(littleEndian: item.value.loan)
             bytes.append(littleEndian: item.value.ownerVersion)
             bytes.append(littleEndian: item.value.ownerIndex)
@@ -175,7 +182,8 @@ package struct KeyLedger {
         }
         for _ in 0..<(try reader.read(UInt32.self, "count of borrowed keys")) {
             let key = try reader.readSized("key")
-            guard let source = Borrowed.Source(rawValue: try reader.read(UInt8.self, "source")),
+            let flags = try reader.read(UInt8.self, "source")
+            guard let source = Borrowed.Source(rawValue: flags & ~Self.waitersBit),
                 let state = Borrowed.State(rawValue: try reader.read(UInt8.self, "state"))
             else { throw DecodingFailure(what: "borrowed key", offset: reader.offset) }
             let record = Borrowed(
@@ -183,7 +191,8 @@ package struct KeyLedger {
                 ownerVersion: try reader.read(UInt32.self, "version"),
                 ownerIndex: try reader.read(UInt64.self, "index"),
                 version: try reader.read(UInt32.self, "version"),
-                shift: try reader.read(Int64.self, "shift"))
+                shift: try reader.read(Int64.self, "shift"),
+                hasWaiters: flags & Self.waitersBit != 0)
             borrowed.insert(key.span, record)
         }
     }

@@ -120,7 +120,7 @@ struct KeyLoanExecution {
                 KeyLedger.Borrowed(
                     loan: loan.id, source: !item.value.isEmpty ? .owner : isHere ? .home : .neither,
                     ownerVersion: item.version, ownerIndex: parcel.index, version: version,
-                    shift: item.shift))
+                    shift: item.shift, hasWaiters: item.hasWaiters))
         }
     }
 
@@ -233,7 +233,9 @@ struct KeyLoanExecution {
             guard machine.ledger.isLent(key.span, for: loan.id) else {
                 throw Self.refusal("has not lent the keys")
             }
-            return (KeyParcel.Item(), true)
+            let waiterCount = machine.waiters.count(
+                waitingFor: WaiterQueue.hash(of: key.span, in: SpreadRules.database), before: .max)
+            return (KeyParcel.Item(hasWaiters: waiterCount > 0), true)
         }
         guard let record = machine.ledger.record(of: key.span), record.loan == loan.id else {
             return (KeyParcel.Item(isUnchanged: true), false)

@@ -10,6 +10,8 @@ package struct KeyParcel {
         package var shift: Int64 = 0
         /// Empty if the key is absent.
         var value: [UInt8] = []
+        /// Whether clients are blocked on the key at its owner.
+        var hasWaiters = false
     }
 
     /// The sender's log index, clock and last fencing token.
@@ -31,12 +33,13 @@ package struct KeyParcel {
         lastToken = try reader.read(UInt64.self, "token")
         totalByteCount = Int(try reader.read(Int64.self, "size"))
         while !reader.isAtEnd {
+            let flags = try reader.read(UInt8.self, "flags")
             items.append(
                 Item(
-                    isUnchanged: try reader.read(UInt8.self, "kind") == 1,
+                    isUnchanged: flags & 1 != 0,
                     version: try reader.read(UInt32.self, "version"),
                     shift: try reader.read(Int64.self, "shift"),
-                    value: try reader.readSized("value")))
+                    value: try reader.readSized("value"), hasWaiters: flags & 2 != 0))
         }
     }
 
@@ -48,7 +51,7 @@ package struct KeyParcel {
         bytes.append(littleEndian: lastToken)
         bytes.append(littleEndian: Int64(totalByteCount))
         for item in items {
-            bytes.append(item.isUnchanged ? 1 : 0)
+            bytes.append((item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0))
             bytes.append(littleEndian: item.version)
             bytes.append(littleEndian: item.shift)
             bytes.append(sized: item.value)
