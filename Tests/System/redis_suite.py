@@ -39,6 +39,8 @@ CHANGES["lazyfree"] = {
 CHANGES["scripting"] = {
     f"assert {condition}": f'wait_for_condition 600 100 {condition} else {{fail "wrong number of scripts"}}'
     for condition in (f'{{ [string match "*number_of_cached_scripts:{count}*" [r info Memory]] }}' for count in (0, 100))}
+# The tags that put a unit's keys into one slot. Dots replace the braces, since tests check the lengths of names.
+HASH_TAG = re.compile(r"(?<!\$)\{(t|k|tag)\}")
 
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 STATUS = re.compile(r"\[(?:\d+/\d+ )?([A-Za-z]+)\]: (.*)")
@@ -157,7 +159,7 @@ def run_unit(suite, unit, port, flags, skipped=(), environment=None, timeout=900
 class Skips:
     """The tests that are left out.
 
-    One a line: its unit, a blank, and its name as the suite prints it; `cluster:UNIT` for that listener only. A line `# until WORD...`
+    One a line: its unit, a blank, and its name as the suite prints it; `cluster:UNIT` or `spread:UNIT` for that setup only. A line `# until WORD...`
     begins a group that waits for commands (or subcommands, COMMAND|SUBCOMMAND), a line
     `# because TEXT` one that is left out for good. Other lines that begin with `#` are comments."""
 
@@ -208,18 +210,18 @@ def suite_with(unit, source):
     """A copy of the suite, of links, that has one more unit."""
     with tempfile.TemporaryDirectory(prefix="martlet-suite-") as path:
         original = fetch()
-        for name in ("tests", "tests/unit"):
+        for name in ("tests", "tests/unit", "tests/unit/type"):
             os.mkdir(f"{path}/{name}")
-        for name in ("runtest", "tests/support", "tests/test_helper.tcl", "tests/tmp"):
+        for name in ("runtest", "tests/support", "tests/test_helper.tcl", "tests/tmp", "tests/unit/type/list-common.tcl"):
             os.symlink(f"{original}/{name}", f"{path}/{name}")
         os.symlink(source, f"{path}/tests/unit/{unit}.tcl")
         yield path
 
 
 @contextlib.contextmanager
-def suite_for(unit):
-    """The suite, or a copy with the unit adapted to NEED_NO_OWN_SERVER and CHANGES."""
-    if unit not in NEED_NO_OWN_SERVER and unit not in CHANGES:
+def suite_for(unit, keeps_tags=True):
+    """The suite, or a copy with the unit adapted to NEED_NO_OWN_SERVER and CHANGES, and perhaps without its hash tags."""
+    if keeps_tags and unit not in NEED_NO_OWN_SERVER and unit not in CHANGES:
         yield fetch()
         return
     with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
@@ -229,7 +231,7 @@ def suite_for(unit):
         for old, new in CHANGES.get(unit, {}).items():
             assert old in text, old
             text = text.replace(old, new)
-        copy.write(text)
+        copy.write(text if keeps_tags else HASH_TAG.sub(r".\1.", text))
         copy.flush()
         with suite_with(unit, copy.name) as path:
             yield path

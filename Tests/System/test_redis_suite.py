@@ -1,14 +1,18 @@
 #!/usr/bin/env python3
 """Redis's own Tcl units: on the plain listener of a node of three that leads nothing of database 0,
-and on the cluster listener of a node that is alone. Tests/RedisSuite/skip.txt says what is left out.
+on the cluster listener of a node that is alone, and without their hash tags on three nodes that spread every key.
+Tests/RedisSuite/skip.txt says what is left out.
 
-usage: test_redis_suite.py [--long] [UNIT...]    (e.g. type/string; default: all, the slowest only with --long)
+usage: test_redis_suite.py [--long] [--spread] [UNIT...]    (e.g. type/string; default: all, the slowest only with --long)
+
+  --spread  only with spread keys. That setup runs a few quick units, unless others are named or --long is given.
 """
 import contextlib
+import subprocess
 import sys
 
 from followers import follower_port, forwards
-from harness import CALM, LONG, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
+from harness import CALM, LONG, MARTLET, LocalCluster, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
 from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit, suite_for
 
 suite = Suite("redis_suite")
@@ -21,6 +25,7 @@ UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "ty
          "introspection-2", "obuf-limits", "lazyfree", "maxmemory", "slowlog"]
 # Nearly all of their time goes into random trials or waiting, of which test_collections.py and its like have shorter ones.
 SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "introspection-2", "obuf-limits"]
+QUICK_SPREAD = ["keyspace", "multi"]
 # This unit expects used_memory to follow each write within 4 KB, and a follower applies a write after its acknowledgment.
 # So it gets a node that forwards nothing.
 ON_LEADER = ["maxmemory"]
@@ -44,7 +49,7 @@ class Setup:
         skipped = skips.names.get(unit, []) + skips.names.get(f"{self.name}:{unit}", [])
         for port in (self.redis_port, *(nodes.nodes[0]["cluster_port"] for nodes in self.clusters())):
             prepare(port, unit)
-        with suite_for(unit) as folder:
+        with suite_for(unit, keeps_tags=self.name != "spread") as folder:
             theirs = run_unit(folder, unit, self.redis_port, self.flags(unit))
             self.passed[unit] = theirs.passed
             assert not self.hangs, "an earlier unit hung on this listener"
@@ -101,6 +106,18 @@ class Plain(Setup):
         return ours, [] if has_forwarded else ["no request was forwarded to another node"]
 
 
+class Spread(Plain):
+    """The same after `martlet spread --add '*'`, so that most requests with several keys span shards."""
+
+    name = "spread"
+
+    def __init__(self, nodes: LocalCluster, redis_port: int, alone: LocalCluster) -> None:
+        super().__init__(nodes, redis_port, alone)
+        for each in self.clusters():
+            subprocess.run([MARTLET, "spread", "--add", "*", f"--connect=127.0.0.1:{each.nodes[0]['cluster_port']}"],
+                           check=True, capture_output=True, timeout=300)
+
+
 def prepare(port, unit):
     with RawClient("127.0.0.1", port) as client:
         # Some units leave a small maxmemory behind, or latency-tracking off.
@@ -119,8 +136,10 @@ def wait_until_empty(port):
 
 
 def main(arguments):
-    chosen = [word for word in arguments if word != "--long"] or [
-        unit for unit in UNITS if LONG or unit not in SLOWEST]
+    named = [word for word in arguments if word not in ("--long", "--spread")]
+    is_only_spread = "--spread" in arguments
+    spread_units = named or (UNITS if LONG else QUICK_SPREAD)
+    chosen = spread_units if is_only_spread else named or [unit for unit in UNITS if LONG or unit not in SLOWEST]
     if not set(chosen) <= set(UNITS):
         sys.exit(__doc__)
     check_judge()
@@ -128,16 +147,20 @@ def main(arguments):
     skips = Skips((FOLDER / "skip.txt").read_text())
 
     with contextlib.ExitStack() as stack:
-        three = stack.enter_context(cluster(3, [*CALM, PERIODIC]))
-        one = stack.enter_context(cluster(1, [PERIODIC]))
-        for nodes in (three, one):
-            nodes.wait_ready()
-        setups = [
-            Plain(three, stack.enter_context(redis_server())[0], one),
-            Cluster(one, stack.enter_context(redis_cluster_node()))]
+        def start_clusters() -> list[LocalCluster]:
+            started = [stack.enter_context(cluster(3, [*CALM, PERIODIC])), stack.enter_context(cluster(1, [PERIODIC]))]
+            for nodes in started:
+                nodes.wait_ready()
+            return started
+
+        three, one = start_clusters()
+        setups = [Spread(three, stack.enter_context(redis_server())[0], one)]
+        if not is_only_spread:
+            three, one = start_clusters()
+            setups += [Plain(three, stack.enter_context(redis_server())[0], one), Cluster(one, stack.enter_context(redis_cluster_node()))]
 
         for setup in setups:
-            for unit in chosen:
+            for unit in spread_units if setup.name == "spread" else chosen:
                 # In cluster mode redis-server itself fails in this unit.
                 if (setup.name, unit) == ("cluster", "obuf-limits"):
                     continue
