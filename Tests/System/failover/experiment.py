@@ -66,9 +66,9 @@ class Outcome:
 
 
 class Application:
-    def __init__(self, name, path, environment):
+    def __init__(self, name, path, environment, commands=None):
         self.name, self.path, self.processes, self.restarts = name, path, {}, 0
-        self.commands = dict(zip(("producer", "worker"), LIBRARIES[name], strict=True))
+        self.commands = commands or dict(zip(("producer", "worker"), LIBRARIES[name], strict=True))
         self.environment = dict(os.environ, **environment, FAILOVER_FOLDER=str(path), PYTHONUNBUFFERED="1",
                                 PYTHONPATH=str(harness.ROOT / ".build-venv/older") if name == "arq" else "")
         path.mkdir()
