@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// When an entry is to enter its stream: `DELAY milliseconds` or `AT unix-time-milliseconds` of `XADD`.
@@ -43,7 +44,13 @@ extension StreamCommands {
         }
         if options.recurrence == nil, context.fault == .stoppedComesAgain { return reply.null() }
         let stream = keyspace.findStream(at: place)
-        let id = try repeatEntry(request, options, in: &keyspace[stream], now: context.now)
+        // As in `XADD`, a spread key's last ID may come from a shard whose clock is ahead.
+        let last = Int64(clamping: keyspace[stream].lastID.milliseconds)
+        let isSkewed =
+            context.level >= ApplyLevel.spreadRules && context.database == .whole(0)
+            && context.now..<context.now + 60_000 ~= last
+        let id = try repeatEntry(
+            request, options, in: &keyspace[stream], now: isSkewed ? last : context.now)
         if let id { reply.id(id) } else { reply.null() }
     }
 

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// Commands on streams (Redis: "Stream commands"): those about their entries.
@@ -50,8 +51,11 @@ enum StreamCommands {
         let id: StreamID
         if let time = options.due(now: now) {
             var due = context.fault == .delayCutShort ? max(now + 1, time - 1000) : time
-            // The other partitions' clocks may have taken its last ID ahead of this one's.
-            if stream.partition != nil {
+            // The other partitions' clocks may have taken its last ID ahead of this one's, and so may another shard's for a spread key.
+            if stream.partition != nil
+                || context.level >= ApplyLevel.spreadRules && context.database == .whole(0)
+                    && stream.lastID.milliseconds < now + 60_000
+            {
                 due = max(due, Int64(clamping: stream.lastID.milliseconds &+ 1))
             }
             try stream.checkSchedule(at: due)
