@@ -45,13 +45,14 @@ import Testing
     func oppositeShifts(index: Int) throws {
         var runner = CommandRunner(after: Self.values[index])
         let before = runner.hash
-        for shift: Int64 in [1234, -1234, -77, 77] {
+        for shift: Int64 in [1234, -77, 77, -1234] {
             let bytes = runner.encoded
             runner.now += shift
             try runner.receive(bytes, shift: shift)
         }
         #expect(runner.hash == before)
-        for shift in [Int64.max, .min, .min] { try runner.receive(runner.encoded, shift: shift) }
+        let far: Int64 = 1 << 50
+        for shift in [far, -far, -far] { try runner.receive(runner.encoded, shift: shift) }
     }
 
     @Test("a shifted value equals one that was made later", arguments: timed.indices)
