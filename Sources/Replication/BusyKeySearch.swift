@@ -51,7 +51,9 @@ package struct BusyKeySearch {
     ) {
         switch known {
         case .stream(let load):
-            let name = load.origin.map { BusyKeys.Name($0, in: database) } ?? BusyKeys.Name(key, in: database)
+            let name =
+                load.origin.map { BusyKeys.Name($0, in: database) }
+                ?? BusyKeys.Name(key, in: database)
             let groups = load.groups.map { group in
                 BusyKeys.Stream(
                     name: name, isSharded: load.origin != nil, group: group.name, lag: group.lag,

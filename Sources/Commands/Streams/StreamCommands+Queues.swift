@@ -52,7 +52,8 @@ extension StreamCommands {
         }
         guard settings.partitions == nil else {
             throw CommandError(
-                "ERR PARTITIONS can't be set in MULTI, in a script, or through a proxy of an older release")
+                "ERR PARTITIONS can't be set in MULTI, in a script, or through a proxy of an older release"
+            )
         }
         guard settings.groupIndex == nil || Keyspace.deadLetterKey(of: request[1]) != nil else {
             throw CommandError(

@@ -18,9 +18,14 @@ package struct BusyKeys: Equatable, Sendable {
         }
 
         /// That of a sharded stream, which each of its partitions knows.
-        package init(_ origin: ShardedStreamOrigin, in database: DatabaseID = .sharded, key: Span<UInt8> = Span()) {
+        package init(
+            _ origin: ShardedStreamOrigin, in database: DatabaseID = .sharded,
+            key: Span<UInt8> = Span()
+        ) {
             self.database = database
-            let place = UInt64(database.rawValue) << 17 | UInt64(origin.slot) << 1 | (origin.holdsDeadLetters ? 1 : 0)
+            let place =
+                UInt64(database.rawValue) << 17 | UInt64(origin.slot) << 1
+                | (origin.holdsDeadLetters ? 1 : 0)
             hash = SplitMix64.mix(SplitMix64.mix(place) ^ origin.incarnation)
             self.key = Self.beginning(of: key)
         }
