@@ -139,7 +139,7 @@ def test_atomic_requests_within_one_slot(client):
     *(("EVAL", f"return redis.call({call})", "0") for call in ("'keys', '*'", "'scan', 0", "'dbsize'", "'flushdb'"))])
 def test_a_request_that_no_loan_can_serve_names_the_rule(nodes, client, words):
     client.mset({"home": "h", "cache:1": "c"})
-    client.rpush("list", 1)
+    client.rpush("list", 1, "cache:1")
     with raw(nodes, 2) as connection:
         reply = connection.run(*words)
     assert reply.startswith(b"-CROSSSLOT") and b"martlet spread --remove 'cache:'" in reply

@@ -120,6 +120,18 @@ def test_a_script_can_search_the_keys_without_a_rule(client):
     assert client.eval("return redis.call('keys', 'limits:*')", 0) == ["limits:1"]
 
 
+def test_loans_of_other_slots_do_not_disturb_a_search_within_a_hash_tag(nodes, client):
+    client.set("cache:{a}", 1)
+    with load(lambda _: client.pipeline().mset(dict.fromkeys(NAMES, 1)).execute(), 2):
+        for _ in range(40):
+            assert client.eval("return redis.call('keys', 'cache:{a}*')", 1, "cache:{a}") == ["cache:{a}"]
+
+
+def test_sort_follows_elements_that_name_keys_without_a_rule(client):
+    client.pipeline().hset("user:1", "age", 9).hset("user:2", "age", 3).sadd("users", "user:1", "user:2").execute()
+    assert client.sort("users", by="*->age") == ["user:2", "user:1"]
+
+
 def test_watch_sees_the_changes_of_every_shard(client):
     client.mset(dict.fromkeys([*NAMES, "home"], 1))
     for changed in [None, "home", "cache:absent", *NAMES]:

@@ -22,6 +22,8 @@ package struct KeyOwnership {
     private let machine: StateMachine
     private let slot: SlotID
     private let changing: [NameTable<Void>]
+    /// Its earlier commands may change what a later one finds.
+    private var isOfTransaction = false
 
     /// `changing` has the keys of unapplied loan steps, which count as frozen.
     package init(
@@ -31,6 +33,7 @@ package struct KeyOwnership {
     ) {
         (self.machine, self.slot, self.changing) = (machine, slot ?? SpreadRules.homeSlot, changing)
         if row >= executor.table.firstTransactionRow {
+            isOfTransaction = true
             add(transaction: request, row: row, executor)
         } else {
             add(request, row: row, isAtomic: isInScript, executor)
@@ -140,16 +143,54 @@ package struct KeyOwnership {
             let pattern = request[index]
             guard let star = pattern.indices.first(where: { pattern[$0] == UInt8(ascii: "*") })
             else { continue }
+            if star == 0, !isOfTransaction,
+                namesOnlyHomeKeys(
+                    request[1], suffix: pattern.extracting(1...),
+                    in: machine.numberedDatabases[0].keyspace)
+            {
+                if !machine.isHome { hasForeignKey = true }
+                continue
+            }
             add(
                 keysBeginning: pattern.extracting(first: star),
                 "a pattern of SORT can't name spread keys of other shards")
         }
     }
 
+    /// Object mappers sort collections of key names by `*->field`, which only the elements can tell from a spread key.
+    private func namesOnlyHomeKeys(
+        _ key: Span<UInt8>, suffix: Span<UInt8>, in keyspace: borrowing Keyspace
+    ) -> Bool {
+        let prefixes = (machine.spreadRules.prefixes + machine.spreadRules.nextPrefixes).map {
+            $0 == "*" ? [] : Array($0.utf8)
+        }
+        let place = keyspace.locate(key, now: .min)
+        guard place.type?.isCollection == true else { return true }
+        let elements = keyspace.elements(at: place)
+        var (name, areHome): ([UInt8], Bool) = ([], true)
+        elements.forEach(at: 0..<elements.count) { element, _ in
+            name.removeAll(keepingCapacity: true)
+            name.append(copying: element)
+            name.append(copying: suffix)
+            let start = name.drop { $0 == UInt8(ascii: "{") }
+            areHome = !prefixes.contains { start.starts(with: $0) }
+            return areHome
+        }
+        return areHome
+    }
+
     private mutating func add(keysBeginning start: Span<UInt8>, _ objection: String) {
         switch machine.spreadRules.placement(ofKeysBeginning: start) {
         case .home?: if !machine.isHome { hasForeignKey = true }
-        case let placement? where machine.owns(placement): usesAllKeys = true
+        case let placement? where machine.owns(placement):
+            let slot = SlotID(key: start)
+            if machine.ledger.frozenKeys.contains(where: { SlotID(key: $0.span) == slot })
+                || changing.contains(where: {
+                    $0.items.contains { SlotID(key: $0.name.span) == slot }
+                })
+            {
+                usesAllKeys = true
+            }
         case .spread?, .moving?, nil:
             refusal = .unservable(objection, rule: machine.spreadRules.prefix(overlapping: start))
         }
