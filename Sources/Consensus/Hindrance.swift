@@ -82,3 +82,10 @@ extension RaftGroup {
         return follower.lastHeard.advanced(milliseconds: window) >= now.boot
     }
 }
+
+extension RaftGroup {
+    /// The nodes of a leader's reachable followers that have reported less free memory than that.
+    package func followerNodes(withMemoryBelow byteCount: Int, now: Moment) -> [NodeID] {
+        followers.filter { $0.memoryLeft < byteCount && isHeard($0, now: now) }.map(\.member.node)
+    }
+}

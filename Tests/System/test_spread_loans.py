@@ -211,6 +211,20 @@ def test_a_move_waits_for_memory_and_can_be_cancelled(nodes, client):
     assert client.mget(values) == list(values.values()) and client.dbsize() == len(values)
 
 
+def test_full_nodes_can_move_keys_between_their_own_shards(nodes, client):
+    values = {f"new:{number}": "x" * 4000 for number in range(500)}
+    client.mset(values)
+    configure(nodes, "maxmemory", "1mb")
+    try:
+        with raw(nodes) as connection:
+            wait_until(lambda: connection.run("SET", "home", "1").startswith(b"-OOM"), 30, "memory is full")
+        spread(nodes, "--add", "new:")
+        spread(nodes, "--remove", "new:")
+    finally:
+        configure(nodes, "maxmemory", "0")
+    assert client.mget(values) == list(values.values())
+
+
 def test_a_hung_owner_blocks_no_key_of_another_shard():
     with harness.cluster(3, (*SETTINGS, "cluster.replicas=1")) as nodes:
         spread(nodes, "--add", "cache:")

@@ -15,7 +15,7 @@ struct KeyBorrower {
     enum Call {
         case begin
         case lend(UInt64, keys: [[UInt8]], homeTime: Int64)
-        case homeRoom(UInt64)
+        case roomForMove(UInt64, in: GroupID?)
         case take(UInt64)
         case close(UInt64)
         case collect(UInt64, keys: [[UInt8]])
@@ -224,8 +224,14 @@ struct KeyBorrower {
             mover.beginBatch()
             loan.batch = (mover.round, batch.count)
         }
-        if batch.contains(where: goesHome) {
-            send([KeyLoanRequest(.room)], .homeRoom(id))
+        for part in Self.parts(of: batch, cluster) {
+            let owner = Self.slot(of: part[0])
+            let (source, target) =
+                part.contains(where: goesHome)
+                ? (owner, SpreadRules.homeSlot) : (SpreadRules.homeSlot, owner)
+            send(
+                [KeyLoanRequest(.room, number: UInt64(source.rawValue) + 1)], to: target,
+                .roomForMove(id, in: cluster.directory.shard(of: target)))
             loan.callCount += 1
         }
         for part in Self.parts(of: loan.keys, cluster) {
@@ -340,11 +346,12 @@ struct KeyBorrower {
         case .lend(let id, let keys, let sentAt):
             guard loans[id]?.phase == .lending else { return }
             receive(answers, of: keys, in: id, between: sentAt...max(sentAt, time), now: now)
-        case .homeRoom(let id):
+        case .roomForMove(let id, let group):
             guard loans[id]?.phase == .lending else { return }
             loans[id]?.callCount -= 1
             if let error = Self.memoryError(in: answers) {
-                beginReturn(of: id, obstacle: error, now: now)
+                beginReturn(
+                    of: id, obstacle: "\(error) Shard \(group ?? .directory) has no room", now: now)
             }
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
@@ -412,9 +419,7 @@ struct KeyBorrower {
             return beginReturn(of: id, now: now)
         }
         if let error = Self.memoryError(in: answers) {
-            if loans[id]?.batch != nil, keys.contains(where: leavesHome) {
-                return beginReturn(of: id, obstacle: error, now: now)
-            }
+
             let affected = NameTable(keys)
             wants.note(CommandError(error), in: id) { affected.index(of: $0.span) != nil }
         }
@@ -467,14 +472,6 @@ struct KeyBorrower {
 
     private func goesHome(_ key: [UInt8]) -> Bool {
         if case .moving(_, toHome: true) = home.rules.placement(of: key.span) {
-            true
-        } else {
-            false
-        }
-    }
-
-    private func leavesHome(_ key: [UInt8]) -> Bool {
-        if case .moving(_, toHome: false) = home.rules.placement(of: key.span) {
             true
         } else {
             false

@@ -1,3 +1,4 @@
+import Consensus
 import Commands
 import Keyspace
 import NodeProtocol
@@ -133,6 +134,13 @@ struct KeyGate {
         let changing = steps.filter { $0.shard == shard }.map(\.keys)
         if let step = command.loanStep {
             guard let loan = KeyLoanRequest(step, request) else { return .refuse(.syntax) }
+            if step == .room, loan.number > 0,
+                Self.hasRoomForMove(
+                    from: SlotID(UInt16(truncatingIfNeeded: loan.number - 1)), to: shard, replicas,
+                    services)
+            {
+                return .acknowledge
+            }
             return verdict(
                 on: loan, on: shard, hasUnappliedStep: !changing.isEmpty, &borrower, now: now,
                 replicas)
@@ -324,6 +332,22 @@ struct KeyGate {
             && replicas.shards[shard].ownedMachine.spreadRules.version
                 >= services.cluster.spreadRules.version
             || replicas.shards[shard].view.lacksRoom
+    }
+
+    /// A node with replicas of both shards gains nothing from a move, so it may be full. Otherwise a full cluster couldn't scale out.
+    private static func hasRoomForMove(
+        from source: SlotID, to shard: ShardIndex, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        let batch = Int(KeyMover.batchByteCount)
+        guard replicas.shards[shard].ownedMachine.quota(of: SpreadRules.database)?.free != 0,
+            let group = services.cluster.directory.shard(of: source),
+            let record = services.cluster.directory.shards[group]
+        else { return false }
+        var full = replicas.shards[shard].raft.followerNodes(
+            withMemoryBelow: batch, now: services.executor.present)
+        if replicas.shards[shard].raft.memoryLeft < batch { full.append(services.settings.nodeID) }
+        return full.allSatisfy { record.replica(on: $0) != nil }
     }
 
     /// Whether it is a transaction that has run before under its `ONCE`, and so needs no memory.

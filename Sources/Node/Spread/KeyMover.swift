@@ -12,7 +12,7 @@ struct KeyMover {
         case publish(SpreadRules)
     }
 
-    private static let batchByteCount: UInt64 = 512 << 10
+    static let batchByteCount: UInt64 = 512 << 10
     private static let widths = 256...4096
     /// Nodes get this long to learn of a change, before they would need its rules to find all keys.
     private static let noticeMilliseconds = 500
@@ -77,6 +77,8 @@ struct KeyMover {
 
     /// Repeats the last step later.
     mutating func fail(_ obstacle: String? = nil, now: Instant) {
+        // Clients' requests may move the keys meanwhile.
+        if obstacle != nil, !found.isEmpty { restartScan() }
         (self.obstacle, isWaiting) = (obstacle, false)
         resumesAt = now.advanced(milliseconds: obstacle == nil ? 50 : 1000)
     }

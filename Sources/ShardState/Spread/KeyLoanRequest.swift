@@ -14,6 +14,7 @@ package struct KeyLoanRequest {
     /// The loan; for `void` the last one so far, and for `hold` a number that is unique to the holder.
     package var id: UInt64
     /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
+    /// For `room` before a move: a slot of the source, plus 1.
     package var number: UInt64
     /// The term in which the sender leads the home shard; 0 for `hold`.
     package var term = Term.zero
