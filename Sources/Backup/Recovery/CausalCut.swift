@@ -83,7 +83,8 @@ struct CausalCut {
             } else {
                 // A key that was never taken is released by a `void`, which can follow the `forget`.
                 lacksCause = frozen[step.loan, default: []].contains {
-                    taken[step.loan]?.contains($0.slot) ?? true
+                    (taken[step.loan]?.contains($0.slot) ?? true)
+                        && (step.slots.isEmpty || step.slots.contains($0.slot))
                 }
             }
             if lacksCause { early.append(Entry(group: home, index: step.index)) }
@@ -107,7 +108,13 @@ struct CausalCut {
                     returned[step.loan, default: []].formUnion(step.slots)
                 }
                 let kind: KeyLoanStep = step.kind == .lend ? .take : .forget
-                if let effect = atHome[step.loan]?.first(where: { $0.kind == kind }) {
+                // A `forget` with keys covers only the owners that have answered.
+                let effect = atHome[step.loan]?.first {
+                    $0.kind == kind
+                        && (kind == .take || $0.slots.isEmpty
+                            || !Set($0.slots).isDisjoint(with: step.slots))
+                }
+                if let effect {
                     dependencies.append((Entry(group: home, index: effect.index), entry))
                 }
             }
