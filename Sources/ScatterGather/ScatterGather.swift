@@ -157,6 +157,13 @@ package struct ScatterGather: ~Copyable {
         _ connections: borrowing Connections
     ) -> WaitReason? {
         let client = connections.reference(to: requester.session)
+        // A resent request must not overtake those that were resent before it.
+        if !database.isSharded, !connections[client.index].isRemote,
+            let sequence = requester.sequence
+        {
+            let oldest = pipeline(of: client).flatMap { entries[$0].carried.first?.ticket.sequence }
+            if connections[client.index].replies.head < oldest ?? sequence { return .turn }
+        }
         if case .pass = step {
             if hasRound(of: client) { return .replies }
             let carried = pipeline(of: client).map { entries[$0].carried } ?? []

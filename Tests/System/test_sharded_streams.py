@@ -66,6 +66,15 @@ def nodes(cluster: LocalCluster) -> LocalCluster:
     return cluster
 
 
+@pytest.mark.parametrize("number", [2, 3])
+def test_resent_requests_stay_behind_a_flush(nodes: LocalCluster, number: int) -> None:
+    name = f"unknown-to-{number}"
+    fill(client_of(nodes, db=1), name=name)
+    client = client_of(nodes, number, db=1)
+    client.pipeline(transaction=False).xadd(name, {"user": 1}).flushdb().xadd(name, {"user": 2}).execute()
+    assert [fields for _, fields in client.xrange(name)] == [{"user": "2"}]
+
+
 def test_every_node_and_proxy_serves_and_flushes_a_stream(nodes: LocalCluster) -> None:
     with proxies.running(nodes, "proxy.timeout=60s") as proxy:
         clients = [*(client_of(nodes, number) for number in (1, 2, 3)), redis.Redis(port=proxy.port, decode_responses=True)]
