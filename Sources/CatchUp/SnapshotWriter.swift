@@ -58,8 +58,10 @@ package struct SnapshotWriter {
     var isDraining: Bool { job?.phase == .draining }
 
     /// Whether a chunk of changed keys has accumulated, or a split may be waiting for the scan's end.
+    /// Inlining it crashes the optimizer of Swift 6.3.1.
+    @inline(never)
     func isUrgent(_ machine: StateMachine) -> Bool {
-        isDraining || machine.snapshotOutputByteCount >= chunkByteCount
+        canContinue && (isDraining || machine.snapshotOutputByteCount >= chunkByteCount)
     }
 
     package mutating func begin(

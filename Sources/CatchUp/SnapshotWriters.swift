@@ -24,9 +24,9 @@ package struct SnapshotWriters {
     /// The group to write a slice of. Scans run one after the other, but one that waits must not accumulate its changed keys.
     package func next(machine: (GroupID) -> StateMachine?) -> GroupID? {
         var first: Int?
-        for (position, writer) in writers.enumerated() {
-            guard let state = writer.group.flatMap(machine) else { continue }
-            if writer.canContinue, writer.isUrgent(state) { return writer.group }
+        for (position, group) in groups.enumerated() {
+            guard let state = machine(group) else { continue }
+            if writers[position].isUrgent(state) { return group }
             first = first ?? position
         }
         return first.flatMap { writers[$0].canContinue ? writers[$0].group : nil }
