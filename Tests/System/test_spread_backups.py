@@ -147,6 +147,8 @@ def test_recovery_under_transfers_a_move_and_clock_skew(nodes: harness.LocalClus
         while not points or "=idle:" not in rules(nodes):
             bank.await_transfers(3)
             points.append(time.time_ns() // 1_000_000)
+    # Otherwise the slow clock would date its shard's flush before the last point.
+    data_until_now(nodes)
     client_of(nodes).flushdb()
     data = data_until_now(nodes)
     for point in points[-4:]:
