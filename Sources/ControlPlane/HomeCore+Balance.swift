@@ -81,9 +81,9 @@ extension HomeCore {
         }
     }
 
-    /// Performs a move of the balancer on the shard's leader, unless clients would wait for the target's backlog.
+    /// Performs a move of the balancer on the shard's leader, unless the target is stopping or clients would wait for its backlog.
     func moveLeader(of group: GroupID, to node: NodeID, into effects: inout [HomeEffect]) {
-        guard let report = ownReports[group],
+        guard let report = ownReports[group], gossip.member(node)?.status != .left,
             !report.status.followers.contains(where: {
                 $0.member.node == node && $0.hasApplyBacklog
             })

@@ -3,13 +3,16 @@
 exception, and each increment is executed exactly once.
 """
 import collections
+import os
 import random
+import signal
+import socket
 import threading
 import time
 
 from redis.cluster import ClusterNode, RedisCluster
 
-from harness import LONG, Suite, cluster, wait_until
+from harness import LONG, Suite, cluster, slots_by_port, wait_until
 
 WORKERS = 6
 COUNTERS = 24
@@ -65,6 +68,33 @@ def exactly_once(nodes, workers):
     wrong = {key: (int(client.get(key) or 0), count) for key, count in total.items()
              if int(client.get(key) or 0) != count}
     assert not wrong, f"found and acknowledged: {wrong}"
+
+
+@suite.test
+def late_leadership(nodes, _workers):
+    """a node that wins the balancer's elections after closing its ports is gone from the slot map within redis-py's ten retries"""
+    def move_count():
+        return sum(log.read_bytes().count(b"moving the leadership") for log in nodes.path.glob("*/node.log"))
+
+    def is_refused():
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) != 0
+
+    def is_listed():
+        time.sleep(0.01)
+        return slots_by_port(other).get(port)
+
+    nodes.restart(2)
+    port, pid = nodes.nodes[1]["cluster_port"], nodes.local("status")[1]["pid"]
+    before, deadline = move_count(), time.monotonic() + 15
+    # An idle client keeps the stopping node alive for a moment.
+    with nodes.connect(2), nodes.connect(1) as other:
+        while move_count() == before and time.monotonic() < deadline:
+            time.sleep(0.0003)
+        os.kill(pid, signal.SIGTERM)
+        wait_until(is_refused, 30, "the node has closed its port")
+        time.sleep(0.05)
+        assert not all(is_listed() for _ in range(10))
 
 
 def main():

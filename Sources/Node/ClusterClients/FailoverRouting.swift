@@ -26,10 +26,7 @@ struct FailoverRouting {
     ) -> Bool {
         var isElecting = false
         for group in groups {
-            guard let entry = services.cluster.leaders[group], entry.lastLeader != nil,
-                entry.leader.map({ stopped.contains($0) || !services.isLinked(to: $0) }) ?? true
-            else {
-                outages[group] = nil
+            guard let entry = services.cluster.leaders[group], lacksLeader(group, services) else {
                 continue
             }
             let since =
@@ -40,6 +37,21 @@ struct FailoverRouting {
         return isElecting && !services.isCutOff
             && services.connections.waitedMilliseconds(index, for: reason, now: now)
                 < services.settings.parkMilliseconds
+    }
+
+    /// Ends the outages that are over, so that the next one in the same term gets its full time.
+    mutating func tick(_ services: borrowing LoopServices) {
+        for group in outages.keys where !lacksLeader(group, services) { outages[group] = nil }
+    }
+
+    /// A stopping node is absent, and refuses clients while its links are still up.
+    private func lacksLeader(_ group: GroupID, _ services: borrowing LoopServices) -> Bool {
+        guard let entry = services.cluster.leaders[group], entry.lastLeader != nil else {
+            return false
+        }
+        guard let leader = entry.leader else { return true }
+        return isStopped(leader) || !services.isLinked(to: leader)
+            || services.cluster.absentNodes.contains(leader)
     }
 
     /// The node to name in `MOVED`. An event loop without the shard's replica may know of a `leader` that has long stopped.

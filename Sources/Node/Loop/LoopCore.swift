@@ -107,6 +107,7 @@ package struct LoopCore: ~Copyable {
         takeReplicaEvents(now: now)
         followerReads.accesses.report(replicas, &services)
         delegation.tick(now: now, &services)
+        failoverRouting.tick(services)
         reloadPrompts.tick(now: now.boot, services.cluster)
         forwarding.failOverdue(now: now, using: &services)
         settler.tick(replicas, incoming, now: now.boot, using: &services)
