@@ -263,9 +263,9 @@ package struct IncomingChannels: ~Copyable {
         _ key: ChannelKey, attempt: UInt32, of origin: ForwardOrigin.Key, now: Moment,
         using services: inout LoopServices
     ) -> SessionIndex {
+        if let known = session(key, of: origin) { return known }
         for session in origins[origin]?.sessions(of: key.connection) ?? [] {
             guard let known = channels[session]?.address.key else { continue }
-            if known == key { return session }
             if known.connection != key.connection { abandon(session, using: &services) }
         }
         let address = ChannelAddress(
@@ -275,7 +275,7 @@ package struct IncomingChannels: ~Copyable {
         channels.extend(through: session, with: nil)
         channels[session] = Channel(address: address, lastUsedAt: now.boot)
         if let position = origins.index(of: origin) {
-            origins[valueAt: position].add(session, of: key.connection)
+            origins[valueAt: position].add(session, of: key.connection, to: key.group)
         }
         return session
     }
@@ -322,9 +322,8 @@ package struct IncomingChannels: ~Copyable {
 
     /// The session of a channel.
     package func session(_ key: ChannelKey, of origin: ForwardOrigin.Key) -> SessionIndex? {
-        (origins[origin]?.sessions(of: key.connection) ?? []).first {
-            channels[$0]?.address.key == key
-        }
+        guard let position = origins.index(of: origin) else { return nil }
+        return origins.values[position].session(of: key.connection, to: key.group)
     }
 
     /// Keeps the clients' nodes from giving up on shards that are busy with long commands. Called with each tick.

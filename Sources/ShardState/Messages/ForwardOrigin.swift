@@ -20,7 +20,7 @@ package struct ForwardOrigin: Sendable {
     /// Tells one process of the node from the next.
     package let incarnation: UInt64
     /// The sessions of each connection's channels, by the connection's index.
-    private var sessions: [[SessionIndex]] = []
+    private var sessions: [[(connection: ConnectionID, group: GroupID, session: SessionIndex)]] = []
     private var silentMilliseconds = 0
     /// The highest attempt that this loop was asked to settle. None up to it may begin any more, though its frames may still arrive.
     package var lastSettled: UInt64 = 0
@@ -38,18 +38,26 @@ package struct ForwardOrigin: Sendable {
 
     package func sessions(of connection: ConnectionID) -> [SessionIndex] {
         let index = Int(connection.index)
-        return index < sessions.count ? sessions[index] : []
+        return index < sessions.count ? sessions[index].map(\.session) : []
     }
 
-    package mutating func add(_ session: SessionIndex, of connection: ConnectionID) {
+    package func session(of connection: ConnectionID, to group: GroupID) -> SessionIndex? {
+        let index = Int(connection.index)
+        guard index < sessions.count else { return nil }
+        return sessions[index].first { $0.group == group && $0.connection == connection }?.session
+    }
+
+    package mutating func add(
+        _ session: SessionIndex, of connection: ConnectionID, to group: GroupID
+    ) {
         let index = Int(connection.index)
         while sessions.count <= index { sessions.append([]) }
-        sessions[index].append(session)
+        sessions[index].append((connection, group, session))
     }
 
     package mutating func remove(_ session: SessionIndex, of connection: ConnectionID) {
-        sessions[Int(connection.index)].removeAll { $0 == session }
+        sessions[Int(connection.index)].removeAll { $0.session == session }
     }
 
-    package var allSessions: [SessionIndex] { sessions.flatMap { $0 } }
+    package var allSessions: [SessionIndex] { sessions.joined().map(\.session) }
 }
